@@ -405,6 +405,7 @@ class Finish(Struct, frozen=True, gc=False):
         first_try_wait_s: Set if the try was interrupted. If it has finished a step, it counts as the job's first try,
             and is retried after this delay even if `outcome` is `FAILED`.
         queue: For `RETRY`, the queue to which the job moves.
+        payload: For `AGAIN`, the JSON text that replaces the job's payload.
     """
 
     lease: Lease
@@ -421,6 +422,7 @@ class Finish(Struct, frozen=True, gc=False):
     failure: Failure | None = None
     first_try_wait_s: float | None = None
     queue: str | None = None
+    payload: str | None = None
 
 
 def as_first_try(finish: Finish) -> Finish:

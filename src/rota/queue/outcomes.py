@@ -4,8 +4,11 @@ Any other return value is the job's result, and any other exception is a failed 
 each of them into a database write.
 """
 
-from dataclasses import FrozenInstanceError, dataclass
+from collections.abc import Callable
+from dataclasses import FrozenInstanceError, dataclass, field
 from typing import TYPE_CHECKING, Any, Final
+
+from msgspec import UNSET
 
 from rota.durations import Duration, convert_fields
 from rota.queue.payloads.scalars import to_builtin
@@ -16,6 +19,10 @@ _EXCEPTION_ATTRIBUTES: Final = frozenset(
     {"__traceback__", "__cause__", "__context__", "__suppress_context__", "__notes__"}
 )
 """The attributes that `contextlib` and others assign while an exception propagates."""
+_ENCODED: Final = "_encoded_payload"
+
+encode_payload: Callable[[Any], str | None] = lambda _payload: None  # noqa: E731 - `execution/current.py` replaces it
+"""Returns the JSON text of a new payload for the running job, or None outside a job."""
 
 
 class Yielded(BaseException):
@@ -132,16 +139,40 @@ class Again(_Raisable):
 
     Attributes:
         after_s: The delay before the next run, from 0 seconds to 100 years.
+        payload: Replaces the job's payload. For a task, it is a dict of the new arguments by name. It is checked and
+            encoded at once, as by an enqueue.
+
+    Raises:
+        PayloadError: The payload does not fit the running job's handler, or cannot be stored.
     """
 
     after_s: float = 0.0
+    payload: Any = field(default=UNSET, kw_only=True, repr=False, hash=False)
 
     if TYPE_CHECKING:
 
-        def __init__(self, after_s: Duration = 0.0) -> None: ...
+        def __init__(self, after_s: Duration = 0.0, *, payload: Any = ...) -> None: ...
 
     def __post_init__(self) -> None:
         _check_wait(self)
+        if _has_payload(self):
+            vars(self)[_ENCODED] = encode_payload(self.payload)
+
+
+def _has_payload(again: Again) -> bool:
+    # A subclass may have a field or an attribute of its own with this name.
+    is_inherited = again.__dataclass_fields__["payload"] is Again.__dataclass_fields__["payload"]
+    return is_inherited and getattr(again, "payload", UNSET) is not UNSET
+
+
+def split_payload(outcome: "HandlerOutcome") -> "tuple[HandlerOutcome, str | None]":
+    """Returns an outcome without its new payload, and the JSON text of that payload if it has one."""
+    if not isinstance(outcome, Again):
+        return outcome, None
+    text = vars(outcome).get(_ENCODED)
+    if text is None and (_ENCODED in vars(outcome) or (type(outcome) is Again and _has_payload(outcome))):
+        return Fail("rota.Again(payload=…) was created outside the job: create it in the handler"), None
+    return Again(outcome.after_s), text
 
 
 @dataclass(frozen=True, slots=True)

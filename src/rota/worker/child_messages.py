@@ -11,7 +11,6 @@ Both sides come from the same installation, so the messages have no version.
 """
 
 from collections.abc import Callable
-from dataclasses import asdict
 from typing import Any, Final, Literal
 from uuid import UUID
 
@@ -23,7 +22,7 @@ from rota.ids import Holder
 from rota.interfaces.commands import OUTPUT_BYTES_MAX
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, NewJob
-from rota.queue.outcomes import HandlerOutcome
+from rota.queue.outcomes import HandlerOutcome, split_payload
 from rota.queue.payloads.codec import cut_text
 from rota.queue.streams import Emitted
 from rota.steps.suspension import Suspension
@@ -210,7 +209,7 @@ class RunEnded(Struct, frozen=True, tag=True):
     """To the worker: the handler has finished, with a result, an outcome or an error.
 
     Attributes:
-        result: The value that the handler returned, as JSON.
+        result: The value that the handler returned, or the new payload of `Again`, as JSON.
         outcome: The class name of the outcome that it returned, such as `Retry`.
         facts: The fields of that outcome.
         error: The error message.
@@ -304,9 +303,11 @@ def _permanent_failure(ended: RunEnded, error: str) -> RunEnded:
 
 def outcome_message(outcome: HandlerOutcome) -> RunEnded:
     """Converts a handler's outcome to a message, with its texts cut to the length that a job stores."""
+    outcome, payload = split_payload(outcome)
     outcome = without_subclass(outcome)
-    facts = {name: cut_text(fact) if isinstance(fact, str) else fact for name, fact in asdict(outcome).items()}
-    return RunEnded(outcome=type(outcome).__name__, facts=facts)
+    given: dict[str, Any] = {name: getattr(outcome, name) for name in outcome.__match_args__}
+    facts = {name: cut_text(fact) if isinstance(fact, str) else fact for name, fact in given.items()}
+    return RunEnded(outcome=type(outcome).__name__, facts=facts, result=payload)
 
 
 def outcome_of(ended: RunEnded) -> HandlerOutcome:

@@ -3,7 +3,6 @@
 Exception groups are flattened. A chain (`raise … from`) is not followed: the exception that left the handler decides.
 """
 
-from dataclasses import fields
 from typing import Final
 
 from rota.errors import NotNow
@@ -48,7 +47,7 @@ def ancestries(error: BaseException) -> tuple[Ancestry, ...]:
 def without_subclass(outcome: HandlerOutcome) -> HandlerOutcome:
     """Converts an instance of the application's subclass of an outcome, which a child process could not send."""
     base = next(cls for cls in _PRECEDENCE if isinstance(outcome, cls))
-    return outcome if type(outcome) is base else base(*(getattr(outcome, field.name) for field in fields(base)))
+    return outcome if type(outcome) is base else base(*(getattr(outcome, name) for name in base.__match_args__))
 
 
 def _members(error: BaseException) -> list[tuple[BaseException, Ancestry]]:

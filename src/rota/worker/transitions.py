@@ -44,6 +44,7 @@ RENEW_SHARE: Final = 0.75
 STALLED: Final = "The job made no progress for the lease time ({lease_s:g} s); its worker stopped it"
 HUNG: Final = "The job made no progress for longer than task_stall_s ({quiet_s:g} s); its worker stopped it"
 NOT_COMMITTED: Final = "The transaction of ctx.finish_with was not committed"
+PERIODIC_PAYLOAD: Final = "Rota sets the payload of a periodic task, so rota.Again cannot replace it: enqueue a job"
 UNWRITTEN: Final = "The job's heartbeat could not be written for the lease time; its worker stopped it"
 
 INVALID_PAYLOAD: Final = "InvalidPayload"
@@ -129,11 +130,12 @@ def settle(
         return Finish(job.lease, Outcome.DONE, result=outcome)
     if isinstance(outcome, outcomes.Fail) and outcome is not returned:
         return failed(job.lease, outcome.reason, from_message(INVALID_RESULT, outcome.reason))
-    return _settle_outcome(job, outcome, kind=kind, trace=None, random=random)
+    outcome, payload = outcomes.split_payload(outcome)
+    return _settle_outcome(job, outcome, payload, kind=kind, trace=None, random=random)
 
 
 def _settle_outcome(
-    job: ClaimedJob, outcome: HandlerOutcome, *, kind: Kind, trace: str | None, random: Random
+    job: ClaimedJob, outcome: HandlerOutcome, payload: str | None, *, kind: Kind, trace: str | None, random: Random
 ) -> Write:
     """Returns the completion for an outcome that the handler returned, or raised with the traceback `trace`."""
     keyed = job.dedupe_scope is Scope.QUEUED
@@ -149,8 +151,10 @@ def _settle_outcome(
             return Release(
                 job.lease, wait_s=_clamp_wait(after_s), reason=_cut_optional(reason), keyed=keyed, how=TryEnd.SNOOZED
             )
+        case outcomes.Again() if payload is not None and kind.runs_pass:
+            return failed(job.lease, PERIODIC_PAYLOAD, from_message(INVALID_PAYLOAD, PERIODIC_PAYLOAD))
         case outcomes.Again(after_s):
-            return Finish(job.lease, Outcome.AGAIN, wait_s=_clamp_wait(after_s), keyed=keyed)
+            return Finish(job.lease, Outcome.AGAIN, wait_s=_clamp_wait(after_s), keyed=keyed, payload=payload)
         case outcomes.Yield():
             return Release(job.lease, keyed=keyed, how=TryEnd.YIELDED)
         case outcomes.GiveBack(reason, after_s):
@@ -180,7 +184,7 @@ def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random
     if ended.error is not None:
         return failed_try(job, kind=kind, error=ended.error, failure=ended.failure, random=random)
     if ended.outcome is not None:
-        return _settle_outcome(job, outcome_of(ended), kind=kind, trace=ended.traceback, random=random)
+        return _settle_outcome(job, outcome_of(ended), ended.result, kind=kind, trace=ended.traceback, random=random)
     return Finish(job.lease, Outcome.DONE, result=ended.result)
 
 

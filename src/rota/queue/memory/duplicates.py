@@ -65,6 +65,11 @@ class MemoryDuplicates:
         is_awaited = row.batch_id or self._dependencies.is_awaited(row.id)
         return (shares_order or row.order_key is None) and not (may_not_run or is_awaited)
 
+    def replaces(self, row: JobRow, twin: JobRow) -> bool:
+        """Returns whether a queued duplicate takes over, and would have replaced the payload of the running job."""
+        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
+        return way in REPLACING and self.takes_over(row, twin)
+
     def _has_job_between(self, first: JobRow, last: JobId) -> bool:
         return any(
             row.order_key == first.order_key and first.id < row.id < last and row.id not in self._rows.turns

@@ -218,7 +218,7 @@ class MemoryLeases:
                 written[row.id] = State.FAILED
                 continue
             again = finish.outcome is Outcome.AGAIN
-            state = self._state_after_requeue(row, has_succeeded=again) if requeues else State(finish.outcome)
+            state = self._state_after_requeue(row, finish) if requeues else State(finish.outcome)
             next_runs = []
             if requested.follows is not None and not requeues:
                 next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
@@ -236,6 +236,7 @@ class MemoryLeases:
                 self._rows.requeue(
                     row, at, run_after=after(at, finish.wait_s), last_error=None if again else error, progress=progress,
                     tries=0 if again else row.tries, again=again, queue=finish.queue or row.queue,
+                    payload=finish.payload or row.payload,
                 )  # fmt: skip
             else:
                 result = None if requeues else finish.result
@@ -547,11 +548,14 @@ class MemoryLeases:
             self.failures.job_failed(swept, cause, error=error, at=at)
         return Swept(Lease(row.id, row.lease_epoch), row.kind, row.leased_by, state, swept.tries)
 
-    def _state_after_requeue(self, row: JobRow, *, has_succeeded: bool = False) -> State:
+    def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
         """Returns the state for a leased job that is to be requeued. It is done if a queued duplicate does its work."""
         if row.cancel_asked_at is not None:
             return State.CANCELLED
         twin = self._rows.queued_duplicate(row)
+        if twin and finish and finish.payload is not None:
+            return State.DONE if self._enqueuer.duplicates.replaces(row, twin) else State.QUEUED
+        has_succeeded = finish is not None and finish.outcome is Outcome.AGAIN
         if twin and (has_succeeded or self._enqueuer.duplicates.takes_over(row, twin)):
             return State.DONE
         return State.QUEUED

@@ -334,6 +334,9 @@ class Completer:
         if isinstance(write, Finish) and write.result is not None and not write.follow_ups:
             reason = f"The result cannot be stored: {error}"
             return [failed(write.lease, reason, from_message(INVALID_RESULT, reason))]
+        if isinstance(write, Finish) and write.payload is not None and not write.follow_ups:
+            reason = f"The new payload cannot be stored: {error}"
+            return [failed(write.lease, reason, from_message(INVALID_RESULT, reason))]
         if isinstance(write, Finish) and write.follow_ups:
             reason = f"The jobs that follow cannot be added: {error}"
             return [failed(write.lease, reason, from_message(INVALID_RESULT, reason))]

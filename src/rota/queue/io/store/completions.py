@@ -95,6 +95,7 @@ class Requeue(NamedTuple):
     waits_for: tuple[str, ...] = ()
     is_first: bool = False
     queue: str | None = None
+    payload: str | None = None
 
 
 class Completions(Enqueueing, Fleet):
@@ -325,6 +326,7 @@ class Completions(Enqueueing, Fleet):
             null_if_all([json.dumps(entry.waits_for) if entry.waits_for else None for entry in batch], None),
             null_if_all([entry.is_first for entry in batch], False),
             null_if_all([entry.queue for entry in batch], None),
+            null_if_all([entry.payload for entry in batch], None),
         )
         if batch[0].keyed:
             return await self._requeue_keyed("release.sql", *args, conn=conn)
@@ -516,4 +518,5 @@ def _as_requeue(finish: Finish) -> Requeue:
     return Requeue(
         finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how,
         failure_to_store(finish), is_first=finish.first_try_wait_s is not None, queue=finish.queue,
+        payload=finish.payload,
     )  # fmt: skip

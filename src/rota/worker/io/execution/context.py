@@ -28,6 +28,7 @@ from rota.queue.new_job import (
 )
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
+from rota.queue.payloads.round_trip import PayloadType
 from rota.steps.io.step_try import step_has_timed_out
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.batch_results import BatchResults
@@ -223,6 +224,23 @@ class Context(StepCalls):
                 yield self._in_same_database(current.jobs[0])
         else:
             yield self._in_same_database(job)
+
+    def _encode_own_payload(self, payload: Any) -> str:
+        """Returns the JSON text of the payload of `rota.Again`, as the enqueue middleware leaves it."""
+        handler = self._host.handler
+        if isinstance(payload, NewJob):
+            raise EnqueueError("rota.Again takes a payload, not a job. For a task, pass a dict of its arguments.")
+        declared = handler.kind.payload_type
+        text = (declared if isinstance(declared, PayloadType) else PayloadType(declared)).encode(payload)
+        if middleware := self._host.hooks.enqueue_middleware:
+            job = NewJob(self.job.kind, text, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)
+            with enqueueing(middleware, [job], handler.registry) as current:
+                if current.jobs[0].kind != job.kind:
+                    raise EnqueueError("An enqueue middleware cannot change the kind of a job that runs again.")
+                text = current.jobs[0].payload
+        # A payload that the handler cannot read would replace the job's state for good.
+        handler.decode(text)
+        return text
 
     def _in_same_database(self, job: NewJob) -> NewJob:
         # The job's own tenant always passes, so that its chains of jobs can finish while it moves to another database.

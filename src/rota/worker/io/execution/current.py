@@ -2,11 +2,12 @@
 
 from contextvars import ContextVar
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from rota.errors import RotaError
 from rota.io.postgres import shortage
 from rota.lazy_types import lazy_type
+from rota.queue import outcomes
 
 if TYPE_CHECKING:
     from rota.worker.io.execution.context import Context
@@ -48,4 +49,11 @@ def _start_connection_wait() -> shortage.JobWait | None:
     )
 
 
+def _encode_payload(payload: Any) -> str | None:
+    context = CURRENT.get()
+    # The arguments of a direct call, whose ID is zero, are not checked.
+    return None if context is None or not context.id.int else context._encode_own_payload(payload)
+
+
 shortage.start_wait = _start_connection_wait
+outcomes.encode_payload = _encode_payload

@@ -1,6 +1,7 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
 -- ends as done if that does its work (duplicate_takes_over), and otherwise gives up the key.
+-- A job with a new payload ends only for a duplicate that would have replaced that payload.
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
@@ -14,8 +15,8 @@
 --   tries to keep per job integer, $11 holder text (null: any holder), for failed tries $12 error classes text[],
 --   $13 causes text[] and $14 tracebacks text[] (null: none), $15 the names of the steps at which each job is
 --   suspended jsonb[] (null: none), $16 whether a failed try counts as the first boolean[] (null: none), $17 new
---   queues text[] (null: keep), $18 boolean: a unique violation has shown that a duplicate was queued, even if it has
---   been claimed since.
+--   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 boolean: a unique violation has shown that a
+--   duplicate was queued, even if it has been claimed since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
@@ -24,14 +25,15 @@ WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason, g.progress AS moved,
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
-           g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue
+           g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
+           g.payload
     FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
                 $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[], $16::boolean[],
-                $17::text[])
+                $17::text[], $18::jsonb[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
-              is_first, queue)
+              is_first, queue, payload)
 ), held AS MATERIALIZED (
-    SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue,
+    SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
            given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
            locked.progressed, locked.is_taken_over,
@@ -49,6 +51,8 @@ WITH given AS MATERIALIZED (
            locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN locked.fails THEN 'failed'
+                WHEN given.payload IS NOT NULL AND NOT coalesce(locked.is_taken_over AND locked.replaces, false)
+                    THEN 'queued'
                 WHEN locked.is_taken_over OR given.afresh AND locked.is_taken_over IS NOT NULL THEN 'done'
                 ELSE 'queued' END AS next_state,
            locked.compensation_epoch = given.epoch
@@ -56,12 +60,12 @@ WITH given AS MATERIALIZED (
            CASE WHEN given.waits_for IS NOT NULL
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $18::boolean) END
+        SELECT CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $19::boolean) END
                    AS is_taken_over,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AS fails,
                CASE WHEN given.uncounted = 1 THEN :progress_resets(o) ELSE given.is_first END AS progressed,
-               o.compensation_epoch, o.again_epoch
+               o.compensation_epoch, o.again_epoch, o.on_duplicate IN ('replace', 'debounce') AS replaces
         FROM :"schema".open_jobs AS o
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
           AND o.leased_by = coalesce($11::text, o.leased_by)
@@ -83,6 +87,7 @@ WITH given AS MATERIALIZED (
         dedupe_key = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_key END,
         dedupe_scope = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_scope END,
         queue = coalesce(held.queue, j.queue),
+        payload = coalesce(held.payload, j.payload),
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         released_as = held.released_as,
         released_epoch = held.epoch,
