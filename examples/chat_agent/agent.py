@@ -1,68 +1,59 @@
 """A support agent. One job holds a whole conversation, and takes no slot while it waits for a person."""
 
-import asyncio
-import re
-from collections.abc import AsyncIterator
 from datetime import timedelta
+
+from durable import Durable
+from pydantic_ai import Agent, ModelMessage, ModelRetry, RunContext
+from scripted import model
 
 import rota
 
 jobs = rota.App()
+agent = Agent(model, deps_type=int, instructions="Check an order and its parcel before you refund it.")
 
-TURNS_MAX = 100
 IDLE = timedelta(hours=1)
 
 
-@jobs.job
-async def conversation(ctx: rota.Context) -> None:
-    """Answers each message in turn. A replay rebuilds `history` from the stored steps, and emits nothing twice."""
-    history: list[str] = []
-    for turn in range(1, TURNS_MAX + 1):
-        text = await ctx.receive(f"message-{turn}", "message", timeout_s=IDLE, type=str)
-        if text is None or text.lower() == "bye":
-            return
-        ctx.emit({"type": "user", "text": text})
-        answer = await ctx.step(f"answer-{turn}", ask_model, [*history, text], retry=rota.Fixed(1))
-        history += [text, answer]
-
-        if order := re.search(r"refund order (\d+)", answer):
-            # Each question has a signal of its own, so a second click cannot approve the next refund.
-            name = f"approval-{turn}"
-            ctx.emit({"type": "question", "name": name, "text": f"Refund order {order[1]}?"})
-            if await ctx.wait(name, timeout_s=IDLE, type=bool, default=False):
-                outcome = await ctx.step(f"refund-{turn}", refund, order[1])
-            else:
-                outcome = "The refund was not approved."
-            ctx.emit({"type": "decision", "name": name, "text": outcome})
-            history.append(outcome)
+@jobs.task(retry=rota.Fixed(1))
+async def conversation(turn: int = 1, history: list[ModelMessage] | None = None) -> rota.Again | None:
+    """Answers one message, and starts again with the new history, so that a replay covers only the current turn."""
+    ctx = rota.current()
+    text = await ctx.receive("message", "message", timeout_s=IDLE, type=str)
+    if text is None or text.lower() == "bye":
+        return None
+    ctx.emit({"type": "user", "text": text})
+    result = await agent.run(text, message_history=history, deps=turn, capabilities=[Durable(f"turn-{turn}")])
+    return rota.Again(payload={"turn": turn + 1, "history": result.all_messages()})
 
 
-async def ask_model(history: list[str]) -> str:
-    """Streams an answer to the browser, and returns all of it as the step's result."""
-    ctx, tokens = rota.current(), []
-    async for token in scripted_model(history, tries=ctx.current_step.tries):
-        ctx.emit({"type": "token", "text": token})
-        tokens.append(token)
-    return "".join(tokens)
+@agent.tool_plain
+async def find_order(order: str) -> str:
+    """Looks up whether an order is paid."""
+    print(f"Finding order {order}", flush=True)
+    if not order.isdigit():
+        raise ModelRetry("An order number has only digits.")
+    return "paid"
 
 
-async def scripted_model(history: list[str], *, tries: int) -> AsyncIterator[str]:
-    """Replace this with a call to your model. If the message contains "flaky", the first try breaks off."""
-    breaks_off = "flaky" in history[-1] and tries == 1
-    if breaks_off:
-        answer = "Let me think about"
-    elif order := re.search(r"refund\D*(\d+)", history[-1], re.IGNORECASE):
-        answer = f"I will refund order {order[1]} as soon as a colleague approves."
-    else:
-        answer = f"You wrote: {history[-1]}"
-    for token in re.findall(r"\S+\s*", answer):
-        await asyncio.sleep(0.05)
-        yield token
-    if breaks_off:
-        raise ConnectionError("The model hung up")
+@agent.tool_plain
+async def track_parcel(order: int) -> str:
+    """Looks up where the parcel of an order is."""
+    print(f"Tracking order {order}", flush=True)
+    return "lost"
 
 
-async def refund(order: str) -> str:
+@agent.tool(metadata={"own_steps": True})
+async def refund(run: RunContext[int], order: int) -> str:
+    """Refunds an order, if a colleague approves."""
+    # Each question has a signal of its own, so a second click cannot approve the next refund.
+    ctx, name = rota.current(), f"approval-{run.deps}-{run.run_step}-{run.tool_call_id}"
+    ctx.emit({"type": "question", "name": name, "text": f"Refund order {order}?"})
+    approved = await ctx.wait(name, timeout_s=IDLE, type=bool, default=False)
+    ctx.emit({"type": "decision", "name": name, "text": "Approved" if approved else "Not approved"})
+    return await ctx.step(f"{name}-pay", pay_back, order) if approved else f"I cannot refund order {order}."
+
+
+async def pay_back(order: int) -> str:
     """Replace this with a call to your payment service, and pass it `rota.current().current_step.key`."""
     print(f"Refunding order {order}", flush=True)
     return f"Order {order} is refunded."

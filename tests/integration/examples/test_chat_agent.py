@@ -7,6 +7,7 @@ import shutil
 import signal
 import sys
 from contextlib import contextmanager
+from itertools import groupby
 from pathlib import Path
 from uuid import uuid4
 
@@ -14,9 +15,12 @@ import httpx
 import pytest
 from playwright.async_api import expect
 
+import rota
 from tests.integration.console.sites import MARKUP, chromium
-from tests.integration.programs import ROTA, WAIT_S, running
+from tests.integration.programs import ROTA, WAIT_S, running, until
 from tests.pages import ROOT
+
+CHECKING = ["Let me check.", "Your parcel is lost. A colleague must approve the refund."]
 
 
 @pytest.fixture
@@ -59,21 +63,28 @@ def test_a_conversation_survives_its_worker_and_its_connection(place):
     ):
         assert chat.get("/events").status_code == 404
         chat.put(str(chat.base_url).rstrip("/")).raise_for_status()
-        for message, text in [(repeated := uuid4(), "refund 7"), (repeated, "refund 7"), (uuid4(), "refund 8")]:
+        for message, text in [(repeated := uuid4(), "refund 7"), (repeated, "refund 7"), (uuid4(), "refund 8, 9")]:
             chat.put(f"/messages/{message}", json={"text": text}).raise_for_status()
         with running([*ROTA, "worker"], name="first", **place) as worker:
             first, last_id = read_until(chat, None, "Refund order 7?")
             worker.signal(signal.SIGTERM)
             assert worker.status() == 0
-        for name, approved in [("approval-1", True), ("approval-1", False), ("approval-2", False)]:
-            chat.put(f"/approvals/{name}", json={"approved": approved}).raise_for_status()
-        chat.put(f"/messages/{uuid4()}", json={"text": "bye"}).raise_for_status()
+        for approved in (True, False):
+            chat.put(f"/approvals/{first[-1]['name']}", json={"approved": approved}).raise_for_status()
+        for text in ("thanks", "bye"):
+            chat.put(f"/messages/{uuid4()}", json={"text": text}).raise_for_status()
         with running([*ROTA, "worker"], name="second", **place) as worker:
-            rest, _ = read_until(chat, last_id, None)
-            worker.says("Refunding order 7")
-        assert [event["text"] for event in first + rest if event["type"] != "token"] == [
-            "refund 7", "Refund order 7?", "Order 7 is refunded.",
-            "refund 8", "Refund order 8?", "The refund was not approved.",
+            rest, last_id = read_until(chat, last_id, "Refund order 9?")
+            for question, approved in [(rest[-1], True), (rest[-2], False)]:
+                chat.put(f"/approvals/{question['name']}", json={"approved": approved}).raise_for_status()
+                decided, last_id = read_until(chat, last_id, "Approved" if approved else None)
+                rest += decided
+        assert re.findall(r"Refunding order (\d+)", worker.out) == ["7", "9"]
+        lines = groupby(first + rest, lambda event: event["step"] or event)
+        assert ["".join(event["text"] for event in line) for _, line in lines] == [
+            "refund 7", *CHECKING, "Refund order 7?", "Approved", "Order 7 is refunded.",
+            "refund 8, 9", *CHECKING, "Refund order 8?", "Refund order 9?", "Approved", "Not approved",
+            "I cannot refund order 8. Order 9 is refunded.", "thanks", "Your message 3 was: thanks",
         ]  # fmt: skip
         assert read_until(chat, None, None)[0] == first + rest
         assert chat.put(f"/messages/{uuid4()}", json={"text": "late"}).status_code == 409
@@ -81,8 +92,8 @@ def test_a_conversation_survives_its_worker_and_its_connection(place):
 
 async def test_a_browser_discards_a_half_answer_and_approves_a_refund(place, browser):
     page, timeout = await browser.new_page(viewport={"width": 700, "height": 600}), 1000 * WAIT_S
-    lines = [f"flaky {MARKUP}", f"You wrote: flaky {MARKUP}", "Refund 42, please"]
-    lines += ["I will refund order 42 as soon as a colleague approves.", "Refund order 42?ApproveDeny"]
+    lines = [f"flaky {MARKUP}", f"Your message 1 was: flaky {MARKUP}", "Refund 42, please"]
+    lines += [*CHECKING, "Refund order 42?ApproveDeny"]
 
     async def send(text):
         await page.get_by_label("Message").fill(text)
@@ -100,4 +111,54 @@ async def test_a_browser_discards_a_half_answer_and_approves_a_refund(place, bro
         await page.get_by_role("button", name="Approve").click(timeout=timeout)
         await send("bye")
         await expect(page.get_by_role("status")).to_have_text("The chat has ended.", timeout=timeout)
-        await expect(page.locator("#log p")).to_have_text([*lines[:-1], "Order 42 is refunded."])
+        await expect(page.locator("#log p")).to_have_text([*lines[:-1], "Approved", "Order 42 is refunded."])
+
+
+OTHER_TASK = """
+@jobs.task(name="ping")
+async def ping():
+    return "pong"
+"""
+
+
+def calls_in(*workers):
+    """Returns the model requests and the tool calls that workers have made."""
+    return sorted(re.findall(r"^(?:Asking|Finding|Tracking|Refunding) .*", "".join(one.out for one in workers), re.M))
+
+
+async def test_200_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(place, migrated_dsn, psql):
+    with (place["folder"] / "agent.py").open("a") as file:
+        file.write(OTHER_TASK)
+    orders, waits = range(200), "SELECT job_id || ' ' || name FROM rota.steps WHERE type = 'wait'"
+
+    async def start(text):
+        job = await app.enqueue("conversation")
+        for message in (text, "bye"):
+            await app.send(job, "message", message)
+        return job
+
+    async with rota.App(dsn=migrated_dsn) as app:
+        jobs = [await start(f"refund {order}") for order in orders]
+        with running([*ROTA, "worker"], name="first", **place) as first:
+            until(
+                lambda: len(psql(migrated_dsn, waits).splitlines()) == len(orders), "all agents wait for their approval"
+            )
+            assert await app.result(await app.enqueue("ping"), timeout_s=WAIT_S) == "pong"
+            await app.result(await start("hello"), timeout_s=WAIT_S)
+            first.signal(signal.SIGKILL)
+            assert first.status() == -signal.SIGKILL
+        # This saves the wait for the default lease.
+        psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
+        for wait in psql(migrated_dsn, waits).splitlines():
+            await app.signal(*wait.split(), True)
+        with running([*ROTA, "worker"], name="second", **place) as second:
+            for job in jobs:
+                await app.result(job, timeout_s=WAIT_S)
+        for order, job in zip(orders, jobs, strict=True):
+            said = [f"refund {order}", *CHECKING, f"Refund order {order}?", "Approved", f"Order {order} is refunded."]
+            assert "".join([item.value["text"] async for item in app.stream(job)]) == "".join(said)
+
+    each = [f"Asking the model about 'refund {{}}' after {count} messages" for count in (1, 3, 5, 7)]
+    each += ["Finding order #{}", "Tracking order {}", "Finding order {}", "Refunding order {}"]
+    expected = [call.format(order) for order in orders for call in each]
+    assert calls_in(first, second) == sorted([*expected, "Asking the model about 'hello' after 1 messages"])
