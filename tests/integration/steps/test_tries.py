@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 
 import psycopg
 import pytest
@@ -110,3 +111,30 @@ async def test_the_transaction_of_a_loser_commits_only_if_it_is_complete(bench, 
 
     async with working(bench.app):
         assert await result_of(bench, (await bench.app.enqueue(flow)).id) == [0 if returns_early else 1]
+
+
+async def test_the_timeout_of_a_job_does_not_let_its_next_run_overtake_a_late_try(bench):
+    trail, abandoned = [], threading.Event()
+
+    def book(ctx, loop):
+        while not ctx.should_stop:
+            time.sleep(0.005)
+        loop.call_soon_threadsafe(time_out, ctx._host.timeout)
+        abandoned.wait(60)
+        time.sleep(1.5)
+        trail.append("book")
+
+    def time_out(timeout):
+        timeout.exceeded = True
+        timeout._timers._abandon()
+        abandoned.set()
+
+    @bench.app.job(timeout_s=3600, retry=rota.Fixed(0))
+    async def flow(ctx):
+        if not abandoned.is_set():
+            await ctx.step("book", book, ctx, asyncio.get_running_loop(), timeout_s=0.01)
+        await ctx.step("undo", trail.append, "undo")
+
+    async with working(bench.app):
+        await bench.ends((await bench.app.enqueue(flow)).id)
+        assert trail == ["book", "undo"]

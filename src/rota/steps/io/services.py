@@ -73,6 +73,10 @@ class StepServices(Protocol):
         """Calls a function, which must not raise, in a thread with the caller's context variables."""
         ...
 
+    def hold_job_until(self, ended: Future[None]) -> None:
+        """Keeps the job from running again before a thread's function has returned, even after the job's timeout."""
+        ...
+
     def with_cleanup(self, function: Callable[[], Any]) -> Callable[[], Any]:
         """Adds what a framework needs around a function that runs in a new thread."""
         ...

@@ -231,16 +231,16 @@ class StepTry(Struct):
         left = [ended for ended, awaited in self.current._delegated.copy().items() if awaited.cancelled()]
         if not left or self.services.must_stop():
             return []
-        self._ask_to_stop(reason)
         for ended in left:
             self.threads.add(ended, self.place)
+        self._ask_to_stop(reason)
         return left
 
     def _ask_to_stop(self, reason: str) -> None:
         with self.branches.scheduler.lock:
             was_asked, self.current._must_stop = self.current._must_stop, True
         if not was_asked:
-            self.threads.report_wait(self.place, reason)
+            self.threads.begin_wait(self.place, reason)
 
     def _in_own_thread(self) -> Any:
         """Calls a plain function with a timeout, for a caller that blocks."""

@@ -1,7 +1,7 @@
 """Limits the threads of a run's plain step functions, and waits for those that must stop.
 
 A thread cannot be interrupted. If its try times out or is cancelled, the run starts no step and does not end until the
-function has returned. That wait is not progress, so the job stalls or times out if the function never returns.
+function has returned. That wait is not progress, so the job stalls if the function never returns.
 """
 
 import asyncio
@@ -107,7 +107,7 @@ class StepThreads:
         self._busy.pop(ended, None)
         self._branches.threads.discard(ended)
 
-    def report_wait(self, call: Call, reason: str) -> None:
+    def begin_wait(self, call: Call, reason: str) -> None:
         """Logs that the job waits for the thread of a step, and gives that thread a whole lease to stop."""
         if not self._services.must_stop():
             job = self._services.job
@@ -115,6 +115,8 @@ class StepThreads:
                 "job waits for a step to stop", job_id=str(job.id), kind=job.kind, step=call.name, reason=reason
             )
             self._services.progressed()
+            for ended in [ended for ended, owner in self._busy.copy().items() if owner is call]:
+                self._services.hold_job_until(ended)
 
     async def wait_for_cancelled(self, *, blocking: bool) -> None:
         """Waits for the functions whose calls the handler has cancelled, even if their tasks have yet to notice."""

@@ -85,6 +85,7 @@ class WorkerSteps(HostedSteps):
         self._shared = shared
         self._loop = loop
         self._unwritten = 0
+        self._stopping: list[concurrent.futures.Future[None]] = []
 
     async def load(self, *, blocking: bool) -> StoredSteps:
         """Returns the job's stored steps, and if several joins have finished, their jobs."""
@@ -166,6 +167,14 @@ class WorkerSteps(HostedSteps):
         future.add_done_callback(self._thread_ended)
         return future
 
+    def hold_job_until(self, ended: concurrent.futures.Future[None]) -> None:
+        """Treats the thread like that of a plain handler: if it outlasts the lease, the process must exit."""
+        if asyncio._get_running_loop() is self._loop:
+            self._stopping.append(ended)
+            self.threads += 1
+            self._shared.leases.mark_in_thread(self._held)
+            asyncio.wrap_future(ended).add_done_callback(self._thread_ended)
+
     def _thread_ended(self, _future: asyncio.Future[Any]) -> None:
         self.threads -= 1
         self._held.in_thread = self.threads > 0
@@ -174,10 +183,12 @@ class WorkerSteps(HostedSteps):
         """Waits for what a stopped handler has left behind, so that its completion comes after its last record.
 
         A thread that has outlasted the try's timeout is abandoned, because a timeout must affect only its own job.
+        That excludes those of `hold_job_until`, whose effects the next run may undo.
         """
         run, give_up_at = self.host, None
         while True:
-            if self.threads and not (run.timeout is not None and run.timeout.exceeded):
+            has_timed_out = run.timeout is not None and run.timeout.exceeded
+            if (self.threads and not has_timed_out) or not all(ended.done() for ended in self._stopping):
                 give_up_at = None
             else:
                 give_up_at = give_up_at or min(lease_clock() + LAST_WRITES_S, self._held.deadline - 1)

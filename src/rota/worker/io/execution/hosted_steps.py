@@ -64,6 +64,9 @@ class HostedSteps:
         pool.shutdown(wait=False)
         return future
 
+    def hold_job_until(self, ended: Future[None]) -> None:
+        """Does nothing: a child process is killed with its threads."""
+
     def with_cleanup(self, function: Callable[[], Any]) -> Callable[[], Any]:
         """Adds what a framework does around a plain handler, such as closing the thread's old connections."""
         around = getattr(self.host.handler.function, AROUND, None)
