@@ -112,7 +112,7 @@ async def deployed(server: Server, setup: Setup, kind: str, jobs: int, size: int
         async def all_ready() -> bool:
             return all(log.with_suffix(".ready").exists() for log in deployment.workers)
 
-        version = "older" if setup.source else setup.system.program
+        version = setup.source.parent.name if setup.source else setup.system.program
         template = await server.template(f"{version}_{setup.style}_{kind}_{jobs}_{size}", base="template0", fill=fill)
         deployment.database = await server.fresh(template)
         for number in range(setup.workers):

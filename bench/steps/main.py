@@ -17,7 +17,7 @@ from bench.server import private_server
 from bench.steps import plan
 from bench.steps.plan import WORKLOADS, Case
 from bench.steps.systems import PEERS, ROTA, install_peers
-from bench.upgrade.deployment import extract_release
+from bench.upgrade.deployment import RELEASES, extract_release
 
 BEFORE_STEPS: Final = "2d4f5672c7ad724005766c4cd7e66a98a918b4ff"
 """The last commit without steps."""
@@ -74,10 +74,10 @@ def main(args: Sequence[str]) -> int:
     sizes = plan.QUICK if options.quick else plan.Sizes()
     load = BackgroundLoad(limit=BACKGROUND_LOAD_MAX, patience_s=0.0 if options.quick else 10.0, patience_left_s=60.0)
     with private_server(None) as server:
-        older = server.folder / "older"
+        older, release = server.folder / "older", server.folder / "release"
         cases = [
             case
-            for case in plan.cases(server, sizes, older / "src")
+            for case in plan.cases(server, sizes, older / "src", release / "src")
             if case.workload in options.workloads and case.system.program in options.systems
         ]
         try:
@@ -87,6 +87,8 @@ def main(args: Sequence[str]) -> int:
                 install_peers()
             if any(case.workload == "plain" for case in cases):
                 extract_release(older, options.older)
+            if any(case.workload == "release" for case in cases):
+                extract_release(release, RELEASES["0.2.0"])
         except (NotInstalled, NotMeasured) as error:
             print(error, file=sys.stderr)
             return 1

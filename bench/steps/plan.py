@@ -13,6 +13,7 @@ from bench.steps.systems import ABSURD, DBOS, ROTA, Setup, System
 
 WORKLOADS: Final = (
     "throughput", "signal", "message", "stream", "length", "children", "semaphore", "loop", "sleeping", "plain",
+    "release",
 )  # fmt: skip
 FLAT: Final = 1.25
 """A cost counts as flat if it grows by less than this factor at ten times the size."""
@@ -85,8 +86,8 @@ class Case:
     once: bool = False
 
 
-def cases(server: Server, sizes: Sizes, older: Path) -> Iterator[Case]:
-    """Yields all measurements. `older` is the source of the Rota that jobs without steps are compared with."""
+def cases(server: Server, sizes: Sizes, older: Path, release: Path) -> Iterator[Case]:
+    """Yields all measurements. `older` and `release` are the sources of the baselines of `plain` and `release`."""
     for name, (setup, jobs) in DRAINS.items():
         measure = partial(workloads.throughput, server, setup, round(jobs * sizes.share))
         yield Case("throughput", name, setup.system, measure)
@@ -114,12 +115,41 @@ def cases(server: Server, sizes: Sizes, older: Path) -> Iterator[Case]:
         setup = Setup(ROTA, concurrency=limit)
         for name, each in ((kind, setup), (f"{kind}_older", replace(setup, source=older))):
             yield Case("plain", name, ROTA, partial(workloads.plain, server, each, kind, round(jobs * sizes.share)))
+    yield from _release_cases(server, sizes, release)
     yield Case("sleeping", "rota", ROTA, partial(workloads.sleeping, wide, sizes.sleepers, sizes.idle_s), once=True)
+
+
+def _release_cases(server: Server, sizes: Sizes, release: Path) -> Iterator[Case]:
+    drains = {name: drain for name, drain in DRAINS.items() if drain[0].system == ROTA}
+    compared = {
+        **{name: (workloads.throughput, setup, [round(jobs * sizes.share)]) for name, (setup, jobs) in drains.items()},
+        "signal": (workloads.signal, WAITERS["rota"], [sizes.signals, 0.1]),
+        "length": (workloads.length, SERIAL[0], [3, 10 * sizes.steps]),
+        "children": (workloads.children, Setup(ROTA, concurrency=1000), [sizes.children]),
+    }
+    for name, (workload, setup, args) in compared.items():
+        for suffix, source in (("", None), ("_before", release)):
+            yield Case("release", name + suffix, ROTA, partial(workload, server, replace(setup, source=source), *args))
+
+
+def _release_lines() -> Iterator[Line]:
+    for name, label, figure, unit in (
+        ("rota", "steps, 2 × 100 coroutines", "rate", "/s"),
+        ("rota_default", "steps, 1 × 10 coroutines", "rate", "/s"),
+        ("rota_thread", "steps, 1 × 10 plain functions", "rate", "/s"),
+        ("signal", "signal to handler, p50", "p50", "ms"),
+        ("length", "a step of a long job", "cost", "µs"),
+        ("children", "a child", "cost", "µs"),
+    ):
+        keys = f"release.{name}.{figure}", f"release.{name}_before.{figure}"
+        target = Target(f"{label} / 0.2.0", 1, below=figure != "rate")
+        yield Line("release", f"{label} : 0.2.0", *keys, unit, 2 if unit == "ms" else 0, target)
 
 
 def lines(sizes: Sizes) -> Iterator[Line]:
     """Yields the lines of the report. The keys with `best` stand for the best setup of any peer."""
     yield from _throughput_lines()
+    yield from _release_lines()
     yield from _signal_lines()
     yield from _message_and_stream_lines()
     for setup in SERIAL:
@@ -136,7 +166,8 @@ def lines(sizes: Sizes) -> Iterator[Line]:
     yield Line("semaphore", f"transactions for {label}", f"{many}.transactions", f"{few}.transactions", "", 1, target)
     yield Line("semaphore", f"time for {label}", f"{many}.cost", f"{few}.cost", "ms", 1)
     label = f"a turn of {10 * sizes.steps:,} : of {sizes.steps:,}"
-    yield Line("loop", label, "loop.long.cost", "loop.short.cost", "ms", 1)
+    target = Target("cost per turn, long / short loop", 2, below=True)
+    yield Line("loop", label, "loop.long.cost", "loop.short.cost", "ms", 1, target)
     for part in ("worker", "database"):
         label = f"{part}'s CPU with {sizes.sleepers:,} sleeping jobs : with one"
         target = Target(f"idle {part}'s CPU, many sleeping jobs / one", FLAT, below=True)

@@ -87,11 +87,11 @@ async def semaphore(server: Server, setup: Setup, count: int) -> Figures:
 
 
 async def loop(server: Server, setup: Setup, turns: int) -> Figures:
-    """Runs a loop that is suspended in each turn."""
+    """Runs a loop that sleeps in each turn."""
     async with deployed(server, setup, "looper", 1, turns) as deployment:
         (duration_s,) = records.durations_s(await deployment.finish(1, turns, stored=turns))
-        if (runs := await deployment.count("SELECT lease_epoch FROM rota.ended_jobs")) <= turns:
-            raise NotMeasured(f"{turns:,} turns took only {runs:,} runs")
+        if (sleeps := await deployment.count("SELECT count(*) FROM rota.steps WHERE type = 'sleep'")) != turns:
+            raise NotMeasured(f"{turns:,} turns stored {sleeps:,} sleeps")
     return {"cost": 1000 * duration_s / (turns - 1)}
 
 

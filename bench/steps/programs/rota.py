@@ -1,8 +1,8 @@
-"""Rota, with further jobs that the peers do not run. The workload `plain` also imports it with an older Rota.
+"""Rota, with further jobs that the peers do not run. Some workloads also import it with an older Rota.
 
 - `parent` spawns `size` children and joins them. The children record the steps 1 to `size`.
 - `bounded_parent` spawns and joins each of them in a branch of its own, behind a semaphore.
-- `looper` runs `size` steps, and is suspended after each.
+- `looper` runs `size` steps, and sleeps after each.
 - `sleeper` sleeps.
 - `plain` and `plain_alone` have no steps. The second commits each job separately.
 """
@@ -21,7 +21,7 @@ from rota.io.postgres import migrate
 
 CHILDREN_AT_ONCE: Final = 10
 TURN_S: Final = 1e-6
-"""This sleep suspends the job and is over at once, so that no turn waits for the worker's next poll."""
+"""This sleep makes the job wait and is over at once, so that no turn waits for the worker's next poll."""
 
 app = rota.App(settings=rota.Settings(dsn=job.ADDRESS, log_level="warning"))
 
