@@ -19,8 +19,9 @@ HOLD_S: Final = 60.0
 BRIEF_HOLD_S: Final = 2.0
 """The same at a join, whose jobs may need its share of a global limit, and in a test, which runs one job at a time."""
 LINGER_CALLS: Final = 100
+"""After this many outcomes, a replay costs more than the next turn of a conversation."""
 LINGER_S: Final = 5.0
-"""A run that has made `LINGER_CALLS` stays for this long in total, because a replay costs more than its next turn."""
+"""For how long such a run keeps waiting in memory, from its first wait. A pause of its tenant takes that long."""
 _REPLAYS_MAX: Final = 8
 
 
@@ -59,6 +60,11 @@ class Evict(Struct, frozen=True):
 def patience_s(replays: int) -> float:
     """Returns the time that an idle run gets for its work outside steps, whatever else needs its place."""
     return 4.0 ** min(replays, _REPLAYS_MAX)
+
+
+def quiet_needed_s(guessed_s: float, replays: int) -> float:
+    """Returns when a run is suspended, given how long its work seems worth waiting for. Only 0 is certain."""
+    return max(guessed_s, patience_s(replays)) if guessed_s and replays else guessed_s
 
 
 def patience_in_test_s(report: Idle) -> float:

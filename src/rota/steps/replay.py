@@ -100,6 +100,11 @@ class Replay:
         return self.turns.is_replaying
 
     @cached_property
+    def last_epoch(self) -> int:
+        """The latest earlier run that has written a step."""
+        return max([step.epoch or 0 for step in self.stored.values()], default=0)
+
+    @cached_property
     def longest_run_s(self) -> float:
         """The longest time between two writes of one earlier run."""
         times: dict[int | None, list[datetime]] = {}

@@ -14,6 +14,8 @@ THREADS_MAX: Final = 20
 """The same for the runs that keep a thread or a child process."""
 SLOT_WAIT_S: Final = 5.0
 """How long a run waits for a slot before it returns to the queue. It may hold a lock that the running jobs need."""
+ROOM_WAIT_S: Final = 0.5
+"""How long a run beyond those numbers keeps the last slot. The runs that have had their time make room meanwhile."""
 STOPPING_S: Final = 2.0
 """How long a run may be idle in a worker that takes no new work."""
 
@@ -24,6 +26,7 @@ class Situation(Struct, kw_only=True):
     Attributes:
         is_overdue: Whether it would have stalled or timed out by now. Healthy work outside steps has ended then.
         is_in_the_way: Whether another job needs something that it holds.
+        lacks_room: Whether it keeps its slot, because too many runs are without one.
         is_stopping: Whether the worker takes no new work.
         is_suspect: Whether it has one of the few places for the jobs of a crashed worker.
         in_test: Whether a test waits for it.
@@ -32,6 +35,7 @@ class Situation(Struct, kw_only=True):
     idle_s: float
     is_overdue: bool = False
     is_in_the_way: bool = False
+    lacks_room: bool = False
     is_stopping: bool = False
     is_suspect: bool = False
     in_test: bool = False
@@ -47,7 +51,8 @@ def eviction_of(report: Idle, run: Situation, random: Random) -> Evict | None:
         return Evict(None) if run.idle_s >= idle.patience_in_test_s(report) else None
     if run.is_suspect or (run.is_stopping and run.idle_s >= STOPPING_S):
         return Evict(0.0)
-    if run.idle_s >= report.patience_s and (run.is_in_the_way or (run.is_overdue and not report.has_timers)):
+    patience_s = ROOM_WAIT_S if run.lacks_room and not report.has_timers else report.patience_s
+    if run.idle_s >= patience_s and (run.is_in_the_way or (run.is_overdue and not report.has_timers)):
         return Evict(idle.replay_in_s(report.replays, idle_s=run.idle_s, random=random))
     return None
 

@@ -149,25 +149,29 @@ async def test_the_runs_in_memory_are_bounded(bench, shape, monkeypatch):
         await approve(bench, jobs)
 
 
-@pytest.mark.parametrize("in_background", [False, True])
-async def test_work_outside_steps_ends_although_a_suspension_has_cut_it_short(bench, in_background, monkeypatch):
-    monkeypatch.setattr(eviction, "COROUTINES_MAX", 10 * in_background)
+@pytest.mark.parametrize("cause", ["a limit", "a background task", "an event"])
+async def test_work_outside_steps_ends_although_a_suspension_has_cut_it_short(bench, cause, monkeypatch):
     monkeypatch.setattr(idle, "replay_in_s", lambda *_, **__: 0.1)
 
-    @bench.app.job(limit=1, max_tries=1)
-    async def flow(ctx):
+    @bench.app.job(fleet_limit=1 if cause == "a limit" else None, max_tries=1)
+    async def flow(ctx, is_other: bool):
         async def ask():
-            await asyncio.sleep(3600 if ctx.job.lease.epoch == 1 else 2)
+            await (event.wait() if cause == "an event" else asyncio.sleep(work_s))
             await ctx.step("ask", bench.app.signal, ctx.job.id, "go", "yes")
 
-        task = asyncio.create_task(ask())
+        if is_other:
+            return None
+        work_s, event = 3600 if ctx.job.lease.epoch == 1 else 2, asyncio.Event()
+        task, timer = asyncio.create_task(ask()), asyncio.get_running_loop().call_later(work_s, event.set)
         try:
-            return await ctx.wait("go") if in_background else (await asyncio.gather(ctx.wait("go"), task))[0]
+            return (await asyncio.gather(ctx.wait("go"), *([] if cause == "a background task" else [task])))[0]
         finally:
             task.cancel()
+            timer.cancel()
 
     async with working(bench.app):
-        assert await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S) == "yes"
+        job, _ = await bench.app.enqueue(flow, False), await bench.app.enqueue(flow, True)
+        assert await bench.app.result(job, timeout_s=WAIT_S) == "yes"
 
 
 async def test_a_run_without_a_slot_releases_the_lock_that_the_running_job_needs(bench, monkeypatch):

@@ -113,8 +113,6 @@ class Branches:
             call.stored = replay.find(call.name, call.type)
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
             replay.turns.begin(call.name)
-            epoch = self._services.job.lease.epoch if call.stored is None else call.stored.epoch or 0
-            self.scheduler.last_epoch = max(self.scheduler.last_epoch, epoch)
         self.logs.called(call.name, call.stored)
 
     def leave(self, call: Call) -> None:
@@ -286,10 +284,12 @@ class Branches:
         self._suspension = self._replay.suspension()
         if eviction is not None:
             self._suspension = structs.replace(self._suspension, replay_in_s=eviction.replay_in_s)
+        is_forced = eviction is not None and scheduler.idler is not None and scheduler.idler.report is not None
+        if is_forced:
             self._services.ask_threads_to_stop()
         if task is not None:
             self._cancellations = task.cancelling()
-            if all(call.task is not task for call in parked) and (eviction or any(call.task for call in parked)):
+            if all(call.task is not task for call in parked) and (is_forced or any(call.task for call in parked)):
                 self._has_cancelled = True
                 _cancel(task)
         for call in parked:

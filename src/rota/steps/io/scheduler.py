@@ -15,12 +15,12 @@ from typing import Any, Final
 from rota.errors import StepError
 from rota.queue.steps import StepType
 from rota.steps import idle
-from rota.steps.idle import Evict, Idle
+from rota.steps.idle import Evict
 from rota.steps.io.call import Call
-from rota.steps.io.idler import Idler
+from rota.steps.io.idler import POLL_S, Idler
 from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
-from rota.steps.io.task_activity import Activity, task_activity
+from rota.steps.io.task_activity import UNCERTAIN_S, Activity, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_patience_s
 from rota.steps.io.timeouts import SleepFor, Timeouts
 from rota.steps.replay import RUN_AGAIN, Replay
@@ -33,10 +33,6 @@ THREAD_PAUSE_S: Final = 0.002
 """The same for threads, in seconds."""
 THREADS_IDLE_S: Final = 0.05
 """How long threads must look idle. One that has been woken looks idle until it gets the interpreter's lock."""
-POLL_S: Final = 0.05
-"""How often a run with parked calls checks what nothing notifies it of."""
-POLL_S_MAX: Final = 5.0
-"""The same once it has been idle for long."""
 
 
 class Scheduler:
@@ -56,8 +52,7 @@ class Scheduler:
         calls: The calls in progress, by name.
         parked: Those that wait for their turn or for an event.
         ending: The parked calls that need the run to end, whatever else the handler is doing.
-        idler: Set once the run has been idle.
-        last_epoch: The latest run that has stored one of the steps so far.
+        idler: Set once all calls have been parked.
     """
 
     def __init__(
@@ -65,11 +60,9 @@ class Scheduler:
         threads: Collection[object], is_in_transaction: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.idler: Idler | None = None
-        self.last_epoch = 0
         self._step_threads = threads
         self._is_in_transaction = is_in_transaction
-        self._received = 0
-        self._parked_since = self._lingers_until = math.inf
+        self._has_new_outcome = False
         self._poll_at = 0.0
         self.replay: Replay | None = None
         self.timeouts: Timeouts | None = None
@@ -91,7 +84,7 @@ class Scheduler:
         """A value of `_changes`, and when it was first noticed."""
         self._ticks: dict[asyncio.AbstractEventLoop, asyncio.Handle] = {}
         self._recheck_at = math.inf
-        self._idle_since = math.inf
+        self._threads_idle_since = math.inf
 
     def is_branch(self, call: Call) -> bool:
         """Returns whether a call was made in another task or thread than the handler's."""
@@ -100,6 +93,8 @@ class Scheduler:
     def add(self, call: Call) -> None:
         """Records that a call has begun."""
         self.calls[call.name] = call
+        if self.idler is not None:
+            self.idler.since = math.inf
         self._changes += 1
         if call.task is None:
             if call.thread != self._thread:
@@ -111,12 +106,11 @@ class Scheduler:
     def remove(self, call: Call) -> None:
         """Records that a call returns or raises."""
         del self.calls[call.name]
-        self._received += 1
-        self._parked_since = math.inf
-        if self.idler is not None and call.is_received:
-            self.idler.resume(after_event=False)
         if call.is_received:
             self.turns.receive(call.name)
+            self._has_new_outcome |= call.stored is None or call.stored.turn is None
+            if self.idler is not None:
+                self.idler.resume(after_event=False)
         else:
             self.turns.drop(call.name)
         self._changed()
@@ -195,10 +189,7 @@ class Scheduler:
         return self.idler is not None and self.idler.is_watched
 
     def _poll_s(self, now: float) -> float:
-        if not self._is_watched():
-            return POLL_S
-        due_in_s = min([call.due_at - now for call in self.parked.values()], default=POLL_S)
-        return min(max(POLL_S, (now - self._parked_since) / 4), POLL_S_MAX, max(due_in_s, THREAD_PAUSE_S))
+        return POLL_S if self.idler is None else self.idler.poll_s(now)
 
     def _on_reply(self) -> None:
         """Lets the waiting calls ask the store, because the worker has seen an event or is evicting the run."""
@@ -210,7 +201,7 @@ class Scheduler:
 
     def _quiet_s(self, now: float) -> float:
         if self._seen[0] != self._changes:
-            self._seen, self._idle_since = (self._changes, now), math.inf
+            self._seen, self._threads_idle_since = (self._changes, now), math.inf
         return now - self._seen[1]
 
     def _decide(self, now: float) -> None:
@@ -231,98 +222,65 @@ class Scheduler:
         """With all calls parked, acts if the handler cannot continue by itself. Returns whether it has acted."""
         if any(call.is_waking for call in self.parked.values()):
             return False
-        quiet_s, activity = self._quiet_s(now), self._activity(now)
+        quiet_s, activity = max(self._quiet_s(now), UNCERTAIN_S), self._activity(now)
         if activity.patience_s < math.inf and self._update_timeouts(activity, suspends=False):
             return True
+        idler = self.idler = self.idler or Idler(
+            self._services, self.lock, self.parked, self._step_threads, self._is_in_transaction, self._on_reply
+        )
         if self.ending:
             # A run that is still idle here was refused a slot.
-            self._suspend(None if self.idler is None or self.idler.report is None else Evict(0.0))
+            self._suspend(None if idler.report is None else Evict(0.0))
             return True
-        self._parked_since = min(self._parked_since, now)
+        idler.since, idler.replays = min(idler.since, now), self._replays()
         if first is not None:
-            return self._check_replay(first, activity, now, is_quiet=quiet_s >= activity.patience_s)
-        if not activity.patience_s or quiet_s >= max(activity.patience_s, idle.patience_s(self._replays())):
-            return self._end_run(activity, now)
-        if (eviction := self._stay(activity, now)) is not None:
+            return self._check_replay(idler, first, activity, now, is_quiet=quiet_s >= activity.patience_s)
+        if quiet_s >= idle.quiet_needed_s(activity.patience_s, idler.replays):
+            return self._end_run(idler, activity, now)
+        if (eviction := idler.stay(activity, now)) is not None:
             self._suspend(eviction)
         return eviction is not None
 
-    def _end_run(self, activity: Activity, now: float) -> bool:
+    def _replays(self) -> int:
+        is_new = self._has_new_outcome or any(call.stored is None for call in self.parked.values())
+        if is_new or self.replay is None or self._services.runs_alone:
+            return 0
+        return self._services.job.lease.epoch - self.replay.last_epoch
+
+    def _end_run(self, idler: Idler, activity: Activity, now: float) -> bool:
         """Suspends a run that seems to have nothing to do, unless it is likely to continue soon."""
-        calls, eviction = self.parked.values(), None
-        due_in_s, at_join = min(call.due_at for call in calls) - now, any(c.type is StepType.JOIN for c in calls)
+        calls = self.parked.values()
         if self.timeouts is not None and (timers := self.timeouts.without_sleep(activity.timers)):
             timer_s = min(timer.left_s for timer in timers)
-            if timer_s <= self._services.hold_s(at_join=at_join) and timer_s < due_in_s:
+            hold_s = self._services.hold_s(at_join=any(call.type is StepType.JOIN for call in calls))
+            if timer_s <= hold_s and timer_s < min(call.due_at for call in calls) - now:
                 self._services.progressed()
-                if (eviction := self._stay(activity, now)) is None:
+                if (eviction := idler.stay(activity, now)) is None:
                     return False
-                if now - self._parked_since >= idle.HOLD_S:
+                if now - idler.since >= idle.HOLD_S:
                     # The handler keeps renewing the timeout, as a ticker does. Each tick would become a step.
                     self._suspend(eviction)
                     return True
-        elif not activity.patience_s and self._lingers(now) and self._stay(activity, now, lingers=True) is None:
+        elif self.turns.received >= idle.LINGER_CALLS and idler.linger(activity, now):
             return False
         if not self._update_timeouts(activity, suspends=True):
-            if activity.patience_s:
-                eviction = self._start_idler().evict(self._replays(), idle_s=now - self._parked_since)
-            self._suspend(eviction)
+            self._suspend(idler.evict(now) if activity.patience_s else None)
         return True
 
-    def _lingers(self, now: float) -> bool:
-        """Returns whether a long run should wait in memory, for a short sleep or the next turn of a conversation."""
-        if self._received < idle.LINGER_CALLS or self.timeouts is not None or self._step_threads:
-            return False
-        self._lingers_until, calls = min(self._lingers_until, now + idle.LINGER_S), self.parked.values()
-        return (
-            now < self._lingers_until
-            and all(call.type is not StepType.STEP for call in calls)
-            and any(
-                call.type in (StepType.WAIT, StepType.RECEIVE) or call.due_at < self._lingers_until for call in calls
-            )
-            and self._services.may_linger()
-            and not self._is_in_transaction()
-        )
-
-    def _stay(self, activity: Activity, now: float, *, lingers: bool = False, must_stay: bool = False) -> Evict | None:
-        """Keeps the run in memory, and reports when it is idle. Returns its eviction if it must be suspended."""
-        idler, idle_s, calls = self._start_idler(), now - self._parked_since, self.parked.values()
-        if self._step_threads or activity.runs_command:
-            self._parked_since = now
-            idler.resume(after_event=False)
-            return None
-        if not lingers and idler.report is None and idle_s < idle.IDLE_AFTER_S < self._services.time_left_s() / 4:
-            return None
-        patience_s = 0.0 if lingers else idle.patience_s(self._replays())
-        if any(timer.left_s <= idle.HOLD_S for timer in activity.timers):
-            patience_s = max(patience_s, idle.HOLD_S)
-        report = Idle(
-            tuple(sorted(call.name for call in calls if call.recheck_at < math.inf)), self._replays(), patience_s,
-            has_timers=bool(activity.timers), has_threads=any(call.blocking for call in calls),
-            must_stay=must_stay or self._is_in_transaction(),
-        )  # fmt: skip
-        idler.stay(report, idle_s=idle_s)
-        return idler.eviction
-
-    def _start_idler(self) -> Idler:
-        self.idler = self.idler or Idler(self._services, self.lock, self._on_reply)
-        return self.idler
-
-    def _replays(self) -> int:
-        return 0 if self._services.runs_alone else self._services.job.lease.epoch - self.last_epoch
-
-    def _check_replay(self, first: Call, activity: Activity, now: float, *, is_quiet: bool) -> bool:
+    def _check_replay(self, idler: Idler, first: Call, activity: Activity, now: float, *, is_quiet: bool) -> bool:
         """Gives a handler that may be working more time than any earlier run has taken, before the replay goes on."""
-        if not is_quiet:
-            assert self.replay is not None, "a parked call has begun"
-            if now - self._parked_since < idle.replay_patience_s(self.replay.longest_run_s):
-                self._stay(activity, now, must_stay=True)
-                return False
-            if not first.is_ready and not activity.timers:
-                # It may be a timeout that Rota cannot see. If it never fires, the job stalls.
-                self._start_idler().resume(after_event=False)
-                return False
-        return self._continue_replay(first, activity)
+        assert self.replay is not None, "a parked call has begun"
+        if now - idler.since < idle.replay_patience_s(self.replay.longest_run_s):
+            if is_quiet and self._continue_replay(first, activity):
+                return True
+            idler.stay(activity, now, must_stay=True)
+            return False
+        if first.is_ready or is_quiet or activity.timers:
+            return self._continue_replay(first, Activity() if first.is_ready else activity)
+        # It may be cancelled by a timeout that Rota cannot see. If that never fires, the job stalls.
+        idler.resume(after_event=False)
+        idler.since = -math.inf
+        return False
 
     def _update_timeouts(self, activity: Activity, *, suspends: bool) -> bool:
         if self.timeouts is None:
@@ -366,8 +324,8 @@ class Scheduler:
         parked_threads = {call.thread for call in calls}
         if self._threads or threads.keys() - parked_threads:
             patience_s = thread_patience_s(threads, ignored=parked_threads)
-            self._idle_since = math.inf if patience_s == math.inf else min(self._idle_since, now)
-            is_settled = now - self._idle_since >= THREADS_IDLE_S
+            self._threads_idle_since = math.inf if patience_s == math.inf else min(self._threads_idle_since, now)
+            is_settled = now - self._threads_idle_since >= THREADS_IDLE_S
             activity.patience_s = max(activity.patience_s, patience_s if is_settled else math.inf)
         return activity
 

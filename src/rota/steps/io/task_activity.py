@@ -15,6 +15,8 @@ from typing import Any, Final, NamedTuple, cast
 
 from rota.io import private_api
 
+UNCERTAIN_S: Final = 1e-9
+"""The patience for a branch that seems to wait for another, although something outside the handler could wake it."""
 BACKGROUND_S: Final = 1.0
 """How long a suspension waits for a task that nothing awaits and that has called no step, such as a heartbeat."""
 BESIDE_HANDLER_S: Final = 30.0
@@ -77,7 +79,7 @@ class Activity:
     """What a handler is doing outside steps.
 
     Attributes:
-        patience_s: How long to wait for it. Zero means that it is idle, and infinity that it is working.
+        patience_s: How long to wait for it. Zero means that it does nothing, and infinity that it may be working.
         timers: The timeouts around its waiting.
         awaits_branch: Whether a task waits for a lock, event or queue of the handler.
         runs_command: Whether a task waits for an exec server or a runner, which is work like a step.
@@ -160,7 +162,9 @@ def task_activity(
         activity.awaits_branch = True
         # Another job may release a lock, and a library may set an event. Only one that a branch has is the handler's.
         shared = {id(value) for chain in chains for value in _values(chain, attributes=True)}
-        activity.patience_s = max([activity.patience_s, *(s for one, s in primitives if id(one) not in shared)])
+        activity.patience_s = max(
+            activity.patience_s, *(UNCERTAIN_S if id(one) in shared else s for one, s in primitives)
+        )
     return activity
 
 

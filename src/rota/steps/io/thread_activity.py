@@ -9,7 +9,7 @@ from types import FrameType
 from typing import Final
 
 from rota.io import private_api
-from rota.steps.io.task_activity import BACKGROUND_S, is_internal
+from rota.steps.io.task_activity import BACKGROUND_S, UNCERTAIN_S, is_internal
 
 _WAITING: Final = frozenset({"threading", "queue", "concurrent.futures._base", "concurrent.futures.thread"})
 """A thread whose innermost frame is in one of these modules waits for another thread."""
@@ -32,17 +32,18 @@ def started_threads(handler: int) -> dict[int, float]:
 def thread_patience_s(threads: dict[int, float], *, ignored: Collection[int]) -> float:
     """Returns how long to wait for those of these threads that are working."""
     frames = sys._current_frames()
-    working = (ident for ident in threads if ident not in ignored and _is_working(frames.get(ident)))
-    return max((threads[ident] for ident in working), default=0.0)
+    return max((min(threads[one], _patience_s(frames.get(one))) for one in threads if one not in ignored), default=0.0)
 
 
-def _is_working(frame: FrameType | None) -> bool:
+def _patience_s(frame: FrameType | None) -> float:
     if frame is None or _module(frame) not in _WAITING:
-        return frame is not None
+        return 0.0 if frame is None else math.inf
     while frame is not None and _module(frame) in _WAITING:
         frame = frame.f_back
     # Rota waits in this way for a query or a command, and in a test for the event loop of a race.
-    return frame is not None and is_internal(_module(frame)) and frame.f_code.co_name != "run_on_new_loop"
+    if frame is None or frame.f_code.co_name == "run_on_new_loop":
+        return 0.0
+    return math.inf if is_internal(_module(frame)) else UNCERTAIN_S
 
 
 def _own_frames(thread: int) -> Iterator[FrameType]:

@@ -45,7 +45,11 @@ class _Entry:
     has_slot: bool = True
     blocks_a_job: bool = False
     """Whether a job may be waiting for its share of a global limit or a key limit."""
-    is_evicted: bool = False
+
+    @property
+    def most(self) -> int:
+        """How many such runs may stay without a slot."""
+        return eviction.THREADS_MAX if self.has_thread else eviction.COROUTINES_MAX
 
 
 class IdleRuns:
@@ -81,6 +85,8 @@ class IdleRuns:
         """The same by the job's id, as a notification has it."""
         self._without_slot = Counter[bool]()
         """How many runs have given up their slots, by `has_thread`."""
+        self._staying: dict[bool, set[Lease]] = {False: set(), True: set()}
+        """The runs that are not evicted, likewise."""
         self._unwatched: set[Lease] = set()
         self._changed = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
@@ -103,7 +109,8 @@ class IdleRuns:
             has_thread = run.in_thread or run.child is not None or request.has_threads
             entry = self._entries[lease] = self._latest[str(lease.job_id)] = _Entry(run, request, now, now, has_thread)
         self._answer(entry, None)
-        entry.reply, entry.is_evicted = reply, False
+        entry.reply = reply
+        self._staying[entry.has_thread].add(lease)
         self._keep_alive(entry)
         if isinstance(request, Resume):
             entry.resume, entry.since = request, now
@@ -122,6 +129,7 @@ class IdleRuns:
         if self._latest.get(key := str(lease.job_id)) is entry:
             del self._latest[key]
         self._without_slot[entry.has_thread] -= not entry.has_slot
+        self._staying[entry.has_thread].discard(lease)
         if entry.run.timeout is not None:
             entry.run.timeout.resume(restart=entry.resume is not None and entry.resume.after_event)
         self._answer(entry, None)
@@ -171,7 +179,7 @@ class IdleRuns:
     def _check_all(self) -> None:
         self._timer, now = None, lease_clock()
         for lease, entry in list(self._entries.items()):
-            if lease in self._entries and not entry.is_evicted:
+            if lease in self._staying[entry.has_thread]:
                 self._keep_alive(entry)
                 self._check(entry, now)
         self._check_later()
@@ -193,14 +201,10 @@ class IdleRuns:
                 self._evict(entry, Evict(0.0))
         elif evict := eviction.eviction_of(entry.report, self._situation(entry, now), self._random):
             self._evict(entry, evict)
-        elif entry.has_slot and self._has_room(entry):
+        elif entry.has_slot and self._without_slot[entry.has_thread] < entry.most:
             entry.has_slot = False
             self._without_slot[entry.has_thread] += 1
             self.to_planner(events.Ended({job.kind: 1}))
-
-    def _has_room(self, entry: _Entry) -> bool:
-        most = eviction.THREADS_MAX if entry.has_thread else eviction.COROUTINES_MAX
-        return self._without_slot[entry.has_thread] < most
 
     def _situation(self, entry: _Entry, now: float) -> eviction.Situation:
         run, slots, kind = entry.run, self.slots, entry.run.job.kind
@@ -213,8 +217,9 @@ class IdleRuns:
             or (run.timeout is not None and now - entry.since >= run.timeout.limit.timeout_s),
             is_in_the_way=entry.blocks_a_job
             or (lingers and bool(slots.kinds[kind].limits or run.job._key_stage or not slots.accepts(kind)))
-            or (entry.has_slot and not self._has_room(entry) and not slots.free(kind))
+            or (len(self._staying[entry.has_thread]) > entry.most and not (entry.has_slot and slots.free(kind)))
             or (any(one.is_held for one in list(run.borrowed or ())) and self._lacks_connections()),
+            lacks_room=entry.has_slot and self._without_slot[entry.has_thread] >= entry.most,
             is_stopping=not slots.open,
             is_suspect=run in self._suspects and bool(run.job.crashes),
             in_test=self.in_test,
@@ -222,7 +227,7 @@ class IdleRuns:
 
     def _evict(self, entry: _Entry, evict: Evict) -> None:
         """The timeout and the lease then bound a handler that does not end."""
-        entry.is_evicted = True
+        self._staying[entry.has_thread].discard(entry.run.job.lease)
         if entry.run.timeout is not None:
             entry.run.timeout.resume(restart=True)
         self._answer(entry, evict)
