@@ -6,6 +6,9 @@ import asyncpg
 import pytest
 
 import rota
+from rota.ids import Holder
+from rota.queue.io.store import Store
+from rota.queue.job import ClaimRequest
 from rota.testing import drain
 from tests.integration.steps.test_messages import bench, collect, connect
 from tests.integration.worker.test_worker import WAIT_S, working
@@ -66,27 +69,32 @@ async def test_a_message_that_misses_its_job_goes_to_the_next(bench, connect, ch
 
 
 @pytest.mark.parametrize("isolation", ["read_committed", "repeatable_read"])
-@pytest.mark.parametrize("follows", [False, True])
-async def test_a_job_that_ends_in_its_own_transaction_hands_over_in_order(bench, connect, chat, isolation, follows):
+async def test_a_sender_commits_while_the_job_ends_in_its_own_transaction(bench, connect, chat, isolation):
     own, other = await connect(), await connect()
-
-    async def finish(ctx):
-        async with own.transaction(isolation=isolation):
-            await ctx.finish_with(own)
-            await other.execute("COMMIT")
-        assert await other.fetchval("SELECT rota.demand()") == 1
-        if follows:
-            await other.execute(POST, "3")
 
     async def last(ctx):
         await other.execute("BEGIN")
         await other.execute(POST, "2")
-        await finish(ctx)
+        async with own.transaction(isolation=isolation):
+            await ctx.finish_with(own)
+            await other.execute("COMMIT")
 
     chat.last = last
     await other.execute(POST, "1")
     await drain(bench.app)
-    assert [value for values in chat.received for value in values] == ([1, 2, 3] if follows else [1, 2])
+    assert chat.received == [[1], [2]]
+
+
+async def test_a_handover_that_is_left_to_a_poll_asks_for_a_worker_and_is_not_overtaken(bench, connect, chat):
+    job, conn = await bench.app.enqueue("chat", dedupe=KEY), await connect()
+    await Store(await bench.app.database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
+    await conn.execute(POST, "1")
+    async with conn.transaction(isolation="repeatable_read"):
+        await conn.execute("SELECT rota.succeed($1, NULL, NULL)", [job.id])
+    assert tuple(await conn.fetchrow("SELECT rota.find('chat'), rota.demand()")) == (None, 1)
+    await conn.execute(POST, "2")
+    await drain(bench.app)
+    assert chat.received == [[1, 2]]
 
 
 async def test_the_loser_of_a_race_before_finish_with_hands_its_message_over(bench, connect, chat):
