@@ -5,10 +5,11 @@ Writes of one type share a statement, whichever jobs they belong to. Suspending 
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 import asyncpg
+import msgspec
 
 from rota.errors import JobNotFound, SignalRefused
 from rota.ids import Holder, JobId
@@ -45,6 +46,8 @@ WAIT_S_MAX: Final = 5000 * 365 * 86400.0
 
 LEASE_LOST: Final = Rejected()
 
+_SHORT_RESULT: Final = 2000
+"""A longer result is not worth escaping for add_steps.sql."""
 _EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPES: Final = {one.value: one for one in StepType}
 _STATES: Final = {one.value: one for one in StepState}
@@ -75,6 +78,37 @@ class SqlSteps:
         A step that has ended, or that has another type than the write, is returned unchanged. If this raises, some
         writes may be stored, and all can be repeated.
         """
+        common = [
+            one for one in writes
+            if type(one) is Succeeded and one.tries == 1 and len(one.result) <= _SHORT_RESULT
+            and one.xact is None and one.notes is None
+        ]  # fmt: skip
+        if common and len({(one.lease.job_id, one.name) for one in common}) == len(writes):
+            return await _write_or_reject(self._add, common, now)
+        return await self._write_by_type(writes, now)
+
+    async def _add(self, writes: Sequence[Succeeded], now: datetime | None) -> list[Step | Rejected]:
+        given = [
+            (str(one.lease.job_id), one.lease.epoch, one.name, one.number, one.ran_s, one.result, one.turn,
+             one.after_turn)
+            for one in writes
+        ]  # fmt: skip
+        text = msgspec.json.encode(sorted(given)).decode()
+        ((at, added),) = await self._sql.fetch("add_steps.sql", text, self._holder, now)
+        step, done = StepType.STEP, StepState.DONE
+        stored: list[Step | Rejected] = [
+            Step(name, step, done, number, result, 1, None, None, epoch, at - timedelta(0, ran_s), at, turn=turn,
+                 after_turn=after_turn)
+            for _, epoch, name, number, ran_s, result, turn, after_turn in given
+        ]  # fmt: skip
+        if len(added) < len(writes):
+            known = set(added)
+            left = [index for index, one in enumerate(given) if one[0] + one[2] not in known]
+            for index, other in zip(left, await self._write_by_type([writes[n] for n in left], now), strict=True):
+                stored[index] = other
+        return stored
+
+    async def _write_by_type(self, writes: Sequence[StepWrite], now: datetime | None) -> list[Step | Rejected]:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
         writers: tuple[tuple[Any, _Writer], ...] = (
             ((Succeeded, Failed), self._record),
