@@ -50,7 +50,7 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 for name in [name for name in os.environ if name == "DATABASE_URL" or name.startswith("PG")]:
     del os.environ[name]
 # Some tests run pytest on a project of their own, which would spend seconds on importing this plugin.
-os.environ["PYTEST_ADDOPTS"] = "-p no:schemathesis"
+os.environ["PYTEST_ADDOPTS"] = "-p no:schemathesis -p no:langsmith_plugin"
 # By default hypothesis fails a test whose examples are slow to generate or run, which depends on the machine's load.
 # It would also draw other examples in each run.
 hypothesis.settings.register_profile(

@@ -10,6 +10,7 @@ LONG: Final = (
     "faults/test_worker_faults.py",
     "faults/test_fleet.py",
     "deploy/test_image.py",
+    "integration/examples/test_chat_agent.py",
     "integration/project/test_guides.py",
     "faults/test_gateway_replicas.py",
     "integration/project/test_bench.py",

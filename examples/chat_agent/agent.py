@@ -12,6 +12,7 @@ jobs = rota.App()
 agent = Agent(model, deps_type=int, instructions="Check an order and its parcel before you refund it.")
 
 IDLE = timedelta(hours=1)
+TURNS_KEPT = 20
 
 
 @jobs.task(retry=rota.Fixed(1))
@@ -23,7 +24,13 @@ async def conversation(turn: int = 1, history: list[ModelMessage] | None = None)
         return None
     ctx.emit({"type": "user", "text": text})
     result = await agent.run(text, message_history=history, deps=turn, capabilities=[Durable(f"turn-{turn}")])
-    return rota.Again(payload={"turn": turn + 1, "history": result.all_messages()})
+    return rota.Again(payload={"turn": turn + 1, "history": recent(result.all_messages())})
+
+
+def recent(history: list[ModelMessage]) -> list[ModelMessage]:
+    """Returns the last turns, so that a turn's cost does not grow with the conversation. Each turn is one agent run."""
+    runs = list(dict.fromkeys(message.run_id for message in history))[-TURNS_KEPT:]
+    return [message for message in history if message.run_id in runs]
 
 
 @agent.tool_plain

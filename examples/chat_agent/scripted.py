@@ -19,7 +19,7 @@ def reply(messages: list[ModelMessage]) -> tuple[str, list[tuple[str, Any]]]:
     orders = list(dict.fromkeys(re.findall(r"\d{1,9}", prompts[-1]))) if "refund" in prompts[-1].lower() else []
     print(f"Asking the model about {prompts[-1]!r} after {len(messages)} messages", flush=True)
     if not orders:
-        return f"Your message {len(prompts)} was: {prompts[-1]}", []
+        return f"You wrote: {prompts[-1]}" + "".join(f" (after: {one})" for one in prompts[-2:-1]), []
     if not results:
         # The tool rejects the "#", and asks the model to retry.
         finds = [("find_order", f"#{order}") for order in orders]

@@ -84,7 +84,7 @@ def test_a_conversation_survives_its_worker_and_its_connection(place):
         assert ["".join(event["text"] for event in line) for _, line in lines] == [
             "refund 7", *CHECKING, "Refund order 7?", "Approved", "Order 7 is refunded.",
             "refund 8, 9", *CHECKING, "Refund order 8?", "Refund order 9?", "Approved", "Not approved",
-            "I cannot refund order 8. Order 9 is refunded.", "thanks", "Your message 3 was: thanks",
+            "I cannot refund order 8. Order 9 is refunded.", "thanks", "You wrote: thanks (after: refund 8, 9)",
         ]  # fmt: skip
         assert read_until(chat, None, None)[0] == first + rest
         assert chat.put(f"/messages/{uuid4()}", json={"text": "late"}).status_code == 409
@@ -92,7 +92,7 @@ def test_a_conversation_survives_its_worker_and_its_connection(place):
 
 async def test_a_browser_discards_a_half_answer_and_approves_a_refund(place, browser):
     page, timeout = await browser.new_page(viewport={"width": 700, "height": 600}), 1000 * WAIT_S
-    lines = [f"flaky {MARKUP}", f"Your message 1 was: flaky {MARKUP}", "Refund 42, please"]
+    lines = [f"flaky {MARKUP}", f"You wrote: flaky {MARKUP}", "Refund 42, please"]
     lines += [*CHECKING, "Refund order 42?ApproveDeny"]
 
     async def send(text):
