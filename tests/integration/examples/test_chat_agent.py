@@ -6,12 +6,13 @@ import re
 import shutil
 import signal
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
 from uuid import uuid4
 
 import httpx
+import psutil
 import pytest
 from playwright.async_api import expect
 
@@ -145,8 +146,12 @@ async def test_200_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(pla
             )
             assert await app.result(await app.enqueue("ping"), timeout_s=WAIT_S) == "pong"
             await app.result(await start("hello"), timeout_s=WAIT_S)
-            first.signal(signal.SIGKILL)
-            assert first.status() == -signal.SIGKILL
+            # A worker process that only loses its supervisor shuts down gracefully.
+            first.signal(signal.SIGSTOP)
+            for process in psutil.Process(first.pid).children(recursive=True):
+                with suppress(psutil.NoSuchProcess):
+                    process.kill()
+        assert first.status() == -signal.SIGKILL
         # This saves the wait for the default lease.
         psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
         for wait in psql(migrated_dsn, waits).splitlines():
@@ -158,6 +163,7 @@ async def test_200_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(pla
             said = [f"refund {order}", *CHECKING, f"Refund order {order}?", "Approved", f"Order {order} is refunded."]
             assert "".join([item.value["text"] async for item in app.stream(job)]) == "".join(said)
 
+    assert "worker stops" not in first.err
     each = [f"Asking the model about 'refund {{}}' after {count} messages" for count in (1, 3, 5, 7)]
     each += ["Finding order #{}", "Tracking order {}", "Finding order {}", "Refunding order {}"]
     expected = [call.format(order) for order in orders for call in each]
