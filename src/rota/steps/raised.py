@@ -4,10 +4,14 @@ Stored data only chooses among the imported subclasses of `raises`. Their constr
 arguments of that call are unknown.
 """
 
+import sys
 import types
 import typing
 from contextlib import suppress
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from typing import Any, Final
+from uuid import UUID
 
 import msgspec
 from msgspec import Raw, Struct
@@ -23,14 +27,22 @@ Raises = tuple[type[Exception], ...]
 
 _RESERVED: Final = (StepError, LeaseLost, *HandlerOutcome.__args__)
 """The exceptions that control a job, even if a step names one of their base classes."""
+_STANDARD: Final = {
+    cls.__name__: cls for cls in (bytes, tuple, set, frozenset, Decimal, UUID, date, datetime, timedelta)
+}
+"""The types that are restored without an annotation."""
 
 
 class _Stored(Struct):
-    """`classes` has the module and the name of the exception's class, and then those of its bases."""
+    """`classes` has the module and the name of the exception's class, and then those of its bases.
+
+    `types` names the standard types of arguments, by index, and of attributes.
+    """
 
     classes: list[tuple[str, str]]
     args: list[Any]
     attributes: dict[str, Raw]
+    types: dict[str, str]
 
 
 class _StandIn:
@@ -62,10 +74,16 @@ def encode_raised(name: str, error: BaseException, raises: Raises) -> tuple[str,
         StepError: The exception is too large, or its class cannot be restored.
     """
     attributes, shown = _attributes(error), type(error).__name__
+    args = _validation_args(error) if _is_validation_error(type(error)) else error.args
     stored = _Stored(
         [_name(cls) for cls in type(error).__mro__ if issubclass(cls, Exception)],
-        [_json(arg) or cut_text(str(arg)) for arg in error.args],
+        [_json(arg) or cut_text(str(arg)) for arg in args],
         {key: raw for key, value in attributes.items() if (raw := _json(value)) is not None},
+        {
+            str(key): type(one).__name__
+            for key, one in (*enumerate(args), *attributes.items())
+            if type(one) in _STANDARD.values()
+        },
     )
     text = msgspec.json.encode(stored).decode()
     try:
@@ -73,8 +91,36 @@ def encode_raised(name: str, error: BaseException, raises: Raises) -> tuple[str,
     except PayloadError as refusal:
         raise StepError(str(refusal)) from None
     restored = _attributes(restore_raised(name, text, raises) or error)
-    changed = [key for key, value in attributes.items() if type(restored.get(key)) is not type(value)]
-    return text, f"JSON drops or changes these attributes of {shown}: {', '.join(changed)}." if changed else None
+    if not (changed := [key for key, value in attributes.items() if not _is_same(restored.get(key), value)]):
+        return text, None
+    # A missing attribute is an error where it is used, but a changed one would be a wrong value.
+    stored.attributes = {key: raw for key, raw in stored.attributes.items() if key not in changed}
+    warning = f"These attributes of {shown} are dropped, because JSON cannot restore them: {', '.join(changed)}."
+    return msgspec.json.encode(stored).decode(), warning
+
+
+def _is_same(got: Any, sent: Any) -> bool:
+    with suppress(Exception):
+        return bool(got == sent)
+    return False
+
+
+def _is_validation_error(cls: type) -> bool:
+    """Returns whether this is pydantic's error, which has no attributes and no ordinary constructor."""
+    return cls is getattr(sys.modules.get("pydantic_core"), "ValidationError", None)
+
+
+def _validation_args(error: Any) -> tuple[Any, ...]:
+    return error.title, msgspec.json.decode(error.json(include_url=False)), "input_value=" not in str(error)
+
+
+def _validation_error(title: str, errors: list[dict[str, Any]], hides_input: bool) -> Any:
+    core = sys.modules["pydantic_core"]
+    details = [
+        one | {"type": core.PydanticCustomError(one["type"], one["msg"], one.get("ctx")), "loc": tuple(one["loc"])}
+        for one in errors
+    ]
+    return core.ValidationError.from_exception_data(title, details, hide_input=hides_input)
 
 
 def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
@@ -83,8 +129,11 @@ def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
     try:
         if (cls := _find_class(stored.classes, raises)) is None:
             return None
-        error, declared = _allocate(cls), _declared_types(cls)
-        object.__setattr__(error, "args", tuple(stored.args))
+        declared = {key: _STANDARD.get(one, Any) for key, one in stored.types.items()} | _declared_types(cls)
+        args: Any = tuple(msgspec.convert(arg, declared.get(str(index), Any)) for index, arg in enumerate(stored.args))
+        error: Exception = _validation_error(*args) if _is_validation_error(cls) else _allocate(cls)
+        if not _is_validation_error(cls):
+            object.__setattr__(error, "args", args)
         slots = _slots(cls)
         for key, raw in stored.attributes.items():
             value = msgspec.json.decode(raw)
@@ -94,7 +143,7 @@ def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
                 slots[key].__set__(error, value)
             else:
                 vars(error)[key] = value
-    except (TypeError, AttributeError) as refusal:
+    except (TypeError, AttributeError, msgspec.ValidationError) as refusal:
         raise StepError(
             f"The {stored.classes[0][1]} of step {name!r} cannot be restored from JSON ({refusal}). Catch it in the "
             "step's function, and raise an exception of your own."
@@ -148,8 +197,6 @@ def _attributes(error: BaseException) -> dict[str, Any]:
 
 def _declared_types(cls: type[Exception]) -> dict[str, Any]:
     """Returns the types of the attributes that the class annotates."""
-    if issubclass(cls, UnicodeDecodeError):
-        return {"object": bytes}
     try:
         return typing.get_type_hints(cls)
     except Exception:

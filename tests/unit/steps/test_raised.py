@@ -6,6 +6,7 @@ import subprocess
 from dataclasses import dataclass
 from decimal import Decimal
 
+import pydantic
 import pytest
 
 import rota
@@ -47,7 +48,8 @@ def fail(error, calls):
     [
         Declined(code=5), Stolen(code=[4, 3]), Offline(code=None), Short(missing=Decimal("1.50"), note=None),
         KeyError("a"), FileNotFoundError(2, "No such file", "a.txt"), json.JSONDecodeError("bad", "{", 1),
-        subprocess.CalledProcessError(2, ["ls"], "out"), rota.NoSlot("busy", after_s=5),
+        subprocess.CalledProcessError(2, ("ls",), b"\xff"), rota.NoSlot("busy", after_s=5),
+        UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid"),
     ],
     ids=lambda error: type(error).__name__,
 )  # fmt: skip
@@ -80,6 +82,25 @@ async def test_other_exceptions_are_retried(app, error, raises):
     with in_memory(app) as queue:
         await finish(app, queue, await app.enqueue(flow))
     assert len(calls) == 2
+
+
+async def test_a_validation_error_is_restored_and_a_changed_attribute_is_dropped(app, replay_steps):
+    def validate():
+        pydantic.TypeAdapter(list[pydantic.PositiveInt]).validate_python([-1, "x"])
+
+    @app.job
+    def flow(ctx):
+        with pytest.raises(pydantic.ValidationError) as restored:
+            ctx.step_sync("validate", validate, raises=ValueError)
+        assert restored.value.errors(include_url=False) == original.value.errors(include_url=False)
+        with pytest.raises(Declined) as declined:
+            ctx.step_sync("pay", fail, Declined(code=[b"x"]), [], raises=Declined)
+        assert not hasattr(declined.value, "code")
+
+    with pytest.raises(pydantic.ValidationError) as original:
+        validate()
+    with in_memory(app, replay_steps=replay_steps) as queue:
+        await finish(app, queue, await app.enqueue(flow))
 
 
 async def test_code_without_raises_gets_a_failed_step(app):
@@ -121,7 +142,7 @@ def test_classes_may_move_to_another_module():
 
 
 def test_what_json_cannot_hold_is_reported():
-    assert encode_raised("pay", Declined(code=object()), (Declined,))[1].endswith("Declined: code.")
+    assert encode_raised("pay", Declined(code=object()), (Declined,))[1].endswith("restore them: code.")
     with pytest.raises(rota.StepError, match="cannot be restored"):
         encode_raised("pay", ExceptionGroup("all", [KeyError()]), (Exception,))
     with pytest.raises(rota.StepError, match="bytes of JSON"):
