@@ -2,10 +2,11 @@
 
 import pytest
 
+import rota
 from tests.integration.steps.again_program import raising, returning
-from tests.integration.worker.test_worker import bench, working
+from tests.integration.worker.test_worker import NEVER_S, bench, sleepy, working
 
-__all__ = ["bench"]  # a fixture
+__all__ = ["bench", "sleepy"]  # fixtures
 
 
 @pytest.mark.parametrize(
@@ -19,3 +20,13 @@ async def test_a_task_continues_from_its_new_arguments(bench, function, isolatio
     async with working(bench.app):
         assert await bench.app.result(job, timeout_s=60) == texts
     assert [(item.offset, item.value) async for item in bench.app.stream(job)] == [(0, 0), (1, 1), (2, 2)]
+
+
+async def test_a_round_with_new_arguments_does_not_wait_for_a_poll(sleepy):
+    @sleepy.app.task
+    async def count(number: int):
+        return number if number == 10 else rota.Again(payload={"number": number + 1})
+
+    job = await count.aenqueue(0)
+    async with working(sleepy.app):
+        assert await sleepy.app.result(job, timeout_s=NEVER_S) == 10

@@ -106,7 +106,7 @@ class PendingCompletions:
 
     def confirm(self, written: list[tuple[Write, State | None]]) -> None:
         """Processes written completions. A state of None means that the lease was lost and the write rejected."""
-        done, kinds, requeued = State.DONE, set(), set()
+        done, kinds, requeued, continuing = State.DONE, set(), set(), set()
         for write, state in written:
             if write.how is not None:
                 self.counts[write.how] += 1
@@ -123,6 +123,11 @@ class PendingCompletions:
                 self._on_rejected(write.lease, kind)
             if prefetch.is_given_back(write):
                 requeued.add(kind)
+            elif not write.wait_s and isinstance(write, Finish) and write.payload is not None:
+                # `Again` with a new state has more to do. Without one, it may be polling, and waits for the next poll.
+                continuing.add(kind)
+        if continuing:
+            self._claim_loop.notify_due(continuing)
         self._leases.drop([write.lease for write, _ in written])
         self._claim_loop.written(kinds - {""}, requeued=requeued - {""})
 
