@@ -14,7 +14,7 @@ from rota.errors import PayloadError, StepError
 from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
-from rota.queue.payloads.adapters import Adapter
+from rota.queue.payloads.adapters import Adapter, Takes
 from rota.queue.payloads.codec import MASKED, decoder, encode
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
@@ -94,8 +94,8 @@ def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature
 def result_decoder(function: Callable[..., Any]) -> Decode:
     """Returns the decoder for what a task returns, or for JSON values if its annotation cannot be used."""
     try:
-        # A result of a type that does not refer to pydantic must not depend on whether that is installed.
-        return _new_codec(_return_type("", _innermost(function)), any_type=False)[0]
+        # Programs of release 0.3.0 expect JSON values for a type that only pydantic can read.
+        return _new_codec(_return_type("", _innermost(function)), takes="none")[0]
     except Exception:
         return _ANY
 
@@ -168,8 +168,8 @@ def _codec_of(name: str, result_type: Any) -> tuple[Decode, PayloadType]:
         ) from None
 
 
-def _new_codec(result_type: Any, *, any_type: bool = True) -> tuple[Decode, PayloadType]:
-    adapter = Adapter(result_type, any_type=any_type)
+def _new_codec(result_type: Any, *, takes: Takes = "all") -> tuple[Decode, PayloadType]:
+    adapter = Adapter(result_type, takes=takes)
     decode = with_subclasses(decoder(result_type, catches_all=True, protocols=_PROTOCOLS, adapter=adapter), result_type)
     return decode, PayloadType(result_type, decode, adapter)
 

@@ -11,24 +11,28 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
 from pathlib import PurePath
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
 from rota.queue.payloads import annotations
 
+Takes = Literal["all", "pydantic", "none"]
+
 
 class Adapter:
-    """A lazy `TypeAdapter`. Unless `any_type` is set, it takes only a type that refers to pydantic."""
+    """A lazy `TypeAdapter`. By default, it takes only a type that refers to pydantic."""
 
-    def __init__(self, annotation: Any, *, any_type: bool = False) -> None:
+    def __init__(self, annotation: Any, *, takes: Takes = "pydantic") -> None:
         self._annotation = annotation
-        self._any_type = any_type
+        self._takes = takes
 
     @cached_property
     def applies(self) -> bool:
         """Whether pydantic may be used for this type. It does not depend on what the process has imported."""
-        return self._any_type or any(map(_is_from_pydantic, _parts(self._annotation)))
+        if self._takes != "pydantic":
+            return self._takes == "all"
+        return any(map(_is_from_pydantic, _parts(self._annotation)))
 
     @cached_property
     def fills_gap(self) -> bool:

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final
 
 from msgspec import structs
@@ -51,7 +51,7 @@ from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.result_notes import with_notes
-from rota.steps.results import Decode, decode_result, decoder_of, misfit, signature_of
+from rota.steps.results import Decode, decode_result, decoder_of, misfit, result_decoder, signature_of
 from rota.steps.tries import step_failed
 from rota.steps.turns import has_turn
 
@@ -349,12 +349,14 @@ class StepRun:
         outcomes: list[Dependency] = []
         await self._stored(name, StepType.JOIN, lambda _: nullcontext(write), blocking=blocking, outcomes=outcomes)
 
+        decoder_for = cache(result_decoder)
+
         def decode(job_id: JobId, kind: str, text: str) -> Any:
             if given is not None:
                 return given(text)
             if (handler := self._handlers.get(job_id)) is not None:
-                with suppress(StepError, PayloadError):
-                    return signature_of(name, handler, None).decode(text)
+                with suppress(PayloadError):
+                    return decoder_for(handler)(text)
             return self.services.decode_result(kind, text)
 
         return join_results(name, ids, outcomes, check=check, decode=decode)
