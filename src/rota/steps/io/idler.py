@@ -31,6 +31,7 @@ class Idler:
         since: Since when the run has only waited, or infinity.
         replays: How many runs in a row, up to this one, have stored no step.
         report: The last report, until the run has a slot again.
+        eviction: Set when the run must be suspended.
     """
 
     services: StepServices
@@ -43,7 +44,7 @@ class Idler:
     replays: int = 0
     report: Idle | None = None
     _lingers_until: float = math.inf
-    _eviction: Evict | None = None
+    eviction: Evict | None = None
     _watch: Future[Evict | None] | None = None
     _slot: Future[Evict | None] | None = None
 
@@ -85,10 +86,10 @@ class Idler:
             tuple(sorted(call.name for call in calls if call.recheck_at < math.inf)), self.replays, patience_s,
             has_timers=bool(activity.timers), has_threads=any(call.blocking for call in calls), must_stay=must_stay,
         )  # fmt: skip
-        if report == self.report and (self._watch is not None or self._eviction is not None):
-            return self._eviction
+        if report == self.report and (self._watch is not None or self.eviction is not None):
+            return self.eviction
         services.pause_timeout()
-        self.report, self._eviction, self._slot = report, None, None
+        self.report, self.eviction, self._slot = report, None, None
         self._watch = services.ask_worker(report)
         if self._watch is not None:
             self._watch.add_done_callback(self._watch_ended)
@@ -107,7 +108,7 @@ class Idler:
         """Asks for a slot. Returns the pending reply, or None if the run has one."""
         self.since = math.inf
         if self.report is not None and self._slot is None:
-            self._watch = self._eviction = None
+            self._watch = self.eviction = None
             self._slot = self.services.ask_worker(Resume(after_event))
             if self._slot is None:
                 self._resumed(None, after_event=after_event)
@@ -118,7 +119,7 @@ class Idler:
     def _watch_ended(self, reply: Future[Evict | None]) -> None:
         with self.lock:
             if reply is self._watch:
-                self._watch, self._eviction = None, reply.result()
+                self._watch, self.eviction = None, reply.result()
                 self.on_reply()
 
     def _resumed(self, reply: Future[Evict | None] | None, *, after_event: bool) -> None:

@@ -192,12 +192,22 @@ class Scheduler:
         return POLL_S if self.idler is None else self.idler.poll_s(now)
 
     def _on_reply(self) -> None:
-        """Lets the waiting calls ask the store, because the worker has seen an event or is evicting the run."""
+        """Lets the waiting calls ask the store, because the worker has seen an event, or acts on an eviction."""
+        if self.idler is not None and self.idler.eviction is not None:
+            # The timeout is running again, so nothing may wait for the store.
+            self._poll_at = 0.0
+            for loop in [loop for loop in self._ticks if not loop.is_closed()]:
+                loop.call_soon_threadsafe(self._tick_now, loop)
+            return
         self._recheck_at = self._poll_at = 0.0
         for call in self.parked.values():
-            if call.recheck_at < math.inf:
+            if call.recheck_at < math.inf and call.type is not StepType.STEP:
                 call.recheck_at = 0.0
         self._release_due(0.0)
+
+    def _tick_now(self, loop: asyncio.AbstractEventLoop) -> None:
+        with self.lock:
+            self._tick_soon(loop)
 
     def _quiet_s(self, now: float) -> float:
         if self._seen[0] != self._changes:

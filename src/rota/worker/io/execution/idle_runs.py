@@ -199,7 +199,7 @@ class IdleRuns:
             else:
                 self.to_planner(events.SlotDeclined(job))
                 self._evict(entry, Evict(0.0))
-        elif evict := eviction.eviction_of(entry.report, self._situation(entry, now), self._random):
+        elif entry.reply and (evict := eviction.eviction_of(entry.report, self._situation(entry, now), self._random)):
             self._evict(entry, evict)
         elif entry.has_slot and self._without_slot[entry.has_thread] < entry.most:
             entry.has_slot = False
