@@ -445,7 +445,8 @@ class Release(Struct, frozen=True, gc=False):
         how: How the run ended. None means that it was given back.
         unstart_s: Set if the job never started. It is the window of the kind's rate limit, which is refunded, or 0 if
             there is nothing to refund.
-        waits_for: The steps at which the job is suspended. It is due as soon as one of them can continue.
+        waits_for: The steps at which the job is suspended. It is due as soon as one of them can continue, or after
+            `wait_s`.
         failure: Set with `reason` if the job is suspended because the try of a step failed.
     """
 

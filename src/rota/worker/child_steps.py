@@ -41,7 +41,13 @@ class CancelReason(Struct, frozen=True, tag=True):
     """Asks why a job that compensates was cancelled, if it was."""
 
 
-Query = AwaitItems | CheckTransactions | Load | Joined | KindBackoff | GiveUpKey | CancelReason
+class PauseTimeout(Struct, frozen=True, tag=True):
+    """Asks the worker to stop its clock of the job's timeout, or to let it continue."""
+
+    paused: bool
+
+
+Query = PauseTimeout | AwaitItems | CheckTransactions | Load | Joined | KindBackoff | GiveUpKey | CancelReason
 
 
 class StepRequest(Struct, frozen=True, tag=True):

@@ -161,3 +161,24 @@ def test_a_database_error_has_the_class_of_each_release(site, release):
         print(isinstance(error, asyncpg.ObjectInUseError) and error.severity, isinstance(error, rota.DatabaseError))
     """)
     assert printed == {"0.2.0": "ERROR False", "0.3.0": "False True"}.get(release, "ERROR True")
+
+
+@as_on("0.3.0")
+def test_plain_steps_and_the_timeout_of_their_job(site):
+    site.write("""
+        import threading, time
+
+        @app.job(max_tries=1, timeout_s=16)
+        async def releases_the_loser(ctx):
+            stop = threading.Event()
+            await ctx.first(slow=ctx.step("slow", stop.wait), late=ctx.sleep("late", 0.2))
+            await ctx.step("stop", stop.set)
+
+        async def fans_out(ctx):
+            await asyncio.gather(*(ctx.step(str(number), time.sleep, 1.5) for number in range(350)))
+
+        for isolation in "async", "process":
+            app.job(isolation, max_tries=1, timeout_s=9, isolation=isolation)(fans_out)
+    """)
+    site.run("[app.sync.enqueue(kind) for kind in (releases_the_loser, 'async', 'process')]")
+    assert results(site) == {"releases_the_loser": None, "async": None, "process": None}

@@ -82,7 +82,7 @@ class CurrentStep:
 CURRENT_STEP: Final[ContextVar[CurrentStep | None]] = ContextVar("rota_step", default=None)
 
 
-def step_has_timed_out() -> bool:
+def step_should_stop() -> bool:
     """Returns whether the caller is in a try that has timed out or was cancelled, and records that it knows."""
     current = CURRENT_STEP.get()
     if current is None or not current._must_stop:

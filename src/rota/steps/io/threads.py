@@ -1,10 +1,12 @@
 """Limits the threads of a run's plain step functions, and waits for those that must stop.
 
 A thread cannot be interrupted. If its try times out or is cancelled, the run starts no step and does not end until the
-function has returned. That wait is not progress, so the job stalls if the function never returns.
+function has returned. That wait is not progress, so the job stalls if the function never returns. Only a cancelled
+try lets later steps start before that, because it may be waiting for one of them.
 """
 
 import asyncio
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Collection
@@ -21,6 +23,8 @@ AT_ONCE: Final = 32
 """How many plain functions of a run start without waiting, which is the most that asyncio's own pool allows."""
 BLOCKED_S: Final = 2.0
 """If none of them returns for this long, as many more start, because they may be waiting for a later one."""
+CANCELLED_WAIT_S: Final = 120.0
+"""The longest time for which later steps wait for a cancelled try."""
 POLL_S_MAX: Final = 0.1
 """The longest pause between two checks of a thread that must stop."""
 
@@ -28,9 +32,13 @@ log = get_logger("rota.worker")
 
 
 class ThreadLimit:
-    """Lets the plain functions of one run on one event loop start, in order."""
+    """Lets the plain functions of one run on one event loop start, in order.
 
-    def __init__(self) -> None:
+    The job's timeout is paused while any of them waits, so that the limit cannot make the job fail.
+    """
+
+    def __init__(self, services: StepServices) -> None:
+        self._services = services
         self._running = 0
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._timer: asyncio.TimerHandle | None = None
@@ -63,6 +71,8 @@ class ThreadLimit:
             if not (admitted := self._waiting.popleft()).done():
                 admitted.set_result(None)
                 self._running, count = self._running + 1, count - 1
+        if bool(self._waiting) != (self._timer is not None):
+            self._services.hold_timeout(paused=bool(self._waiting))
         self._timer = self._waiting[0].get_loop().call_later(BLOCKED_S, self._admit, AT_ONCE) if self._waiting else None
 
 
@@ -79,6 +89,8 @@ class StepThreads:
         """The running functions that the run must wait for, each with its call."""
         self._cancellable: set[Future[None]] = set()
         """The running functions that the handler has had a chance to cancel."""
+        self._passed: set[Future[None]] = set()
+        """The cancelled functions for which later steps have stopped waiting."""
         self._services = services
         self._branches = branches
         self._limits: dict[asyncio.AbstractEventLoop, ThreadLimit] = {}
@@ -86,7 +98,7 @@ class StepThreads:
     def limit(self) -> ThreadLimit:
         """Returns the limit of the running event loop."""
         loop = asyncio.get_running_loop()
-        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit())
+        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit(self._services))
 
     def started(self, ended: Future[None], loop: asyncio.AbstractEventLoop) -> None:
         """Records that a step has passed a function to a thread."""
@@ -126,15 +138,26 @@ class StepThreads:
         while cancelled := [
             ended
             for ended, call in self._busy.copy().items()
-            if (call.cancellation is not None or call.task_was_cancelled) and not ended.done()
+            if (call.cancellation is not None or call.task_was_cancelled)
+            and not ended.done()
+            and ended not in self._passed
         ]:
-            await wait_for_all(cancelled, blocking=blocking)
+            services = self._services
+            most_s = min(CANCELLED_WAIT_S, services.lease_s() / 3, services.time_left_s() * 0.75)
+            await wait_for_all(cancelled, blocking=blocking, most_s=most_s)
+            for ended in set(cancelled) - self._passed:
+                if (call := self._busy.get(ended)) is not None and not ended.done():
+                    self._passed.add(ended)
+                    job = services.job
+                    log.warning(
+                        "job goes on beside a cancelled step", job_id=str(job.id), kind=job.kind, step=call.name
+                    )
 
 
-async def wait_for_all(ended: Collection[Future[None]], *, blocking: bool) -> None:
-    """Waits until functions in other threads have returned."""
-    pause_s = PAUSE_S
-    while not all(one.done() for one in ended):
+async def wait_for_all(ended: Collection[Future[None]], *, blocking: bool, most_s: float = math.inf) -> None:
+    """Waits until functions in other threads have returned, or for `most_s`."""
+    pause_s, until = PAUSE_S, time.monotonic() + most_s
+    while not all(one.done() for one in ended) and time.monotonic() < until:
         if blocking:
             time.sleep(pause_s)  # noqa: ASYNC251 - a blocking call has no event loop
         else:

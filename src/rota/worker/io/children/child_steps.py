@@ -18,6 +18,7 @@ from rota.worker.child_steps import (
     Joined,
     KindBackoff,
     Load,
+    PauseTimeout,
     Query,
     StepReply,
     StepRequest,
@@ -76,6 +77,11 @@ class ChildSteps(HostedSteps):
         parts = self._channel.call(lambda number: StepRequest(number, request))
         parts.add_done_callback(lambda done: reply.set_result(done.result()[0].evict))
         return reply
+
+    def hold_timeout(self, *, paused: bool) -> None:
+        """Also tells the worker, which would kill this process."""
+        super().hold_timeout(paused=paused)
+        self._channel.call(lambda number: StepRequest(number, PauseTimeout(paused)))
 
     async def _ask(self, request: Query | StepWrite, *, blocking: bool) -> StepReply:
         future = self._channel.call(lambda number: StepRequest(number, request))

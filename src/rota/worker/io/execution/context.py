@@ -29,7 +29,7 @@ from rota.queue.new_job import (
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.round_trip import PayloadType
-from rota.steps.io.step_try import step_has_timed_out
+from rota.steps.io.step_try import step_should_stop
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.batch_results import BatchResults
 from rota.worker.io.execution.borrowed import BorrowedConnection
@@ -113,7 +113,7 @@ class Context(StepCalls):
         An async handler is cancelled automatically. A handler in a thread or child process should check this regularly
         and return soon after it becomes true. From then on, a plain return value is not stored as the job's result.
         """
-        return self._host.should_stop() or step_has_timed_out()
+        return self._host.should_stop() or step_should_stop()
 
     @property
     def should_yield(self) -> bool:
@@ -346,7 +346,7 @@ class Context(StepCalls):
                 progress["fraction"] = min(1.0, max(0.0, float(fraction)))
             if text is not None:
                 progress["text"] = cut_text(text, bytes_max=2000)
-        if step_has_timed_out() or self._host.should_stop() or not self._host.progressed(progress):
+        if step_should_stop() or self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
         return _DONE
 

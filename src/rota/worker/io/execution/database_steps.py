@@ -25,6 +25,7 @@ from rota.worker.child_steps import (
     Joined,
     KindBackoff,
     Load,
+    PauseTimeout,
     Query,
     StepReply,
     StepRequest,
@@ -233,6 +234,9 @@ class WorkerSteps(HostedSteps):
                     replies = [StepReply(number, rejected=await self.host.await_items(blocking=False))]
                 case CancelReason():
                     replies = [StepReply(number, cancel_reason=await self.compensation_request(blocking=False))]
+                case PauseTimeout(paused):
+                    self.hold_timeout(paused=paused)
+                    replies = [StepReply(number)]
                 case GiveUpKey():
                     await self.give_up_key(blocking=False)
                     replies = [StepReply(number)]

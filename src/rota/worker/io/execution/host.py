@@ -31,7 +31,7 @@ from rota.queue.streams import Emitted
 from rota.steps.io.first import IN_RACE
 from rota.steps.io.run import StepRun
 from rota.steps.io.services import StepServices
-from rota.steps.io.step_try import step_has_timed_out, without_loop
+from rota.steps.io.step_try import step_should_stop, without_loop
 from rota.steps.io.task_activity import Origin
 from rota.worker.handler import Handler
 from rota.worker.io.execution.borrowed import BorrowedConnection
@@ -141,7 +141,7 @@ class Host(ABC):
             except TimeoutError:
                 if future.done():
                     return future.result()
-            if self.should_stop() or step_has_timed_out():
+            if self.should_stop() or step_should_stop():
                 raise LeaseLost(f"Job {job} must stop: it has lost its lease or was cancelled.")
 
     def add_follow_up(self, job: NewJob) -> None:

@@ -93,8 +93,8 @@ class HostedSteps:
         return BRIEF_HOLD_S if (at_join or self.runs_alone) and not must_stay else HOLD_S
 
     def may_linger(self) -> bool:
-        """Returns False in a test, and if the handler holds a connection."""
-        return not (self.runs_alone or self.host.borrowed or self.host.handler.kind.at_most_once)
+        """Returns False in a test, if the handler holds a connection, and if a crash would fail the job."""
+        return not (self.runs_alone or self.host.borrowed or self.job.max_tries == 1)
 
     def ask_worker(self, request: Idle | Resume) -> Future[Evict | None] | None:
         """Returns None, because there is no worker."""
@@ -109,6 +109,18 @@ class HostedSteps:
         """Lets that clock continue, or start again."""
         if self.host.timeout is not None:
             self.host.timeout.resume(restart=restart)
+
+    def hold_timeout(self, *, paused: bool) -> None:
+        """Stops that clock or lets it continue, in a run that is not idle."""
+        if paused:
+            self.pause_timeout()
+        else:
+            self.resume_timeout(restart=False)
+
+    def lease_s(self) -> float:
+        """Returns how long the job may run without progress."""
+        kind = self.host.handler.kind
+        return max(kind.lease_s, kind.quiet_s)
 
     def time_left_s(self) -> float:
         """Returns the rest of the job's timeout, or infinity."""
