@@ -379,6 +379,9 @@ BEGIN
                 (SELECT d.job_id FROM rota.dependencies AS d
                  WHERE d.awaited_id = c.job_id AND d.type <> 'spawn' AND NOT c.is_dependent LIMIT 100)
             ) AS dependent(id)
+            UNION ALL
+            SELECT (SELECT e.options ->> 'kind' FROM rota.standby_enqueues AS e WHERE e.job_id = c.job_id LIMIT 1)
+            FROM (SELECT c.job_id FROM rota.dependency_changes AS c ORDER BY c.xact, c.id LIMIT 1000) AS c
         ) AS missing LEFT JOIN rota.declared_kinds AS d ON d.kind = missing.kind
         WHERE missing.kind IS NOT NULL AND (kinds IS NULL OR missing.kind = ANY (kinds))
           AND coalesce(d.roles && wanted, true)))::integer;

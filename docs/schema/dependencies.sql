@@ -44,6 +44,7 @@ CREATE TABLE rota.dependency_changes (
     job_id uuid NOT NULL,
     at timestamptz,
     is_dependent boolean NOT NULL DEFAULT false,
+    suspended_epoch bigint,  -- with is_dependent: wake the job if that run has left it suspended
     CONSTRAINT dependency_changes_pkey PRIMARY KEY (xact, id)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=2000, autovacuum_vacuum_cost_delay=0);
 
@@ -515,6 +516,7 @@ DECLARE
     newest     bigint := coalesce((SELECT max(c.id) FROM rota.dependency_changes AS c WHERE c.xact = own), 0);
     awaited    uuid[];
     dependents uuid[];
+    epochs     bigint[];
     ended_ids  uuid[];
     test_time  timestamptz;
     clock      timestamptz;
@@ -528,11 +530,17 @@ BEGIN
             RETURNING c.*
         )
         SELECT array_agg(taken.job_id) FILTER (WHERE NOT taken.is_dependent),
-               array_agg(taken.job_id) FILTER (WHERE taken.is_dependent), max(taken.at)
-        INTO awaited, dependents, test_time FROM taken;
+               array_agg(taken.job_id) FILTER (WHERE taken.is_dependent),
+               array_agg(taken.suspended_epoch) FILTER (WHERE taken.is_dependent), max(taken.at)
+        INTO awaited, dependents, epochs, test_time FROM taken;
         clock := coalesce(test_time, clock_timestamp());
+        IF dependents IS NOT NULL THEN
+            PERFORM rota.wake_suspended(d.id, d.epoch, clock) FROM unnest(dependents, epochs) AS d(id, epoch) ORDER BY d.id;
+        END IF;
         ended_ids := CASE WHEN awaited IS NOT NULL THEN rota.copy_outcomes(awaited, test_time) END;
         IF ended_ids <> '{}' THEN
+            PERFORM rota.hand_over(e.job_id, NULL, test_time)
+            FROM (SELECT DISTINCT e.job_id FROM rota.standby_enqueues AS e WHERE e.job_id = ANY (ended_ids) ORDER BY 1) AS e;
             PERFORM rota.wake_joins(ended_ids, clock);
             dependents := dependents || ARRAY(SELECT d.job_id FROM rota.dependencies AS d
                                               WHERE d.awaited_id = ANY (ended_ids) AND d.type = 'after');

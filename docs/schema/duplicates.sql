@@ -112,6 +112,11 @@ BEGIN
             RETURN NULL;
         END IF;
     END IF;
+    IF way IN ('open', 'forever') AND (job.key_xact = pg_current_xact_id_if_assigned()) IS NOT TRUE
+       AND rota.noted_duplicate(duplicate.dedupe_key, way) IS NULL THEN
+        PERFORM rota.note_duplicate(duplicate.dedupe_key, way, CASE way WHEN 'forever' THEN '{}' ELSE jsonb_build_object(
+            'id', new_id, 'options', jsonb_strip_nulls(to_jsonb(duplicate)), 'payload', new_payload) END);
+    END IF;
     RETURN 'joined';
 END
 $function$;

@@ -36,6 +36,7 @@ CREATE UNLOGGED TABLE rota.pending_messages (
     -- The job's unread messages and their size, including this one. A transaction counts the stored ones only once.
     unread bigint,
     bytes bigint,
+    previous tid,  -- the transaction's message before this one
     CONSTRAINT pending_messages_pkey PRIMARY KEY (sender, job_id, number)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=2000, vacuum_truncate=false);
 -- The lock that decides between two messages with one key.
@@ -57,6 +58,9 @@ BEGIN
     )
     SELECT array_agg(closed.job_id) INTO gone FROM closed;
     DELETE FROM rota.messages AS m WHERE m.job_id = ANY (gone);
+    DELETE FROM rota.standby_enqueues AS e WHERE e.job_id = ANY (ARRAY(SELECT d.id FROM deleted AS d))
+      AND (SELECT true FROM rota.open_jobs AS o WHERE o.id = e.job_id) IS NULL;
+    DELETE FROM rota.crowded_jobs AS c WHERE c.job_id = ANY (ARRAY(SELECT d.id FROM deleted AS d));
     RETURN NULL;
 END
 $function$;
@@ -81,26 +85,29 @@ AS $function$
 DECLARE
     job     record;
     problem text;
-    held    bigint;
+    invalid text := rota.value_problem(NEW.value);
+    held    record;
 BEGIN
     NEW.sender := pg_current_xact_id();
+    NEW.previous := nullif(current_setting('rota.last_message_in_' || 'rota', true), '');
     IF NEW.name IS NULL OR length(NEW.name) NOT BETWEEN 1 AND 200 THEN
         problem := 'its name must have 1 to 200 characters';
     ELSIF length(NEW.key) NOT BETWEEN 1 AND 200 THEN
         problem := 'its key must have 1 to 200 characters';
-    ELSIF octet_length(NEW.value) > 1048576 THEN
-        problem := 'its value is larger than 1048576 bytes';
+    ELSIF invalid IS NOT NULL THEN
+        problem := invalid;
     ELSIF NEW.job_id IS NULL THEN
         problem := 'the id of the job is null';
     ELSE
         IF NEW.key IS NOT NULL THEN
             -- This locks the key, as lock_signal locks a name.
             INSERT INTO rota.pending_messages AS p (job_id, name, key) VALUES (NEW.job_id, NEW.name, NEW.key)
-            ON CONFLICT DO NOTHING RETURNING p.number INTO held;
-            DELETE FROM rota.pending_messages AS p
-            WHERE p.sender = NEW.sender AND p.job_id = NEW.job_id AND p.number = held;
-            IF held IS NULL OR EXISTS (SELECT FROM rota.messages AS m
-                                       WHERE m.job_id = NEW.job_id AND m.name = NEW.name AND m.key = NEW.key) THEN
+            ON CONFLICT DO NOTHING RETURNING p.ctid AS place, p.number INTO held;
+            IF NOT FOUND THEN
+                RETURN NULL;
+            END IF;
+            DELETE FROM rota.pending_messages AS p WHERE p.ctid = held.place;
+            IF rota.has_message(NEW.job_id, NEW.name, NEW.key, -held.number) THEN
                 RETURN NULL;
             END IF;
         END IF;
@@ -112,17 +119,20 @@ BEGIN
             problem := format('the job has ended (%s)', job.state);
         ELSIF job.place <> 'worker' THEN
             problem := 'the job is a runner''s session, which has no steps';
-        ELSE
+        ELSIF rota.counts_unread(NEW.job_id, octet_length(NEW.value)) THEN
             SELECT p.unread, p.bytes INTO NEW.unread, NEW.bytes FROM rota.pending_messages AS p
             WHERE p.sender = NEW.sender AND p.job_id = NEW.job_id AND p.value IS NOT NULL
             ORDER BY p.number DESC LIMIT 1;
-            IF NOT FOUND THEN
+            IF NEW.unread IS NULL THEN
                 SELECT count(*), coalesce(sum(octet_length(m.value)), 0) INTO NEW.unread, NEW.bytes
-                FROM rota.messages AS m WHERE m.job_id = NEW.job_id AND m.value IS NOT NULL;
+                FROM (SELECT m.value FROM rota.messages AS m WHERE m.job_id = NEW.job_id AND m.value IS NOT NULL
+                      UNION ALL
+                      SELECT p.value FROM rota.pending_messages AS p
+                      WHERE p.sender = NEW.sender AND p.job_id = NEW.job_id) AS m;
             END IF;
             NEW.unread := NEW.unread + 1;
             NEW.bytes := NEW.bytes + octet_length(NEW.value);
-            problem := rota.unread_problem('unread messages', NEW.unread, NEW.bytes);
+            problem := rota.check_unread(NEW.job_id, 'unread messages', NEW.unread, NEW.bytes);
         END IF;
         IF problem IS NULL THEN
             RETURN NEW;
@@ -174,37 +184,60 @@ CREATE OR REPLACE FUNCTION rota.deliver_messages()
         'off' SET jit TO 'off'
 AS $function$
 DECLARE
-    sent  record;
-    last  bigint;
-    clock timestamptz;
+    place   tid := nullif(current_setting('rota.last_message_in_' || 'rota', true), '');
+    places  tid[];
+    sent    record;
+    job     rota.jobs;
+    last    bigint;
+    numbers bigint[];
+    clock   timestamptz;
 BEGIN
-    IF NOT EXISTS (SELECT FROM rota.pending_messages AS p
-                   WHERE p.sender = NEW.sender AND p.job_id = NEW.job_id AND p.number = NEW.number) THEN
+    IF NOT EXISTS (SELECT FROM rota.pending_messages AS p WHERE p.ctid = NEW.ctid) THEN
         RETURN NULL;
     END IF;
+    -- Reading a transaction's own rows by their addresses takes no predicate lock.
+    WHILE place IS NOT NULL LOOP
+        places := array_append(places, place);
+        SELECT p.previous, p.number INTO place, last FROM rota.pending_messages AS p
+        WHERE p.ctid = place AND (p.number < last) IS NOT FALSE;
+    END LOOP;
+    IF (NEW.ctid = ANY (places)) IS NOT TRUE THEN
+        -- RESET ALL has cleared the setting.
+        places := ARRAY(SELECT p.ctid FROM rota.pending_messages AS p WHERE p.sender = NEW.sender);
+    END IF;
     FOR sent IN
-        SELECT p.job_id, count(*) AS messages, array_agg(DISTINCT p.name) AS topics
-        FROM rota.pending_messages AS p WHERE p.sender = NEW.sender AND p.value IS NOT NULL
-        GROUP BY p.job_id ORDER BY p.job_id
+        SELECT p.job_id, array_agg(p.ctid) AS places, array_agg(DISTINCT p.name) AS topics
+        FROM rota.pending_messages AS p WHERE p.ctid = ANY (places) GROUP BY p.job_id ORDER BY p.job_id
     LOOP
-        INSERT INTO rota.mailboxes AS b SELECT j.id, sent.messages FROM rota.jobs AS j WHERE j.id = sent.job_id
-        ON CONFLICT (job_id) DO UPDATE SET last_number = b.last_number + excluded.last_number
-        RETURNING b.last_number INTO last;
+        SELECT j.* INTO job FROM rota.jobs AS j WHERE j.id = sent.job_id;
         CONTINUE WHEN NOT FOUND;
+        IF job.dedupe_scope = 'open' THEN
+            PERFORM rota.take_over(job.id, job.dedupe_key, NEW.at);
+        END IF;
+        last := rota.reserve_numbers(job.id, cardinality(sent.places));
         -- Not the start of the transaction: see deliver_signal.
         clock := coalesce(NEW.at, clock_timestamp());
-        INSERT INTO rota.messages (job_id, number, sent_at, name, key, value)
-        SELECT p.job_id, last - sent.messages + row_number() OVER (ORDER BY p.number), clock, p.name, p.key, p.value
-        FROM rota.pending_messages AS p
-        WHERE p.sender = NEW.sender AND p.job_id = sent.job_id AND p.value IS NOT NULL;
-        PERFORM rota.wake_suspended(sent.job_id, rota.wake_receives(sent.job_id, sent.topics, clock), clock);
+        -- A handover may have brought a message with the same key.
+        WITH stored AS (
+            INSERT INTO rota.messages AS m (job_id, number, sent_at, name, key, value)
+            SELECT p.job_id, last + row_number() OVER (ORDER BY p.number), clock, p.name, p.key, p.value
+            FROM rota.pending_messages AS p WHERE p.ctid = ANY (sent.places)
+            ON CONFLICT (job_id, name, key) WHERE key IS NOT NULL DO NOTHING RETURNING m.number
+        )
+        SELECT array_agg(stored.number ORDER BY stored.number) INTO numbers FROM stored;
+        PERFORM rota.wake_recipient(job.id, rota.wake_receives(job.id, sent.topics, clock), clock);
+        IF job.dedupe_key IS NOT NULL AND numbers IS NOT NULL THEN
+            PERFORM rota.keep_enqueue(job, numbers, '{}', NEW.at);
+        END IF;
     END LOOP;
-    DELETE FROM rota.pending_messages AS p WHERE p.sender = NEW.sender;
+    DELETE FROM rota.pending_messages AS p WHERE p.ctid = ANY (places);
     RETURN NULL;
 END
 $function$;
+-- The condition is evaluated when the row is added, and records its address.
 CREATE CONSTRAINT TRIGGER deliver_messages AFTER INSERT ON rota.pending_messages DEFERRABLE INITIALLY DEFERRED FOR EACH
-    ROW WHEN (new.value IS NOT NULL) EXECUTE FUNCTION rota.deliver_messages();
+    ROW WHEN ( CASE WHEN new.value IS NOT NULL THEN set_config('rota.last_message_in_'::text || 'rota'::text,
+    new.ctid::text, true) <> ''::text ELSE NULL END) EXECUTE FUNCTION rota.deliver_messages();
 
 -- Sends a message to a job, in the caller's transaction: SELECT rota.send(id, 'chat', '"Hello"').
 -- Returns false if the job has already been sent a message with that name and key.

@@ -70,6 +70,9 @@ BEGIN
         UPDATE rota.open_jobs AS o SET expires_at = (lifted ->> 0)::timestamptz, expires_s = (lifted ->> 1)::float8
         WHERE o.id = job_id AND lifted IS NOT NULL AND num_nonnulls(o.expires_at, o.expires_s) = 0;
         PERFORM rota.extend_job(job_id, c, at);
+        PERFORM rota.note_duplicate(o.dedupe_key, 'open', jsonb_set(note, '{options}', conditions || (note -> 'options')))
+        FROM rota.open_jobs AS o CROSS JOIN CAST(rota.noted_duplicate(o.dedupe_key, 'open') AS jsonb) AS note
+        WHERE o.id = job_id AND o.dedupe_scope = 'open';
         RETURN;
     END IF;
     UPDATE rota.open_jobs AS o

@@ -29,6 +29,7 @@ CREATE TABLE rota.steps (
     message_number bigint,  -- the message that a receive has taken
     xact_id xid8,  -- the handler's transaction in which the step wrote, until it is known to have ended
     result_notes text,  -- a JSON object: for each path in the result, what its text cannot show
+    watched_epoch bigint,  -- the last run that has waited for this step in memory
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor=90, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=20000);
 -- The receives that a message can wake.
@@ -66,15 +67,15 @@ CREATE UNLOGGED TABLE rota.pending_wakes (
 -- Locks the name of a signal until the transaction ends. Returns false if this transaction has sent that signal.
 -- An insert waits for an uncommitted row with its key, even a deleted one. Unlike advisory locks, these are unlimited.
 CREATE OR REPLACE FUNCTION rota.lock_signal(of_job uuid, of_name text)
-    RETURNS boolean LANGUAGE plpgsql
+    RETURNS boolean LANGUAGE plpgsql SET enable_seqscan TO 'off'
 AS $function$
+DECLARE
+    held tid;
 BEGIN
-    INSERT INTO rota.pending_signals (job_id, name) VALUES (of_job, of_name) ON CONFLICT DO NOTHING;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    DELETE FROM rota.pending_signals AS p WHERE p.job_id = of_job AND p.name = of_name;
-    RETURN true;
+    INSERT INTO rota.pending_signals AS p (job_id, name) VALUES (of_job, of_name)
+    ON CONFLICT DO NOTHING RETURNING p.ctid INTO held;
+    DELETE FROM rota.pending_signals AS p WHERE p.ctid = held;
+    RETURN held IS NOT NULL;
 END
 $function$;
 
@@ -98,18 +99,19 @@ AS $function$
 DECLARE
     job     record;
     problem text;
+    invalid text := rota.value_problem(NEW.value);
 BEGIN
     IF NEW.name IS NULL OR length(NEW.name) NOT BETWEEN 1 AND 200 THEN
         problem := 'its name must have 1 to 200 characters';
-    ELSIF octet_length(NEW.value) > 1048576 THEN
-        problem := 'its value is larger than 1048576 bytes';
+    ELSIF invalid IS NOT NULL THEN
+        problem := invalid;
     ELSIF NEW.job_id IS NULL THEN
         problem := 'the id of the job is null';
     ELSIF NOT rota.lock_signal(NEW.job_id, NEW.name) THEN
         RETURN NULL;
     ELSE
         SELECT j.state, j.place, s.type AS step_type, s.state AS step_state INTO job
-        FROM rota.jobs AS j LEFT JOIN rota.steps AS s ON s.job_id = NEW.job_id AND s.name = NEW.name
+        FROM rota.jobs AS j CROSS JOIN rota.peek_step(NEW.job_id, NEW.name) AS s
         WHERE j.id = NEW.job_id;
         IF NOT FOUND THEN
             RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE = format(
@@ -122,8 +124,8 @@ BEGIN
             WHEN job.step_state = 'timed_out' THEN 'the wait for it has timed out'
             WHEN job.step_state = 'cancelled' THEN 'the job was cancelled while it waited for it'
         END;
-        IF problem IS NULL AND job.step_type IS NULL THEN
-            SELECT rota.unread_problem('unreceived signals', count(*) + 1,
+        IF problem IS NULL AND job.step_type IS NULL AND rota.counts_unread(NEW.job_id, octet_length(NEW.value)) THEN
+            SELECT rota.check_unread(NEW.job_id, 'unreceived signals', count(*) + 1,
                                             coalesce(sum(unread.bytes), 0) + octet_length(NEW.value)) INTO problem
             FROM (SELECT octet_length(s.result) AS bytes FROM rota.steps AS s
                   WHERE s.job_id = NEW.job_id AND s.number IS NULL
@@ -148,24 +150,16 @@ CREATE OR REPLACE FUNCTION rota.deliver_signal()
         'off' SET jit TO 'off'
 AS $function$
 DECLARE
-    -- Not the start of the transaction: a job that is due since long ago would be behind the workers' claim cursors.
-    clock     timestamptz := coalesce(NEW.at, clock_timestamp());
-    suspended bigint;
-    woken     text;
+    job rota.jobs;
 BEGIN
-    DELETE FROM rota.pending_signals AS p WHERE p.job_id = NEW.job_id AND p.name = NEW.name;
-    INSERT INTO rota.steps AS s (job_id, name, type, state, result, ended_at)
-    SELECT j.id, NEW.name, 'wait', 'done', NEW.value, clock FROM rota.jobs AS j WHERE j.id = NEW.job_id
-    ON CONFLICT (job_id, name) DO UPDATE SET state = 'done', result = excluded.result, ended_at = excluded.ended_at
-    WHERE s.type = 'wait' AND s.state = 'waiting'
-    RETURNING s.suspended_epoch INTO suspended;
-    IF suspended IS NOT NULL THEN
-        UPDATE rota.open_jobs AS j SET run_after = clock
-        WHERE j.id = NEW.job_id AND j.state || '' = 'queued' AND j.lease_epoch = suspended AND j.run_after > clock
-        RETURNING j.kind INTO woken;
-        IF FOUND THEN
-            PERFORM rota.wake(ARRAY[woken], clock);
-        END IF;
+    DELETE FROM rota.pending_signals AS p WHERE p.ctid = NEW.ctid;
+    SELECT j.* INTO job FROM rota.jobs AS j WHERE j.id = NEW.job_id;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    -- Not the start of the transaction: a job that is due since long ago would be behind the workers' claim cursors.
+    IF rota.store_signal(job.id, NEW.name, NEW.value, coalesce(NEW.at, clock_timestamp())) THEN
+        PERFORM rota.keep_enqueue(job, '{}', ARRAY[NEW.name], NEW.at);
     END IF;
     RETURN NULL;
 END
@@ -290,6 +284,7 @@ $function$;
 -- its tries again. So does a failed step that the job's error names first, or after which no other step has begun. The
 -- handler has dealt with any other failed step, and its later steps depend on that. For the same reason, an abandoned
 -- step gets another chance only if it followed one of those failures, or if no other step has begun since.
+-- A failed step with a result has raised one of its outcomes, and is reopened only if the job's error names it.
 CREATE OR REPLACE FUNCTION rota.continue_steps(of_job uuid, job_error text, due timestamptz)
     RETURNS void LANGUAGE plpgsql
 AS $function$
@@ -300,12 +295,13 @@ DECLARE
     since   bigint;
 BEGIN
     WITH reopened AS (
-        UPDATE rota.steps AS s SET state = 'waiting', tries = 0, ended_at = NULL, due_at = due
+        UPDATE rota.steps AS s SET state = 'waiting', result = NULL, tries = 0, ended_at = NULL, due_at = due
         WHERE s.job_id = of_job AND s.type = 'step' AND NOT s.abandoned
           AND (s.state = 'waiting' OR s.state = 'failed' AND (
               regexp_replace(substring(job_error, named), escapes, ' ', 'g')
                   = regexp_replace(s.name, escapes, ' ', 'g')
-              OR NOT EXISTS (SELECT FROM rota.steps AS later
+              OR s.result IS NULL AND
+                 NOT EXISTS (SELECT FROM rota.steps AS later
                              WHERE later.job_id = of_job AND later.number > s.number
                                AND later.started_at >= s.ended_at AND NOT later.abandoned)))
         RETURNING s.turn
@@ -503,3 +499,18 @@ BEGIN
     RETURN step;
 END
 $function$;
+
+-- Notifies the workers of a signal, message, wake-up or ended join for which a run waits in memory. watch_steps.sql
+-- writes the same row, so one of the two sees the other.
+CREATE OR REPLACE FUNCTION rota.announce_step()
+    RETURNS trigger LANGUAGE plpgsql
+AS $function$
+BEGIN
+    PERFORM pg_notify('rota_wake', '?' || NEW.job_id);
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER announce_step AFTER UPDATE OF state, due_at ON rota.steps FOR EACH ROW WHEN (old.watched_epoch >
+    COALESCE(old.suspended_epoch, 0::bigint) AND old.state = 'waiting'::text AND (new.type = 'wait'::text AND new.state
+    = 'done'::text OR new.due_at < COALESCE(old.due_at, 'infinity'::timestamptz))) EXECUTE FUNCTION
+    rota.announce_step();
