@@ -21,6 +21,7 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
         self._clock = clock
         self._handles: dict[asyncio.Handle, None] = {}
         self._tasks: dict[asyncio.Task[Any], None] = {}
+        self._task_factory = None
 
     def time(self) -> float:
         return self._clock()
@@ -46,8 +47,15 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
     def create_future(self):
         return asyncio.Future(loop=self)
 
+    def get_task_factory(self):
+        return self._task_factory
+
+    def set_task_factory(self, factory):
+        self._task_factory = factory
+
     def create_task(self, coro, *, name=None, context=None, **_options):
-        task = asyncio.Task(coro, loop=self, name=name, context=context)
+        create = partial(asyncio.Task, loop=self) if self._task_factory is None else partial(self._task_factory, self)
+        task = create(coro, name=name, context=context)
         self._tasks[task] = None
         task.add_done_callback(self._tasks.pop)
         return task

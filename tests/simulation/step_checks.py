@@ -13,7 +13,7 @@ Each failure message starts with the name of its invariant:
 """
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
@@ -53,14 +53,20 @@ class Record:
 
 
 class StepChecks:
-    """Checks the invariants of steps in one `World`."""
+    """Checks the invariants of steps in one `World`.
+
+    Attributes:
+        rounds: How often each job has started anew with `rota.Again`.
+        open_calls: The calls of each run that have not returned.
+    """
 
     def __init__(self, world: World, checks: Checks) -> None:
+        self.rounds: Counter[JobId] = Counter()
         self._world = world
         self._dependents = checks.dependents
         self._records: dict[JobId, dict[str, Record]] = defaultdict(lambda: defaultdict(Record))
         self._used_keys: set[str] = set()
-        self._open_calls: dict[Lease, set[str]] = defaultdict(set)
+        self.open_calls: dict[Lease, set[str]] = defaultdict(set)
         self._suspended: dict[JobId, tuple[str, ...]] = {}
         self._after: dict[JobId, NewJob] = {}
         self._rows: dict[JobId, JobRow] = {}
@@ -73,57 +79,58 @@ class StepChecks:
 
     def calls(self, lease: Lease, name: str) -> None:
         """Records that a handler makes a step call."""
-        self._open_calls[lease].add(name)
+        self.open_calls[lease].add(name)
 
     def executes(self, lease: Lease, name: str, *, key: str) -> None:
         """Checks that the function of a step may run."""
-        if not self._holds(lease):
+        if not self.holds(lease):
             return
         record = self._records[lease.job_id][name]
         if record.has_ended:
-            self._fail(f"replay: {lease} runs step {name} again, which is recorded as {record.step}")
+            self.fail(f"replay: {lease} runs step {name} again, which is recorded as {record.step}")
         if record.due_at is not None and record.due_at > self._world.clock():
-            self._fail(f"wake-ups: {lease} tries step {name} again before {record.due_at}")
+            self.fail(f"wake-ups: {lease} tries step {name} again before {record.due_at}")
         if key != record.key and (record.key is not None or key in self._used_keys):
-            self._fail(f"replay: step {name} of {lease} has the wrong idempotency key")
+            self.fail(f"replay: step {name} of {lease} has the wrong idempotency key")
         record.key = key
 
     def returned(self, lease: Lease, name: str, value: Any) -> None:
         """Checks the value that a step call has returned."""
-        self._open_calls[lease].discard(name)
-        if not self._holds(lease):
+        self.open_calls[lease].discard(name)
+        if not self.holds(lease):
             return
         record = self._records[lease.job_id][name]
         step = record.step
         if step is None or not (record.has_ended or record.signal):
-            self._fail(f"replay: {lease} continues after {name}, which is recorded as {step}")
+            self.fail(f"replay: {lease} continues after {name}, which is recorded as {step}")
         elif step.type is StepType.WAIT and json.dumps(value) != (record.signal or "null"):
-            self._fail(f"signals: {lease} got {value!r} from {name}, but the signal was {record.signal}")
+            self.fail(f"signals: {lease} got {value!r} from {name}, but the signal was {record.signal}")
         elif step.type is StepType.STEP and json.dumps(value) != step.result:
-            self._fail(f"replay: {lease} got {value!r} from {name}, which is recorded as {step}")
+            self.fail(f"replay: {lease} got {value!r} from {name}, which is recorded as {step}")
         elif step.type is StepType.SPAWN and value.id != step.child_id:
-            self._fail(f"children: {lease} got {value} from {name}, which is recorded as {step}")
+            self.fail(f"children: {lease} got {value} from {name}, which is recorded as {step}")
         elif step.type is StepType.JOIN:
             got = [type(one) if isinstance(one, Exception) else one for one in value]
             if got != [_joined(row) for row in record.outcomes]:
-                self._fail(f"children: {lease} got {value} from {name}, but its jobs had ended as {record.outcomes}")
+                self.fail(f"children: {lease} got {value} from {name}, but its jobs had ended as {record.outcomes}")
 
     def raised(self, lease: Lease, name: str, error: Exception, *, must_stop: bool) -> None:
         """Checks the exception that a step call has raised. A run that must stop may get any."""
-        if must_stop or not self._holds(lease):
+        if must_stop or not self.holds(lease):
             return
-        self._open_calls[lease].discard(name)
+        self.open_calls[lease].discard(name)
         record = self._records[lease.job_id][name]
         if isinstance(error, rota.StepFailed) and record.step is not None and record.step.state is StepState.FAILED:
             return
         if type(error) not in map(_joined, record.outcomes):
-            self._fail(f"{'children' if isinstance(error, rota.StepError) else 'replay'}: {name} raised {error!r}")
+            self.fail(f"{'children' if isinstance(error, rota.StepError) else 'replay'}: {name} raised {error!r}")
 
-    def _holds(self, lease: Lease, rows: Rows | None = None) -> bool:
+    def holds(self, lease: Lease, rows: Rows | None = None) -> bool:
+        """Returns whether a lease is the current one of its job."""
         row = self._world.row(lease.job_id) if rows is None else rows.get(lease.job_id)
         return row is not None and row.state is State.LEASED and row.lease_epoch == lease.epoch
 
-    def _fail(self, message: str) -> None:
+    def fail(self, message: str) -> None:
         """Raises the violation in the next event. Inside a handler, it would only fail a step."""
 
         def fail() -> None:
@@ -164,7 +171,7 @@ class StepChecks:
     def _remember_steps(self, name: str, args: tuple[Any, ...]) -> None:
         if name == "steps.write":
             jobs = {write.lease.job_id for write in args[0]} - {
-                write.lease.job_id for write in args[0] if self._holds(write.lease)
+                write.lease.job_id for write in args[0] if self.holds(write.lease)
             }
             self._before_write = {job_id: self._world.database.steps.load(job_id) for job_id in jobs}
 
@@ -201,7 +208,7 @@ class StepChecks:
                 raise InvariantViolation(f"fencing: a former holder changed the steps of {job_id}")
         children = set()
         for write, answer in zip(writes, answers, strict=True):
-            if self._holds(write.lease, before) == (answer == Rejected()):
+            if self.holds(write.lease, before) == (answer == Rejected()):
                 raise InvariantViolation(f"fencing: the answer to {write} is {answer}")
             if isinstance(answer, Step):
                 record = self._records[write.lease.job_id][write.name]
@@ -213,7 +220,8 @@ class StepChecks:
 
     def _written(self, write: StepWrite, step: Step, record: Record) -> None:
         now, earlier = self._world.clock(), record.step
-        if record.has_ended:
+        # A receive that loses a race gives its message back.
+        if record.has_ended and not (step.type is StepType.RECEIVE and step.abandoned):
             if (step.state, step.result, step.child_id) != (earlier.state, earlier.result, earlier.child_id):
                 raise InvariantViolation(f"replay: {write} changed the recorded step {earlier} to {step}")
             return
@@ -234,22 +242,23 @@ class StepChecks:
     def _releases(self, releases: Any, before: Rows, after: Rows) -> None:
         for release in releases:
             job_id = release.lease.job_id
-            if not self._holds(release.lease, before):
+            if not self.holds(release.lease, before):
                 continue
             self._keeps_its_work(after[job_id])
             if release.waits_for and after[job_id].state is State.QUEUED:
                 self._suspended[job_id] = release.waits_for
-                if forgotten := self._open_calls[release.lease] - set(release.waits_for):
+                if forgotten := self.open_calls[release.lease] - set(release.waits_for):
                     raise InvariantViolation(f"wake-ups: {release.lease} was suspended without {sorted(forgotten)}")
 
     def _finishes(self, finishes: Any, before: Rows, after: Rows) -> None:
         for finish in finishes:
             row = after.get(finish.lease.job_id)
-            if not self._holds(finish.lease, before):
+            if not self.holds(finish.lease, before):
                 continue
             if finish.outcome is Outcome.AGAIN and row.state is State.QUEUED:
+                self.rounds[row.id] += 1
                 self.cleared(row.id)
-            elif finish.outcome is Outcome.DONE and (unfinished := self._open_calls[finish.lease]):
+            elif finish.outcome is Outcome.DONE and (unfinished := self.open_calls[finish.lease]):
                 raise InvariantViolation(f"replay: {finish.lease} succeeded without {sorted(unfinished)}")
 
     def _keeps_its_work(self, row: JobRow) -> None:

@@ -1,73 +1,63 @@
-"""A handler with steps, written against the public API. What a job does follows from its id, so every replay agrees."""
+"""Handlers with steps, written against the public API. They report each call and its outcome to the checks."""
 
 import asyncio
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass
-from functools import lru_cache
 from random import Random
 from typing import Any, Final
 
 import rota
-from rota.ids import JobId
 from tests.simulation.step_checks import StepChecks
+from tests.simulation.step_message_checks import MessageChecks
+from tests.simulation.step_patch_checks import PatchChecks
+from tests.simulation.step_plans import CHILD, Stage, plan_of
+from tests.simulation.step_wait_checks import TIMEOUT_S, WaitChecks
 
-PARENT, CHILD = "order", "part"
-SIMPLE: Final = ("step", "step", "step", "sleep", "wait")
 AGAIN_UNTIL_EPOCH: Final = 8
 """Later runs never return `rota.Again`, so that every job ends."""
+TOPICS: Final = ("say", "edit")
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
-    """A part of a handler.
+class Observers:
+    """The checks of one history."""
 
-    Attributes:
-        type: `step`, `sleep`, `wait`, `children`, or `gather` or `group` for stages that run concurrently.
-        seconds: The length of a sleep, the timeout of a wait, or the sleep between spawning and joining children.
-        tolerant: Whether the handler continues if the step or a child fails.
-    """
-
-    type: str
-    name: str
-    seconds: float | None
-    tolerant: bool
-    parts: tuple["Stage", ...] = ()
-
-
-@lru_cache(maxsize=256)
-def plan_of(job_id: JobId, kind: str) -> list[Stage]:
-    """Returns the stages of a job."""
-    random = Random(str(job_id))
-
-    def stage(name: str, types: tuple[str, ...]) -> Stage:
-        chosen = random.choice(types)
-        count = 0 if chosen in SIMPLE else random.randint(2, 3)
-        inner = (*SIMPLE, "children") if chosen in ("gather", "group") else ("step",)
-        parts = tuple(stage(f"{name}.{number}", inner) for number in range(count))
-        seconds = random.uniform(0, 12) if chosen == "sleep" or random.random() < 0.5 else None
-        return Stage(chosen, name, seconds, random.random() < 0.7, parts)
-
-    if kind == CHILD:
-        return [stage(f"s{number}", SIMPLE) for number in range(random.randint(0, 2))]
-    return [stage(f"s{number}", (*SIMPLE, "children", "children", "gather", "group")) for number in range(4)]
-
-
-def signals_of(stages: Any) -> Iterator[str]:
-    """Yields the names of the waits among these stages."""
-    for stage in stages:
-        yield from [stage.name] if stage.type == "wait" else signals_of(stage.parts)
+    steps: StepChecks
+    patches: PatchChecks
+    messages: MessageChecks
+    waits: WaitChecks
 
 
 class HandlerRun:
-    """One run of the handler. It reports each call and its outcome to the checks."""
+    """One run of a handler, on one version of the code."""
 
-    def __init__(self, ctx: rota.Context, checks: StepChecks) -> None:
-        self._ctx = ctx
-        self._checks = checks
-        self._lease = ctx.job.lease
+    def __init__(self, observers: Observers, version: int) -> None:
+        self._ctx = rota.current()
+        self._checks, self._patches, self._messages = observers.steps, observers.patches, observers.messages
+        self._version = version
+        self._lease = self._ctx.job.lease
+        self._executing = observers.waits.executing(self._lease)
+        self._called: set[str] = set()
+
+    async def chat(self, topics: list[str]) -> Any:
+        """Answers messages until none comes in time, and then runs a last step."""
+        ctx = self._ctx
+        for turn in map(str, range(3)):
+            if len(topics) == 1:
+                value = await ctx.receive(turn, topics[0], timeout_s=3)
+            else:
+                receives = {topic: ctx.receive(f"{turn}.{topic}", topic, timeout_s=3) for topic in topics}
+                _, value = await ctx.first(**receives)
+            self._messages.received(self._lease, turn, topics, value)
+            await self._stage(Stage("step", f"{turn}.answer"))
+            if value is None:
+                return None
+        return rota.Again(0)
 
     async def run(self) -> Any:
+        """Follows the job's plan."""
         job = self._ctx.job
+        self._patches.runs(self._lease, self._version)
         random = Random(f"{job.id} {self._lease.epoch}")
         for stage in plan_of(job.id, job.kind):
             await self._stage(stage)
@@ -80,9 +70,16 @@ class HandlerRun:
     async def _stage(self, stage: Stage) -> None:
         ctx, name = self._ctx, stage.name
         match stage.type:
-            case "step":
+            case "patch":
+                is_patched = self._version in stage.versions and await self._patched(stage)
+                await self._sequence(stage.parts[:1] if is_patched else stage.parts[1:])
+            case _ if self._version not in stage.versions:
+                pass
+            case "sequence":
+                await self._sequence(stage.parts)
+            case "step" | "slow step":
                 try:
-                    await self._call(name, ctx.step(name, self._work, name, max_tries=2))
+                    await self._call(name, ctx.step(name, self._work, stage, max_tries=2))
                 except rota.StepFailed:
                     if not stage.tolerant:
                         raise
@@ -96,6 +93,14 @@ class HandlerRun:
                     # Retention may delete the children in the meantime.
                     await self._call(f"{name}.pause", ctx.sleep(f"{name}.pause", stage.seconds))
                 await self._call(name, ctx.join(name, children, check=not stage.tolerant))
+            case "future":
+                await _behind_a_future(self._sequence(stage.parts))
+            case "ticker":
+                async with asyncio.TaskGroup() as group:
+                    ticker = group.create_task(self._tick())
+                    work = self._sequence(stage.parts)
+                    await (group.create_task(work) if stage.tolerant else work)
+                    ticker.cancel()
             case "gather":
                 await asyncio.gather(*map(self._stage, stage.parts), return_exceptions=stage.tolerant)
             case "group":
@@ -103,20 +108,53 @@ class HandlerRun:
                     for part in stage.parts:
                         group.create_task(self._stage(part))
 
+    async def _sequence(self, stages: tuple[Stage, ...]) -> None:
+        for stage in stages:
+            await self._stage(stage)
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(1)
+            self._ctx.progress()
+
+    async def _patched(self, patch: Stage) -> bool:
+        self._patches.asks(self._lease, patch, called=self._called)
+        self._called.add(patch.marker)
+        answer = await self._ctx.patched(patch.marker)
+        self._patches.answered(self._lease, patch, answer=answer)
+        return answer
+
     async def _call(self, name: str, call: Awaitable[Any]) -> Any:
+        self._called.add(name)
         self._checks.calls(self._lease, name)
         try:
             value = await call
         except Exception as error:
-            self._checks.raised(self._lease, name, error, must_stop=self._ctx._host.must_stop())
+            self._checks.raised(self._lease, name, error, must_stop=self._ctx._host.steps.services.must_stop())
             raise
         self._checks.returned(self._lease, name, value)
         return value
 
-    async def _work(self, name: str) -> str:
+    async def _work(self, stage: Stage) -> str:
+        name = stage.name
         self._checks.executes(self._lease, name, key=self._ctx.current_step.key)
         random = Random(f"{self._lease} {name}")
-        await asyncio.sleep(random.uniform(0, 1.5))
+        self._executing.add(name)
+        try:
+            await asyncio.sleep(random.uniform(0, 2 * TIMEOUT_S if stage.type == "slow step" else 1.5))
+        finally:
+            self._executing.discard(name)
         if random.random() < 0.25:
             raise RuntimeError("inside a step")
         return f"{name} {self._lease.epoch}"
+
+
+async def _behind_a_future(work: Coroutine[Any, Any, None]) -> None:
+    """Waits for a task as many libraries do, so that nothing shows what the caller is waiting for."""
+    task, ended = asyncio.create_task(work), asyncio.get_running_loop().create_future()
+    task.add_done_callback(lambda _: ended.done() or ended.set_result(None))
+    try:
+        await ended
+    finally:
+        task.cancel()
+    task.result()

@@ -5,33 +5,52 @@ writer that batches the records. Only the event loop and the database connection
 """
 
 import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any
 
-from rota.errors import DatabaseAway
-from rota.lease import Loss
+from rota.errors import DatabaseAway, JobTimeout
+from rota.lease import Lease, Loss
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected, Step, StepWrite
 from rota.steps.io.writer import StepWriter
+from rota.steps.replay import Action, action_for
 from rota.testing.steps import without_real_time
 from rota.worker import transitions
 from rota.worker.handler import Handler
 from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
+from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.time_limit import time_limit_of
 from tests.simulation.event_loop import SimulatedLoop
 from tests.simulation.server import Run, Server
+from tests.simulation.step_wait_checks import WaitChecks
 
 
 class StepServer(Server):
     """A worker process that runs the program's handlers on an event loop of its own."""
 
-    def __init__(self, *args: Any, **options: Any) -> None:
+    def __init__(self, *args: Any, waits: WaitChecks, **options: Any) -> None:
         super().__init__(*args, **options)
+        self.waits = waits
         self.loop = SimulatedLoop(self._on_loop, self.clock)
         self.writer = StepWriter(self._write_steps, held_rows=None, random=self._random)
         self._tasks: dict[Run, asyncio.Task[None]] = {}
+
+    @property
+    def takes_jobs(self) -> bool:
+        """Whether the worker has not begun to stop."""
+        return self._slots.open
+
+    def running(self) -> dict[str, list[Lease]]:
+        """Returns the runs of each kind that has any."""
+        leases: dict[str, list[Lease]] = {}
+        for run in self._runs.values():
+            leases.setdefault(run.job.kind, []).append(run.job.lease)
+        return leases
 
     def shut_down(self) -> None:
         """Stops the handlers that are left at the end of a history."""
@@ -66,13 +85,27 @@ class StepServer(Server):
     async def _handle(self, run: Run) -> None:
         handler = self._program.handlers[run.job.kind]
         host = _Host(self, run, handler)
+        payload = handler.decode(run.job.payload)
+        context = Context(run.job, payload, host=host)
+        track_tasks()
+        CURRENT.set(context)
         returned = error = None
         try:
-            returned = await host.with_steps(partial(handler.call, Context(run.job, None, host=host), None))
+            start = partial(host.with_steps, partial(handler.call, context, payload))
+            returned = await (start() if handler.kind.timeout_s is None else self._with_timeout(run, host, start))
         except BaseException as raised:
             error = raised
         self._tasks.pop(run)
         self._on_loop(0, partial(self._handled, run, returned, error))
+
+    async def _with_timeout(self, run: Run, host: Host, start: Callable[[], Awaitable[Any]]) -> Any:
+        host.timeout = TryTimeout(time_limit_of(run.job, host.handler.kind), clock=self.clock)
+        try:
+            return await host.timeout.wait(start)
+        except JobTimeout:
+            if not host.must_stop():
+                self.waits.timed_out(run.job.lease)
+            raise
 
     def _handled(self, run: Run, returned: Any, error: BaseException | None) -> None:
         if run.over:
@@ -121,8 +154,10 @@ class _Services(HostedSteps):
         super().__init__(host, job, server._random)
         self._server = server
 
-    def load(self, *, blocking: bool) -> Any:
-        return self._server.writer.read(partial(self._server.call, "steps.load", self.job.id))
+    async def load(self, *, blocking: bool) -> Any:
+        stored = await self._server.writer.read(partial(self._server.call, "steps.load", self.job.id))
+        self._server.waits.answered(self.job.lease, [one for one in stored.steps if action_for(one) is Action.SUSPEND])
+        return stored
 
     def joined(self, name: str, *, blocking: bool) -> Any:
         return self._server.writer.read(partial(self._server.call, "steps.dependencies", self.job.id, name))
@@ -133,7 +168,9 @@ class _Services(HostedSteps):
         def written(step: Step | Rejected) -> None:
             if not future.done():
                 future.set_result(step)
-            if step == Rejected():
+            if isinstance(step, Step):
+                self._server.waits.answered(write.lease, [step])
+            elif step == Rejected():
                 self._server._lose(write.lease, Loss.TAKEN)
 
         self._server.writer.add(write, written)

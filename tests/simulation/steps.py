@@ -1,26 +1,41 @@
 """Simulates jobs with steps, sleeps, signals, children and `after`, while retention deletes the jobs that have ended.
 
 The workers, the network and the faults are those of `history`. Late and duplicated requests are the writes of former
-holders.
+holders. The seed selects one of the `WORKLOADS`:
+
+- `order`: steps, sleeps, signals and children, also concurrently.
+- `billing`: rolling deployments add markers, add steps and remove steps.
+- `chat`: senders enqueue a job with a key and send it a message, also while it ends.
+- `agent`: jobs with a timeout wait behind a bare future or beside a ticker, on workers with one slot.
 """
 
 import json
 import logging
+from contextlib import suppress
+from functools import partial
 from random import Random
 from typing import Final
 
 import rota
-from rota.queue.job import ENDED, NewJob, State, replace_key
+from rota.queue.job import ENDED, NewJob, State, open_key, replace_key
 from rota.queue.retention import Rule
 from tests.simulation.checks import Checks
 from tests.simulation.history import FAULTS_S, Faults, Summary, play
 from tests.simulation.scripts import Program, Script
 from tests.simulation.step_checks import StepChecks
-from tests.simulation.step_handlers import CHILD, PARENT, HandlerRun, plan_of, signals_of
+from tests.simulation.step_handlers import TOPICS, HandlerRun, Observers
+from tests.simulation.step_message_checks import MessageChecks, Sent
+from tests.simulation.step_patch_checks import PatchChecks
+from tests.simulation.step_plans import AGENT, CHANGING, CHAT, CHILD, PARENT, VERSIONS, plan_of, signals_of
 from tests.simulation.step_server import StepServer
-from tests.simulation.world import Network, World
+from tests.simulation.step_wait_checks import TIMEOUT_S, WaitChecks
+from tests.simulation.world import RELIABLE, Network, World
 
+WORKLOADS: Final = (PARENT, CHANGING, CHAT, AGENT)
 JOBS: Final = 8
+MESSAGES: Final = 24
+CHATS: Final = {"ann": TOPICS[:1], "bob": TOPICS[:1]}
+"""The key of each conversation, and its topics."""
 SIGNAL_EVERY_S: Final = 0.7
 PRUNE_EVERY_S: Final = 5.0
 COROUTINE: Final = Script("coroutine", (), reports_progress=True, returned=None, raises=False)
@@ -29,51 +44,103 @@ COROUTINE: Final = Script("coroutine", (), reports_progress=True, returned=None,
 def run(seed: int) -> Summary:
     """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     world = World(Random(seed), Network(repeated=0.1, lost_request=0.03))
-    app = rota.App()
-    for kind in (PARENT, CHILD):
-
-        async def handle(ctx: rota.Context):
-            return await HandlerRun(ctx, outside.checks).run()
-
-        app.job(kind, limit=3, lease_s=10, heartbeat_s=2, max_tries=4, retry=rota.Fixed(2))(handle)
-    handlers = app.handlers
-    program = Program({name: one.kind for name, one in handlers.items()}, lambda _job: COROUTINE, handlers=handlers)
-    checks = Checks(world, program)
-    outside = Outside(world, StepChecks(world, checks))
+    checks, kind = Checks(world), workload_of(seed)
+    steps = StepChecks(world, checks)
+    observers = Observers(steps, PatchChecks(steps), MessageChecks(world, steps), WaitChecks(world, steps))
+    checks.program = _program(kind, observers, version=0)
+    outside = Outside(world, observers)
     more = {
         "retry from a step": outside.retry_from_step,
         "retry a child": outside.retry_child,
         "wake early": outside.wake_early,
     }
-    faults = Faults(world, checks, [], program, more, server_class=StepServer)
-    for _ in range(JOBS):
-        world.after(world.random.uniform(0, FAULTS_S * 0.5), outside.enqueue)
-    outside.send_signals()
+    faults = Faults(world, checks, [], checks.program, more, partial(StepServer, waits=observers.waits))
+    if kind == AGENT:
+        # A lost claim also delays a job, so slots are checked only on a reliable network.
+        world.network = world.random.choice((world.network, RELIABLE))
+        observers.waits.sample(faults.started)
+    if kind == CHAT:
+        for _ in range(MESSAGES):
+            world.after(world.random.uniform(0, FAULTS_S + 20), outside.enqueue_and_send)
+    else:
+        for _ in range(JOBS):
+            world.after(world.random.uniform(0, FAULTS_S * 0.5), partial(outside.enqueue, kind))
+        outside.send_signals()
+    if kind == CHANGING:
+        for version, at_s in enumerate(sorted(world.random.uniform(5, FAULTS_S) for _ in range(1, VERSIONS)), 1):
+            world.after(at_s, partial(_deploy, faults, _program(kind, observers, version=version)))
     outside.prune()
     logging.disable(logging.WARNING)
     try:
-        return play(seed, faults, jobs=JOBS)
+        summary = play(seed, faults, jobs=JOBS)
+        observers.messages.ended()
+        return summary
     finally:
         for server in faults.started:
             server.shut_down()
         logging.disable(logging.NOTSET)
 
 
+def workload_of(seed: int) -> str:
+    """Returns the kind of the jobs that a history enqueues."""
+    return WORKLOADS[seed % len(WORKLOADS)]
+
+
+def _program(kind: str, observers: Observers, *, version: int) -> Program:
+    app = rota.App()
+    options = {"limit": 3, "lease_s": 10, "heartbeat_s": 2, "max_tries": 4, "retry": rota.Fixed(2)}
+    if kind == AGENT:
+        options |= {"limit": 1, "timeout_s": TIMEOUT_S}
+
+    async def chat(topics: list[str]):
+        return await HandlerRun(observers, version).chat(topics)
+
+    if kind == CHAT:
+        app.task(name=CHAT, **options)(chat)
+    for name in () if kind == CHAT else (kind, CHILD):
+
+        async def handle(ctx: rota.Context):
+            return await HandlerRun(observers, version).run()
+
+        app.job(name, **options)(handle)
+    handlers = app.handlers
+    return Program({name: one.kind for name, one in handlers.items()}, lambda _job: COROUTINE, handlers=handlers)
+
+
+def _deploy(faults: Faults, program: Program) -> None:
+    """Replaces the workers one by one, so that a job may also go from the new code back to the old."""
+    faults.program = program
+    for server in faults.servers:
+        faults.world.after(faults.world.random.uniform(0, 4), server.stop)
+
+
 class Outside:
     """What applications, operators and retention do to the jobs."""
 
-    def __init__(self, world: World, checks: StepChecks) -> None:
-        self.checks = checks
+    def __init__(self, world: World, observers: Observers) -> None:
+        self.checks = observers.steps
+        self._messages = observers.messages
         self._world = world
         self._random = world.random
 
-    def enqueue(self) -> None:
+    def enqueue(self, kind: str) -> None:
         random = self._random
+        if kind != PARENT:
+            self._world.statement("enqueue", NewJob(kind))
+            return
         earlier = sorted(self._world.rows())
         after = tuple(random.sample(earlier, min(len(earlier), random.choice((0, 0, 1, 2)))))
         dedupe = None if after or random.random() < 0.4 else replace_key("shared")
-        job = NewJob(PARENT, after=after, runs_after_failure=random.random() < 0.5, dedupe=dedupe)
+        job = NewJob(kind, after=after, runs_after_failure=random.random() < 0.5, dedupe=dedupe)
         self._world.statement("enqueue", job)
+
+    def enqueue_and_send(self) -> None:
+        key, topics = self._random.choice(list(CHATS.items()))
+        topic, sent = self._random.choice(topics), self._messages.sent
+        job = self._world.statement("enqueue", NewJob(CHAT, json.dumps({"topics": topics}), dedupe=open_key(key)))
+        with suppress(rota.SignalRefused):
+            self._world.statement("steps.send", job.id, topic, str(len(sent)))
+            sent.append(Sent(key, job.id, topic))
 
     def send_signals(self) -> None:
         """Keeps sending signals at random: before their waits, during them, too late, and twice."""
@@ -96,7 +163,7 @@ class Outside:
 
     def retry_from_step(self) -> None:
         rows = self._world.rows().values()
-        stopped = [row.id for row in rows if row.state not in (State.LEASED, State.DONE)]
+        stopped = [row.id for row in rows if row.state not in (State.LEASED, State.DONE) and row.kind != CHAT]
         steps = [(job_id, name) for job_id in stopped for name in self.checks.recorded_steps(job_id)]
         if steps:
             job_id, name = self._random.choice(steps)
