@@ -11,7 +11,8 @@ from rota.worker.claiming.subscription import SUBSCRIPTION_S
 class ClaimDriver:
     """The base of simulated workers.
 
-    A subclass has `world`, `holder`, `planner`, `clock`, `_on_loop`, `_start`, `_give_back` and `_held_ids`.
+    A subclass has `world`, `holder`, `planner`, `clock`, `_on_loop`, `_start`, `_give_back` and `_held_ids`. One that
+    runs steps also has `idle_runs`.
     """
 
     statement = None
@@ -26,6 +27,8 @@ class ClaimDriver:
                 self._start(command)
             elif isinstance(command, events.GiveBack):
                 self._give_back(command.jobs)
+            elif isinstance(command, events.Continue):
+                self.idle_runs.resumed(command.job.lease)
         if self.statement is None:
             self.statement = self.planner.next(now)
             if self.statement is not None:

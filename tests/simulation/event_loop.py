@@ -8,6 +8,15 @@ from typing import Any
 SHUTDOWN_ROUNDS_MAX = 1000
 
 
+class _Timer(asyncio.Handle):
+    """Like `asyncio.TimerHandle`, but two timers are never equal."""
+
+    due_at: float
+
+    def when(self) -> float:
+        return self.due_at
+
+
 class SimulatedLoop(asyncio.AbstractEventLoop):
     """Supports tasks, futures and timers, but no I/O or threads.
 
@@ -33,13 +42,19 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
         return False
 
     def call_soon(self, callback, *args, context=None):
-        return self.call_later(0, callback, *args, context=context)
+        return self._add(0, asyncio.Handle(callback, args, self, context))
+
+    call_soon_threadsafe = call_soon
 
     def call_at(self, when, callback, *args, context=None):
         return self.call_later(when - self.time(), callback, *args, context=context)
 
     def call_later(self, delay, callback, *args, context=None):
-        handle = asyncio.Handle(callback, args, self, context)
+        timer = _Timer(callback, args, self, context)
+        timer.due_at = self.time() + delay
+        return self._add(delay, timer)
+
+    def _add(self, delay: float, handle: asyncio.Handle) -> asyncio.Handle:
         self._handles[handle] = None
         self._schedule(delay, partial(self._run, handle))
         return handle

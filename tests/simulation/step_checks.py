@@ -4,6 +4,8 @@ The checks keep their own record of what the database has acknowledged, and comp
 Each failure message starts with the name of its invariant:
 
 - replay: a recorded step never runs again, and every run gets its recorded outcome.
+- outcomes: an exception in `raises` is not retried, and every run gets it with its attributes.
+- again: a job has the arguments of its last `rota.Again`.
 - signals: the first signal of a name is stored, and the wait gets it unless it had timed out.
 - wake-ups: a suspended job is due as soon as one of its steps can continue, and a step does not end early.
 - fencing: a former holder records nothing.
@@ -25,6 +27,14 @@ from rota.queue.job import ENDED, JobRow, NewJob, Outcome, State
 from rota.queue.steps import NEVER, Failed, Join, Rejected, Sleep, Spawn, Step, StepState, StepType, StepWrite, Wait
 from tests.simulation.checks import Checks, InvariantViolation
 from tests.simulation.world import Rows, World
+
+
+class Declined(Exception):
+    """An outcome of a step, which names the run that has raised it."""
+
+    def __init__(self, *, epoch: int) -> None:
+        super().__init__("declined")
+        self.epoch = epoch
 
 
 @dataclass(slots=True)
@@ -77,6 +87,11 @@ class StepChecks:
 
     # Handler events. A former holder may do anything, as long as it records nothing.
 
+    def started(self, lease: Lease, *, rounds: int) -> None:
+        """Checks the argument in which a handler counts its `rota.Again`."""
+        if self.holds(lease) and rounds != self.rounds[lease.job_id]:
+            self.fail(f"again: {lease} has the arguments of round {rounds} in round {self.rounds[lease.job_id]}")
+
     def calls(self, lease: Lease, name: str) -> None:
         """Records that a handler makes a step call."""
         self.open_calls[lease].add(name)
@@ -120,7 +135,10 @@ class StepChecks:
             return
         self.open_calls[lease].discard(name)
         record = self._records[lease.job_id][name]
-        if isinstance(error, rota.StepFailed) and record.step is not None and record.step.state is StepState.FAILED:
+        step = record.step
+        if isinstance(error, rota.StepFailed | Declined) and step is not None and step.state is StepState.FAILED:
+            if getattr(error, "epoch", None) != (step.epoch if _is_declined(step) else None):
+                self.fail(f"outcomes: {lease} got {error!r} from {name}, which is recorded as {step}")
             return
         if type(error) not in map(_joined, record.outcomes):
             self.fail(f"{'children' if isinstance(error, rota.StepError) else 'replay'}: {name} raised {error!r}")
@@ -226,6 +244,8 @@ class StepChecks:
                 raise InvariantViolation(f"replay: {write} changed the recorded step {earlier} to {step}")
             return
         record.step = step
+        if isinstance(write, Failed) and _is_declined(write) and write.retry_in_s is not None:
+            raise InvariantViolation(f"outcomes: {write} is retried")
         if isinstance(write, Failed) and (earlier is None or step.tries > earlier.tries):
             record.due_at = _later(now, write.retry_in_s)
         elif isinstance(write, Sleep | Wait) and earlier is None:
@@ -303,6 +323,10 @@ class StepChecks:
                 raise InvariantViolation(f"after: {job_id} is due {row.run_after}, and its jobs are {sorted(states)}")
             if states <= ENDED:
                 del self._after[job_id]
+
+
+def _is_declined(step: Step | Failed) -> bool:
+    return (step.error_class or "").endswith(Declined.__name__)
 
 
 def _later(now: datetime, seconds: float | None) -> datetime | None:

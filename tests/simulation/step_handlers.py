@@ -3,11 +3,12 @@
 import asyncio
 from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from typing import Any, Final
 
 import rota
-from tests.simulation.step_checks import StepChecks
+from tests.simulation.step_checks import Declined, StepChecks
 from tests.simulation.step_message_checks import MessageChecks
 from tests.simulation.step_patch_checks import PatchChecks
 from tests.simulation.step_plans import CHILD, Stage, plan_of
@@ -39,20 +40,22 @@ class HandlerRun:
         self._executing = observers.waits.executing(self._lease)
         self._called: set[str] = set()
 
-    async def chat(self, topics: list[str]) -> Any:
+    async def chat(self, topics: list[str], rounds: int) -> Any:
         """Answers messages until none comes in time, and then runs a last step."""
-        ctx = self._ctx
+        self._checks.started(self._lease, rounds=rounds)
+        is_hidden = Random(str(self._lease.job_id)).random() < 0.3
         for turn in map(str, range(3)):
-            if len(topics) == 1:
-                value = await ctx.receive(turn, topics[0], timeout_s=3)
-            else:
-                receives = {topic: ctx.receive(f"{turn}.{topic}", topic, timeout_s=3) for topic in topics}
-                _, value = await ctx.first(**receives)
+            receive = self._receive(turn, topics)
+            value = await (_behind_a_future(receive) if is_hidden else receive)
             self._messages.received(self._lease, turn, topics, value)
             await self._stage(Stage("step", f"{turn}.answer"))
             if value is None:
                 return None
-        return rota.Again(0)
+        return rota.Again(payload={"topics": topics, "rounds": rounds + 1})
+
+    async def _receive(self, turn: str, topics: list[str]) -> int | None:
+        receives = {topic: partial(self._ctx.receive, f"{turn}.{topic}", topic, timeout_s=3) for topic in topics}
+        return await receives[topics[0]]() if len(topics) == 1 else (await self._ctx.first(**receives))[1]
 
     async def run(self) -> Any:
         """Follows the job's plan."""
@@ -79,7 +82,9 @@ class HandlerRun:
                 await self._sequence(stage.parts)
             case "step" | "slow step":
                 try:
-                    await self._call(name, ctx.step(name, self._work, stage, max_tries=2))
+                    await self._call(name, ctx.step(name, self._work, stage, max_tries=2, raises=Declined))
+                except Declined:
+                    pass
                 except rota.StepFailed:
                     if not stage.tolerant:
                         raise
@@ -146,10 +151,12 @@ class HandlerRun:
             self._executing.discard(name)
         if random.random() < 0.25:
             raise RuntimeError("inside a step")
+        if random.random() < 0.1:
+            raise Declined(epoch=self._lease.epoch)
         return f"{name} {self._lease.epoch}"
 
 
-async def _behind_a_future(work: Coroutine[Any, Any, None]) -> None:
+async def _behind_a_future(work: Coroutine[Any, Any, Any]) -> Any:
     """Waits for a task as many libraries do, so that nothing shows what the caller is waiting for."""
     task, ended = asyncio.create_task(work), asyncio.get_running_loop().create_future()
     task.add_done_callback(lambda _: ended.done() or ended.set_result(None))
@@ -157,4 +164,4 @@ async def _behind_a_future(work: Coroutine[Any, Any, None]) -> None:
         await ended
     finally:
         task.cancel()
-    task.result()
+    return task.result()

@@ -48,7 +48,7 @@ def plan_of(job_id: JobId, kind: str) -> list[Stage]:
     if kind == CHILD:
         return [_stage(random, str(number), SIMPLE) for number in range(random.randint(0, 2))]
     if kind == CHANGING:
-        return [_changing(random, str(number), may_nest=True) for number in range(8)]
+        return [_changing(random, str(number), may_nest=True) for number in range(6)]
     if kind == AGENT:
         return [_stage(random, str(number), ("step", *CONCURRENT, *HIDING * 2)) for number in range(2)]
     if kind == PARENT:
@@ -75,7 +75,7 @@ def _changing(random: Random, name: str, *, may_nest: bool = False) -> Stage:
 
     version = random.randrange(1, VERSIONS)
     changes = ("none", "none", "none", "patch", "patch", "patch", "add", "remove")
-    match random.choice((*changes, "branches") if may_nest else changes):
+    match random.choice((*changes, "branches", "loop", "hidden") if may_nest else changes):
         case "patch":
             parts = [_stage(random, f"{name}.{side}", SIMPLE) for side in ("new", "old")[: random.randint(1, 2)]]
             return Stage("patch", name, parts=tuple(parts), versions=range(version, VERSIONS), marker=name)
@@ -85,6 +85,8 @@ def _changing(random: Random, name: str, *, may_nest: bool = False) -> Stage:
             return replace(_stage(random, name, SIMPLE), versions=range(version))
         case "branches":
             return Stage(random.choice(CONCURRENT), name, None, False, (sequence(f"{name}.a"), sequence(f"{name}.b")))
+        case "hidden":
+            return replace(sequence(name), type=random.choice(HIDING))
         case "loop":
             body = sequence(f"{name}.0")
             return Stage("sequence", name, parts=tuple(_moved(body, f"{name}.{number}") for number in range(3)))

@@ -1,18 +1,24 @@
 """A simulated worker process whose handlers have steps.
 
 The handlers are real coroutines with a real `Context`. All of `rota.steps` is production code here, including the
-writer that batches the records. Only the event loop and the database connection are simulated.
+writer that batches the records, and so are `TryTimeout` and `IdleRuns`. The event loop and the database connection
+are simulated.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 from rota.errors import DatabaseAway, JobTimeout
+from rota.ids import JobId
 from rota.lease import Lease, Loss
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected, Step, StepWrite
+from rota.steps.idle import Idle, Resume
 from rota.steps.io.writer import StepWriter
 from rota.steps.replay import Action, action_for
 from rota.testing.steps import without_real_time
@@ -23,6 +29,7 @@ from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
+from rota.worker.io.execution.idle_runs import QUERY_S, IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout
 from rota.worker.time_limit import time_limit_of
 from tests.simulation.event_loop import SimulatedLoop
@@ -39,6 +46,11 @@ class StepServer(Server):
         self.loop = SimulatedLoop(self._on_loop, self.clock)
         self.writer = StepWriter(self._write_steps, held_rows=None, random=self._random)
         self._tasks: dict[Run, asyncio.Task[None]] = {}
+        store = SimpleNamespace(steps=SimpleNamespace(watch=self._watch_steps))
+        self.idle_runs = IdleRuns(store, self, self._random, suspects=(), lacks_connections=lambda: False)
+        self.idle_runs.slots, self.idle_runs.to_planner = self._slots, self.handle
+        self._hosts: dict[Run, _Host] = {}
+        self.loop.create_task(self._watch())
 
     @property
     def takes_jobs(self) -> bool:
@@ -51,6 +63,11 @@ class StepServer(Server):
         for run in self._runs.values():
             leases.setdefault(run.job.kind, []).append(run.job.lease)
         return leases
+
+    def progressed(self, lease: Lease, _progress: Any) -> None:
+        """Lets the heartbeat renew a lease."""
+        self._checks.progressed(lease)
+        self._leases.progressed(lease)
 
     def shut_down(self) -> None:
         """Stops the handlers that are left at the end of a history."""
@@ -74,17 +91,30 @@ class StepServer(Server):
     def _write_steps(self, writes: Sequence[StepWrite]) -> Awaitable[list[Step | Rejected]]:
         return self.call("steps.write", [without_real_time(write) for write in writes])
 
+    async def _watch(self) -> None:
+        while True:
+            with suppress(DatabaseAway):
+                await self.idle_runs.watch(SimpleNamespace(reset=lambda: None))
+            await asyncio.sleep(QUERY_S)
+
+    async def _watch_steps(self, waits: Mapping[Lease, Sequence[str]], *, cancellations: bool) -> list[JobId]:
+        """Stands in for watch_steps.sql, in a worker that gets no notifications."""
+        await self.call("clock")
+        now, continues_at = self.world.clock(), self.world.database.steps._continues_at
+        steps = [(lease.job_id, name) for lease, names in waits.items() for name in names]
+        return list(dict.fromkeys(job_id for job_id, name in steps if continues_at(job_id, name, now) <= now))
+
     def _begin(self, run: Run) -> None:
         if self._must_stop(run):
             self._stopped(run)
             return
         run.started = True
         self._checks.acted(run.job.lease)
-        self._tasks[run] = self.loop.create_task(self._handle(run))
+        host = self._hosts[run] = _Host(self, run, self._program.handlers[run.job.kind])
+        self._tasks[run] = self.loop.create_task(self._handle(run, host))
 
-    async def _handle(self, run: Run) -> None:
-        handler = self._program.handlers[run.job.kind]
-        host = _Host(self, run, handler)
+    async def _handle(self, run: Run, host: Host) -> None:
+        handler = host.handler
         payload = handler.decode(run.job.payload)
         context = Context(run.job, payload, host=host)
         track_tasks()
@@ -121,15 +151,27 @@ class StepServer(Server):
             self._tasks[run].cancel()
         super()._stopped(run)
 
+    def _lose(self, lease: Lease, loss: Loss) -> None:
+        if loss is Loss.STALLED:
+            self.waits.stalled(lease)
+        super()._lose(lease, loss)
+
+    def _ended(self, run: Run, write: Any) -> None:
+        if (host := self._hosts.pop(run, None)) is not None:
+            host.task = None
+            self.idle_runs.ended(host)
+        super()._ended(run, write)
+
 
 class _Host(Host):
     """The host of one run. It offers steps and nothing else."""
 
-    job_pool = commands = sessions = run_call = store_log = None
+    job_pool = commands = sessions = run_call = store_log = child = worker_steps = None
+    in_thread = False
 
     def __init__(self, server: StepServer, run: Run, handler: Handler) -> None:
         self.reset()
-        self.handler = handler
+        self.handler, self.job, self.held = handler, run.job, run.held
         self._server = server
         self._run = run
 
@@ -139,16 +181,20 @@ class _Host(Host):
     def progressed(self, progress: Any) -> bool:
         if self.must_stop():
             return False
-        self._server._checks.progressed(self._run.job.lease)
-        self._server._leases.progressed(self._run.job.lease)
+        if self.worker_steps is not None:
+            self.worker_steps.has_progressed = True
+        self._server.progressed(self.job.lease, progress)
         return True
 
     def step_services(self, job: ClaimedJob) -> "_Services":
-        return _Services(self, job, self._server)
+        self.worker_steps = _Services(self, job, self._server)
+        return self.worker_steps
 
 
 class _Services(HostedSteps):
     """Does what `WorkerSteps` does in a worker."""
+
+    has_progressed = False
 
     def __init__(self, host: Host, job: ClaimedJob, server: StepServer) -> None:
         super().__init__(host, job, server._random)
@@ -175,6 +221,12 @@ class _Services(HostedSteps):
 
         self._server.writer.add(write, written)
         return future
+
+    def ask_worker(self, request: Idle | Resume) -> Future[Any]:
+        reply: Future[Any] = Future()
+        reply.set_running_or_notify_cancel()
+        self._server.loop.call_soon(self._server.idle_runs.request, self.host, request, reply.set_result)
+        return reply
 
     def report_failure(self, *args: Any, **options: Any) -> None:
         """Logs nothing."""

@@ -3,7 +3,9 @@
 A run *waits* while the store has answered each of its open calls with "not yet".
 
 - timeouts: the time in which a run waits does not count toward its timeout, and the time of its steps does.
-- slots: a due job does not stay queued while a worker has only waiting runs of its kind.
+- slots: a due job does not stay queued while a worker has only waiting runs of its kind, and no more runs execute
+  steps than the kind has slots.
+- stalls: a run that waits does not lose its lease for lack of progress.
 """
 
 from collections import defaultdict
@@ -19,6 +21,7 @@ from tests.simulation.step_checks import StepChecks
 from tests.simulation.world import RELIABLE, World
 
 TIMEOUT_S: Final = 6.0
+SLOTS: Final = 1
 SAMPLE_S: Final = 0.25
 TOLERANCE_S: Final = 1.5
 """How far the sampled times may be from those that Rota measures."""
@@ -32,6 +35,9 @@ class _Times:
     executing: set[str] = field(default_factory=set)
     not_waiting_s: float = 0.0
     executing_s: float = 0.0
+    """Since it last had no step running. The timeout may start again after a wait."""
+    waiting_s: float = 0.0
+    """Since it last did something else."""
 
 
 class WaitChecks:
@@ -60,6 +66,11 @@ class WaitChecks:
         if (used_s := self._times[lease].not_waiting_s) < TIMEOUT_S - TOLERANCE_S:
             self._steps.fail(f"timeouts: {lease} timed out, although it has waited for all but {used_s} s")
 
+    def stalled(self, lease: Lease) -> None:
+        """Checks that a run was not waiting when it stalled."""
+        if (waiting_s := self._times[lease].waiting_s) > TIMEOUT_S:
+            self._steps.fail(f"stalls: {lease} has stalled after it has waited for {waiting_s} s")
+
     def sample(self, servers: list[Any]) -> None:
         """Keeps sampling these workers, to which the caller may add."""
         world, now_s = self._world, self._world.now_s
@@ -70,6 +81,8 @@ class WaitChecks:
         for server in (server for server in servers if server.alive):
             is_paused = now_s < server.paused_until
             for kind, leases in server.running().items():
+                if sum(bool(self.executing(lease)) for lease in leases) > SLOTS:
+                    raise InvariantViolation(f"slots: more than {SLOTS} of {leases} are running steps")
                 waiting = [lease for lease in leases if self._sample_run(lease, is_paused=is_paused)]
                 if waiting == leases and server.takes_jobs and now_s > self._disturbed_at + RELIABLE.timeout_s:
                     due = (row for row in world.database.rows.queued() if row.run_after <= world.clock())
@@ -84,7 +97,8 @@ class WaitChecks:
         times, calls = self._times[lease], self._steps.open_calls[lease]
         waits = bool(calls) and calls <= times.pending and not is_paused
         times.not_waiting_s += 0 if waits else SAMPLE_S
-        times.executing_s += SAMPLE_S if times.executing and not is_paused else 0
+        times.waiting_s = times.waiting_s + SAMPLE_S if waits else 0
+        times.executing_s = times.executing_s + SAMPLE_S if times.executing and not is_paused else 0
         if times.executing_s > TIMEOUT_S + TOLERANCE_S:
             raise InvariantViolation(f"timeouts: the steps of {lease} have run for {times.executing_s} s")
         return waits

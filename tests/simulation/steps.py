@@ -11,14 +11,16 @@ holders. The seed selects one of the `WORKLOADS`:
 
 import json
 import logging
-from contextlib import suppress
 from functools import partial
 from random import Random
 from typing import Final
+from unittest.mock import patch
 
 import rota
 from rota.queue.job import ENDED, NewJob, State, open_key, replace_key
+from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.retention import Rule
+from rota.worker.io.execution import idle_runs
 from tests.simulation.checks import Checks
 from tests.simulation.history import FAULTS_S, Faults, Summary, play
 from tests.simulation.scripts import Program, Script
@@ -28,13 +30,13 @@ from tests.simulation.step_message_checks import MessageChecks, Sent
 from tests.simulation.step_patch_checks import PatchChecks
 from tests.simulation.step_plans import AGENT, CHANGING, CHAT, CHILD, PARENT, VERSIONS, plan_of, signals_of
 from tests.simulation.step_server import StepServer
-from tests.simulation.step_wait_checks import TIMEOUT_S, WaitChecks
+from tests.simulation.step_wait_checks import SLOTS, TIMEOUT_S, WaitChecks
 from tests.simulation.world import RELIABLE, Network, World
 
 WORKLOADS: Final = (PARENT, CHANGING, CHAT, AGENT)
 JOBS: Final = 8
 MESSAGES: Final = 24
-CHATS: Final = {"ann": TOPICS[:1], "bob": TOPICS[:1]}
+CHATS: Final = {"ann": TOPICS[:1], "bob": TOPICS}
 """The key of each conversation, and its topics."""
 SIGNAL_EVERY_S: Final = 0.7
 PRUNE_EVERY_S: Final = 5.0
@@ -72,7 +74,8 @@ def run(seed: int) -> Summary:
     outside.prune()
     logging.disable(logging.WARNING)
     try:
-        summary = play(seed, faults, jobs=JOBS)
+        with patch.object(idle_runs, "lease_clock", lambda: world.now_s):
+            summary = play(seed, faults, jobs=JOBS)
         observers.messages.ended()
         return summary
     finally:
@@ -90,10 +93,10 @@ def _program(kind: str, observers: Observers, *, version: int) -> Program:
     app = rota.App()
     options = {"limit": 3, "lease_s": 10, "heartbeat_s": 2, "max_tries": 4, "retry": rota.Fixed(2)}
     if kind == AGENT:
-        options |= {"limit": 1, "timeout_s": TIMEOUT_S}
+        options |= {"limit": SLOTS, "timeout_s": TIMEOUT_S}
 
-    async def chat(topics: list[str]):
-        return await HandlerRun(observers, version).chat(topics)
+    async def chat(topics: list[str], rounds: int = 0):
+        return await HandlerRun(observers, version).chat(topics, rounds)
 
     if kind == CHAT:
         app.task(name=CHAT, **options)(chat)
@@ -137,10 +140,11 @@ class Outside:
     def enqueue_and_send(self) -> None:
         key, topics = self._random.choice(list(CHATS.items()))
         topic, sent = self._random.choice(topics), self._messages.sent
-        job = self._world.statement("enqueue", NewJob(CHAT, json.dumps({"topics": topics}), dedupe=open_key(key)))
-        with suppress(rota.SignalRefused):
-            self._world.statement("steps.send", job.id, topic, str(len(sent)))
-            sent.append(Sent(key, job.id, topic))
+        job = NewJob(CHAT, json.dumps({"topics": topics}), dedupe=open_key(key))
+        added = self._world.statement("enqueue", job)
+        standby = None if added.created else StandbyEnqueue(job)
+        self._world.statement("steps.send", added.id, topic, str(len(sent)), enqueue=standby)
+        sent.append(Sent(key, added.id, topic))
 
     def send_signals(self) -> None:
         """Keeps sending signals at random: before their waits, during them, too late, and twice."""
