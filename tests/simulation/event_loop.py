@@ -6,6 +6,8 @@ from functools import partial
 from typing import Any
 
 SHUTDOWN_ROUNDS_MAX = 1000
+RESOLUTION_S = 1e-6
+"""How late a timer fires. With rounding, it could otherwise fire just before its time, again and again."""
 
 
 class _Timer(asyncio.Handle):
@@ -52,7 +54,7 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
     def call_later(self, delay, callback, *args, context=None):
         timer = _Timer(callback, args, self, context)
         timer.due_at = self.time() + delay
-        return self._add(delay, timer)
+        return self._add(delay + RESOLUTION_S, timer)
 
     def _add(self, delay: float, handle: asyncio.Handle) -> asyncio.Handle:
         self._handles[handle] = None

@@ -55,7 +55,7 @@ class MessageChecks:
             self._steps.fail(f"messages: {lease} got {message} again in turn {turn}")
         message.receiver = receiver
         for older in self.sent[:value]:
-            if older.job_id == message.job_id and older.topic in topics and older.receiver is None:
+            if older.key == message.key and older.is_owed and older.topic in topics and older.receiver is None:
                 self._steps.fail(f"messages: {lease} got {message} before the older {older}")
 
     def ended(self) -> None:
