@@ -75,7 +75,7 @@ class StepServer(Server):
             run.over = True
         self.loop.shut_down()
 
-    async def call(self, name: str, *args: Any) -> Any:
+    async def call(self, name: str, *args: Any, **options: Any) -> Any:
         """Sends a statement over the network, and waits for its result."""
         future = self.loop.create_future()
 
@@ -83,7 +83,7 @@ class StepServer(Server):
             if not future.done():
                 future.set_result(result)
 
-        self.world.call(name, *args, answer=answered)
+        self.world.call(name, *args, answer=answered, **options)
         if isinstance(result := await future, DatabaseAway):
             raise result
         return result
@@ -201,7 +201,7 @@ class _Services(HostedSteps):
         self._server = server
 
     async def load(self, *, blocking: bool) -> Any:
-        stored = await self._server.writer.read(partial(self._server.call, "steps.load", self.job.id))
+        stored = await self._server.writer.read(partial(self._server.call, "steps.load", self.job.id, signals=False))
         self._server.waits.answered(self.job.lease, [one for one in stored.steps if action_for(one) is Action.SUSPEND])
         return stored
 
