@@ -1,7 +1,7 @@
 """Runs seeded simulations: `./dev sim [claims|flow|steps|slots|runners] [SEED] [--count N]`.
 
 By default it simulates workers that share a database. `flow` adds passes, batches, child jobs, limits and pauses;
-`steps` runs handlers with steps, signals and joins; `slots` simulates exec servers and their clients; `runners`
+`steps` runs handlers with steps and changing code; `slots` simulates exec servers and their clients; `runners`
 simulates gateways, runners and engines; `claims` checks when workers claim, and which jobs. A seed determines the run.
 """
 

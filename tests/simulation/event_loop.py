@@ -5,7 +5,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from tests.simulation.checks import InvariantViolation
+
 SHUTDOWN_ROUNDS_MAX = 1000
+CALLBACKS_AT_ONCE_MAX = 10_000
+"""Callbacks take no virtual time, so without this limit a busy loop would never end."""
 RESOLUTION_S = 1e-6
 """How late a timer fires. With rounding, it could otherwise fire just before its time, again and again."""
 
@@ -33,6 +37,7 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
         self._handles: dict[asyncio.Handle, None] = {}
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._task_factory = None
+        self._last_at, self._callbacks = 0.0, 0
 
     def time(self) -> float:
         return self._clock()
@@ -94,6 +99,10 @@ class SimulatedLoop(asyncio.AbstractEventLoop):
         raise AssertionError(f"These tasks ignore their cancellation: {list(self._tasks)}")
 
     def _run(self, handle: asyncio.Handle) -> None:
+        now = self._clock()
+        self._last_at, self._callbacks = now, self._callbacks + 1 if now == self._last_at else 0
+        if self._callbacks == CALLBACKS_AT_ONCE_MAX:
+            raise InvariantViolation(f"liveness: the event loop is in a busy loop, at {handle}")
         del self._handles[handle]
         if not handle.cancelled():
             asyncio._set_running_loop(self)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Coroutine
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from random import Random
@@ -81,13 +82,8 @@ class HandlerRun:
             case "sequence":
                 await self._sequence(stage.parts)
             case "step" | "slow step":
-                try:
+                with suppress(Declined, *([rota.StepFailed] if stage.tolerant else [])):
                     await self._call(name, ctx.step(name, self._work, stage, max_tries=2, raises=Declined))
-                except Declined:
-                    pass
-                except rota.StepFailed:
-                    if not stage.tolerant:
-                        raise
             case "sleep":
                 await self._call(name, ctx.sleep(name, stage.seconds))
             case "wait":
@@ -98,6 +94,11 @@ class HandlerRun:
                     # Retention may delete the children in the meantime.
                     await self._call(f"{name}.pause", ctx.sleep(f"{name}.pause", stage.seconds))
                 await self._call(name, ctx.join(name, children, check=not stage.tolerant))
+            case _:
+                await self._in_tasks(stage)
+
+    async def _in_tasks(self, stage: Stage) -> None:
+        match stage.type:
             case "future":
                 await _behind_a_future(self._sequence(stage.parts))
             case "ticker":

@@ -1,4 +1,4 @@
-"""Deliberate bugs in steps, signals, joins and `after`, both in the store and in `rota.steps`. See `mutations`."""
+"""Deliberate bugs in the code that runs steps, in the store and in the worker's idle runs. See `mutations`."""
 
 from dataclasses import replace
 from typing import Any, Final
@@ -8,13 +8,22 @@ from msgspec import structs
 from rota.queue.job import State
 from rota.queue.memory import steps as memory_steps
 from rota.queue.memory.dependencies import MemoryDependencies
+from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.steps import NEVER, Spawn, StepState, StepType, StoredSteps
-from rota.steps.io import run
+from rota.steps.io import run, step_try
+from rota.steps.io import scheduler as scheduling
 from rota.steps.io.scheduler import Scheduler
+from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
+from rota.queue import outcomes
+from rota.worker.claiming.capacity import Slots
+from rota.worker.io.execution.idle_runs import IdleRuns
+from rota.worker.io.execution.try_timeout import TryTimeout
 from tests.simulation.mutations import Mutation, around, method
+from tests.simulation.step_checks import Declined
+from tests.simulation.step_plans import AGENT, CHANGING, CHAT, PARENT
 
 # The code that runs steps
 
@@ -44,7 +53,34 @@ def _suspends_at_once(scheduler: Scheduler, _now: float) -> None:
         scheduler._suspend()
 
 
+def _compares_numbers(position: Position, _name: str, **_options: Any) -> bool:
+    """Overlooks that an inserted step has a higher number than the steps below it."""
+    numbers = {name: step.number for name, step in position._stored.items()}
+    return bool(numbers) and max(numbers, key=numbers.get) not in position.called
+
+
+def _keeps_the_payload(original: Any, outcome: Any) -> Any:
+    return original(outcome)[0], None
+
+
+def _pauses_only(_runs: IdleRuns, entry: Any) -> None:
+    entry.run.timeout.pause()
+
+
+def _rechecks_at_once(original: Any, scheduler: Scheduler, call: Any) -> Any:
+    if call.type is StepType.STEP and not call.is_ready:
+        call.recheck_at = 0.0
+    return original(scheduler, call)
+
+
 # The store
+
+
+def _keeps_the_message(original: Any, mailbox: Mailbox, *args: Any) -> Any:
+    unread = list(mailbox.unread)
+    step = original(mailbox, *args)
+    mailbox.unread = unread
+    return step
 
 
 def _unfenced(original: Any, steps: MemorySteps, write: Any, at: Any) -> Any:
@@ -144,7 +180,7 @@ def _nothing(*_args: Any, **_options: Any) -> None:
     return None
 
 
-STEP_MUTATIONS: Final = (
+_OF_ORDERS: Final = (
     Mutation("replay", "the last step is not loaded", around(Replay, "__init__", _forgets_the_last_step)),
     Mutation("replay", "failed steps run again", around(Replay, "__init__", _runs_failed_steps_again)),
     Mutation("replay", "cleared steps keep their keys", around(MemorySteps, "clear", _keeps_the_generation)),
@@ -171,4 +207,27 @@ STEP_MUTATIONS: Final = (
     Mutation("after", "failures are ignored", around(MemoryDependencies, "hold_new", _ignores_failures)),
     Mutation("after", "a move starts a job", method(MemoryDependencies, "reschedule", lambda self, job, at: at)),
     Mutation("retention", "steps stay", method(MemorySteps, "delete_job", _nothing)),
+    Mutation("outcomes", "an outcome is retried", method(step_try, "is_outcome", _nothing)),
+    Mutation("outcomes", "an attribute is lost", method(run, "restore_raised", lambda *_: Declined(epoch=0))),
+    Mutation("liveness", "a backoff spins", around(Scheduler, "park", _rechecks_at_once)),
 )
+_OF_DEPLOYMENTS: Final = (
+    Mutation("patches", "the highest number decides", method(Position, "has_steps_ahead", _compares_numbers)),
+    Mutation("patches", "every job has passed", method(Position, "has_steps_ahead", lambda *_, **__: True)),
+)
+_OF_CHATS: Final = (
+    Mutation("delivery", "no successor starts", method(MemorySteps, "hand_over", _nothing)),
+    Mutation("messages", "a message stays unread", around(Mailbox, "receive", _keeps_the_message)),
+    Mutation("messages", "a loser keeps its message", method(Mailbox, "put_back", _nothing)),
+    Mutation("messages", "the first topic wins", method(scheduling, "oldest_receive", lambda first, *_: first)),
+    Mutation("again", "the payload stays", around(outcomes, "split_payload", _keeps_the_payload)),
+)
+_OF_AGENTS: Final = (
+    Mutation("timeouts", "a wait counts", method(TryTimeout, "pause", _nothing)),
+    Mutation("timeouts", "the clock stays paused", method(TryTimeout, "resume", _nothing)),
+    Mutation("slots", "an idle run keeps its slot", method(IdleRuns, "_check", _nothing)),
+    Mutation("slots", "a run resumes without a slot", method(Slots, "may_resume", lambda *_: True)),
+    Mutation("stalls", "an idle run is not renewed", method(IdleRuns, "_keep_alive", _pauses_only)),
+)
+STEP_MUTATIONS: Final = {PARENT: _OF_ORDERS, CHANGING: _OF_DEPLOYMENTS, CHAT: _OF_CHATS, AGENT: _OF_AGENTS}
+"""The mutations, by the workload that catches them."""

@@ -152,7 +152,7 @@ class StepServer(Server):
         super()._stopped(run)
 
     def _lose(self, lease: Lease, loss: Loss) -> None:
-        if loss is Loss.STALLED:
+        if loss is Loss.STALLED and any(run.job.lease == lease for run in self._hosts):
             self.waits.stalled(lease)
         super()._lose(lease, loss)
 
@@ -219,6 +219,7 @@ class _Services(HostedSteps):
             elif step == Rejected():
                 self._server._lose(write.lease, Loss.TAKEN)
 
+        self._server.waits.asked(write.lease, write.name)
         self._server.writer.add(write, written)
         return future
 

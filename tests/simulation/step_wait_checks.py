@@ -50,6 +50,10 @@ class WaitChecks:
         self._blocked_since: dict[tuple[Holder, JobId, frozenset[Lease]], float] = {}
         self._disturbed_at = -RELIABLE.timeout_s
 
+    def asked(self, lease: Lease, name: str) -> None:
+        """Records that a run writes a step. The time of a write may count toward the timeout."""
+        self._times[lease].pending.discard(name)
+
     def answered(self, lease: Lease, steps: Iterable[Step]) -> None:
         """Records that a run has read or written these steps."""
         pending = self._times[lease].pending

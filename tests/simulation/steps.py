@@ -34,8 +34,7 @@ from tests.simulation.step_wait_checks import SLOTS, TIMEOUT_S, WaitChecks
 from tests.simulation.world import RELIABLE, Network, World
 
 WORKLOADS: Final = (PARENT, CHANGING, CHAT, AGENT)
-JOBS: Final = 8
-MESSAGES: Final = 24
+ENQUEUES: Final = {PARENT: 8, CHANGING: 5, CHAT: 24, AGENT: 6}
 CHATS: Final = {"ann": TOPICS[:1], "bob": TOPICS}
 """The key of each conversation, and its topics."""
 SIGNAL_EVERY_S: Final = 0.7
@@ -62,10 +61,10 @@ def run(seed: int) -> Summary:
         world.network = world.random.choice((world.network, RELIABLE))
         observers.waits.sample(faults.started)
     if kind == CHAT:
-        for _ in range(MESSAGES):
+        for _ in range(ENQUEUES[kind]):
             world.after(world.random.uniform(0, FAULTS_S + 20), outside.enqueue_and_send)
     else:
-        for _ in range(JOBS):
+        for _ in range(ENQUEUES[kind]):
             world.after(world.random.uniform(0, FAULTS_S * 0.5), partial(outside.enqueue, kind))
         outside.send_signals()
     if kind == CHANGING:
@@ -75,7 +74,7 @@ def run(seed: int) -> Summary:
     logging.disable(logging.WARNING)
     try:
         with patch.object(idle_runs, "lease_clock", lambda: world.now_s):
-            summary = play(seed, faults, jobs=JOBS)
+            summary = play(seed, faults, jobs=ENQUEUES[kind])
         observers.messages.ended()
         return summary
     finally:

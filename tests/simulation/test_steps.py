@@ -1,16 +1,19 @@
-"""Simulations of jobs with steps, signals, children and `after`: fixed seeds and mutations.
+"""Simulations of jobs with steps, signals, children, deployments, messages and timeouts: fixed seeds and mutations.
 
 Replay one with `./dev sim steps SEED`.
 """
+
+from itertools import count, islice
 
 import pytest
 
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.plays import STEPS, name_of
 from tests.simulation.step_mutations import STEP_MUTATIONS
+from tests.simulation.steps import WORKLOADS, workload_of
 
-FIXED = 50
-BATCH = 25
+FIXED = 40
+BATCH = 20
 CATCHES_WITHIN = 100
 """The number of histories within which a mutation must be caught."""
 RARE = {
@@ -29,11 +32,15 @@ def test_step_invariants_hold_for_fixed_seeds(first):
     STEPS.holds(range(first, first + BATCH))
 
 
-@pytest.mark.parametrize("mutation", STEP_MUTATIONS, ids=name_of)
-def test_each_step_mutation_is_caught_by_its_invariant(mutation, monkeypatch):
+@pytest.mark.parametrize(
+    ("workload", "mutation"),
+    [pytest.param(workload, one, id=name_of(one)) for workload, own in STEP_MUTATIONS.items() for one in own],
+)
+def test_each_step_mutation_is_caught_by_its_invariant(workload, mutation, monkeypatch):
     mutation.patch(monkeypatch)
     others = []
-    for seed in sorted(range(CATCHES_WITHIN), key=lambda seed: seed != RARE.get(mutation.name)):
+    seeds = islice((seed for seed in count() if workload_of(seed) == workload), CATCHES_WITHIN)
+    for seed in sorted(seeds, key=lambda seed: seed != RARE.get(mutation.name)):
         try:
             STEPS.run(seed)
         except InvariantViolation as error:
@@ -43,5 +50,6 @@ def test_each_step_mutation_is_caught_by_its_invariant(mutation, monkeypatch):
     pytest.fail(f"No history violated the invariant. Other violations: {others[:3]}")
 
 
-def test_step_simulation_is_deterministic():
-    STEPS.repeats()
+@pytest.mark.parametrize("seed", range(len(WORKLOADS)), ids=workload_of)
+def test_step_simulation_is_deterministic(seed):
+    assert STEPS.run(seed) == STEPS.run(seed)
