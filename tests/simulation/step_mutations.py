@@ -50,7 +50,7 @@ def _waits_for_one_step(original: Any, replay: Replay) -> Suspension:
 
 def _suspends_at_once(scheduler: Scheduler, _now: float) -> None:
     if scheduler.turns.next() is None:
-        scheduler._suspend()
+        scheduler._suspend(None)
 
 
 def _compares_numbers(position: Position, _name: str, **_options: Any) -> bool:
@@ -64,7 +64,8 @@ def _keeps_the_payload(original: Any, outcome: Any) -> Any:
 
 
 def _pauses_only(_runs: IdleRuns, entry: Any) -> None:
-    entry.run.timeout.pause()
+    if entry.run.timeout is not None:
+        entry.run.timeout.pause()
 
 
 def _rechecks_at_once(original: Any, scheduler: Scheduler, call: Any) -> Any:

@@ -122,7 +122,7 @@ class StepServer(Server):
         returned = error = None
         try:
             start = partial(host.with_steps, partial(handler.call, context, payload))
-            returned = await (start() if handler.kind.timeout_s is None else self._with_timeout(run, host, start))
+            returned = await (start() if run.job.timeout_s is None else self._with_timeout(run, host, start))
         except BaseException as raised:
             error = raised
         self._tasks.pop(run)

@@ -103,6 +103,6 @@ class WaitChecks:
         times.not_waiting_s += 0 if waits else SAMPLE_S
         times.waiting_s = times.waiting_s + SAMPLE_S if waits else 0
         times.executing_s = times.executing_s + SAMPLE_S if times.executing and not is_paused else 0
-        if times.executing_s > TIMEOUT_S + TOLERANCE_S:
+        if times.executing_s > TIMEOUT_S + TOLERANCE_S and self._world.row(lease.job_id).timeout_s:
             raise InvariantViolation(f"timeouts: the steps of {lease} have run for {times.executing_s} s")
         return waits

@@ -6,7 +6,7 @@ holders. The seed selects one of the `WORKLOADS`:
 - `order`: steps, sleeps, signals and children, also concurrently.
 - `billing`: rolling deployments add markers, add steps and remove steps.
 - `chat`: senders enqueue a job with a key and send it a message, also while it ends.
-- `agent`: jobs with a timeout wait behind a bare future or beside a ticker, on workers with one slot.
+- `agent`: jobs, most with a timeout, wait behind a bare future or beside a ticker, on workers with one slot.
 """
 
 import json
@@ -92,7 +92,7 @@ def _program(kind: str, observers: Observers, *, version: int) -> Program:
     app = rota.App()
     options = {"limit": 3, "lease_s": 10, "heartbeat_s": 2, "max_tries": 4, "retry": rota.Fixed(2)}
     if kind == AGENT:
-        options |= {"limit": SLOTS, "timeout_s": TIMEOUT_S}
+        options["limit"] = SLOTS
 
     async def chat(topics: list[str], rounds: int = 0):
         return await HandlerRun(observers, version).chat(topics, rounds)
@@ -128,7 +128,8 @@ class Outside:
     def enqueue(self, kind: str) -> None:
         random = self._random
         if kind != PARENT:
-            self._world.statement("enqueue", NewJob(kind))
+            timeout_s = TIMEOUT_S if kind == AGENT and random.random() < 0.6 else None
+            self._world.statement("enqueue", NewJob(kind, timeout_s=timeout_s))
             return
         earlier = sorted(self._world.rows())
         after = tuple(random.sample(earlier, min(len(earlier), random.choice((0, 0, 1, 2)))))
