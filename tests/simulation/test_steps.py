@@ -17,12 +17,20 @@ BATCH = 20
 CATCHES_WITHIN = 100
 """The number of histories within which a mutation must be caught."""
 RARE = {
-    "a started job keeps its key": 11,
-    "a suspension misses a signal": 14,
-    "the backoff is ignored": 4,
-    "a repeated spawn adds a job": 6,
-    "a retried child is ended": 4,
-    "failures are ignored": 3,
+    "failed steps run again": 8,
+    "a started job keeps its key": 4,
+    "a signal follows a timeout": 24,
+    "clearing drops early signals": 8,
+    "a suspension misses a signal": 12,
+    "a suspension misses a child": 12,
+    "a repeated spawn adds a job": 8,
+    "a retried child is ended": 60,
+    "failures are ignored": 12,
+    "no successor starts": 38,
+    "the first topic wins": 6,
+    "the clock stays paused": 35,
+    "an idle run keeps its slot": 7,
+    "a run resumes without a slot": 7,
 }
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
