@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from rota.queue import outcomes
 from rota.queue.job import State
 from rota.queue.memory import steps as memory_steps
 from rota.queue.memory.dependencies import MemoryDependencies
@@ -17,7 +18,6 @@ from rota.steps.io.scheduler import Scheduler
 from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
-from rota.queue import outcomes
 from rota.worker.claiming.capacity import Slots
 from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout

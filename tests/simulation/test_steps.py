@@ -28,7 +28,7 @@ RARE = {
     "failures are ignored": 12,
     "no successor starts": 38,
     "the first topic wins": 6,
-    "the clock stays paused": 35,
+    "the clock stays paused": 47,
     "an idle run keeps its slot": 7,
     "a run resumes without a slot": 7,
 }
