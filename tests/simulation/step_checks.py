@@ -290,6 +290,9 @@ class StepChecks:
         self._suspended.pop(job_id, None)
         stored = {step.name: step for step in self._world.database.steps.load(job_id).steps}
         for name, record in self._records[job_id].items():
+            if record.step is not None and record.step.abandoned and name not in stored:
+                # The loser of the last race runs again.
+                record.step = None
             if record.step is None or name not in stored:
                 continue
             failed = record.step.state is StepState.FAILED or any(r.state is not State.DONE for r in record.outcomes)
