@@ -55,6 +55,9 @@ class HandlerRun:
         return rota.Again(payload={"topics": topics, "rounds": rounds + 1})
 
     async def _receive(self, turn: str, topics: list[str]) -> int | None:
+        if Random(f"{self._lease.job_id} {turn}").random() < 0.5:
+            calls = {topic: partial(self._ctx.receive, f"{turn}.{topic}", topic) for topic in topics}
+            return (await self._ctx.first(**calls, late=partial(self._ctx.sleep, f"{turn}.late", 3)))[1]
         receives = {topic: partial(self._ctx.receive, f"{turn}.{topic}", topic, timeout_s=3) for topic in topics}
         return await receives[topics[0]]() if len(topics) == 1 else (await self._ctx.first(**receives))[1]
 

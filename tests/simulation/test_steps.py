@@ -61,3 +61,7 @@ def test_each_step_mutation_is_caught_by_its_invariant(workload, mutation, monke
 @pytest.mark.parametrize("seed", range(len(WORKLOADS)), ids=workload_of)
 def test_step_simulation_is_deterministic(seed):
     assert STEPS.run(seed) == STEPS.run(seed)
+
+
+def test_a_message_that_came_in_time_beats_a_deadline_after_a_lost_run():
+    STEPS.holds([86, 414, 522, 526, 850, 1066, 1358])

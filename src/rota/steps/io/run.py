@@ -399,6 +399,7 @@ class StepRun:
                 with writing(step is None or step.number is None) as write:
                     turn = branches.take_turn(call)
                     is_open = is_typed or (called is StepType.RECEIVE and not branches.scheduler.is_alone(call))
+                    is_open = is_open or self._is_beside_receive(call)
                     placed = structs.replace(
                         write, number=call.number, turn=None if is_open else turn, after_turn=call.after_turn
                     )
@@ -498,7 +499,17 @@ class StepRun:
         if step.turn is None and step.message_number is not None:
             call.message_number = step.message_number
             await self.branches.wait_for_turn(call)
+        elif step.turn is None and self._is_beside_receive(call):
+            # On a replay, a stored turn would precede a message whose earlier turn is not stored yet.
+            await self.branches.wait_for_turn(call)
         return self.branches.order(call)
+
+    def _is_beside_receive(self, call: Call) -> bool:
+        """Returns whether a sleep, wait or receive may be in a race with another receive."""
+        if call.is_timeout or call.type not in (StepType.SLEEP, *_TAKING):
+            return False
+        calls = self.branches.scheduler.calls.copy().values()
+        return any(other is not call and other.type is StepType.RECEIVE for other in calls)
 
     async def _load(self, call: Call) -> Replay:
         """Loads the stored steps once, however many branches need them."""
