@@ -1,13 +1,13 @@
 """Makes a pydantic-ai agent durable: `await agent.run(…, capabilities=[Durable("name")])`."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
 from typing import Any
 
+from pydantic import TypeAdapter
 from pydantic_ai import ModelResponse, ModelRetry, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta, ToolFailed
 from pydantic_ai.capabilities import AbstractCapability
-from pydantic_ai.models import Model
+from pydantic_ai.messages import ToolReturn
 from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.toolsets import AbstractToolset, WrapperToolset
 
@@ -20,7 +20,7 @@ class Durable(AbstractCapability):
     def __init__(self, prefix: str) -> None:
         self.prefix, self.names = prefix, (f"{prefix}-model-{number}" for number in count(1))
 
-    def get_wrapper_model(self, model: Model) -> Model:
+    def get_wrapper_model(self, model: Any) -> WrapperModel:
         return DurableModel(model, self.names)
 
     def get_wrapper_toolset(self, toolset: AbstractToolset) -> AbstractToolset:
@@ -28,7 +28,7 @@ class Durable(AbstractCapability):
 
 
 class DurableModel(WrapperModel):
-    def __init__(self, model: Model, names: Iterator[str]) -> None:
+    def __init__(self, model: Any, names: Any) -> None:
         super().__init__(model)
         self.names = names
 
@@ -54,4 +54,6 @@ class DurableTools(WrapperToolset):
             return await self.wrapped.call_tool(*call)
         # The call's ID is a part of the model's stored response, so every replay has the same one.
         step = f"{self.prefix}-{name}-{ctx.run_step}-{ctx.tool_call_id}"
-        return await rota.current().step(step, self.wrapped.call_tool, *call, raises=(ModelRetry, ToolFailed))
+        value = await rota.current().step(step, self.wrapped.call_tool, *call, raises=(ModelRetry, ToolFailed))
+        is_rich = isinstance(value, dict) and value.get("kind") == "tool-return"
+        return TypeAdapter(ToolReturn).validate_python(value) if is_rich else value
