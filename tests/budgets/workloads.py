@@ -16,7 +16,7 @@ RECORDED = {
     "enqueue": Work(calls=83.75, statements=1.0, buffers=4.22, wal_bytes=410.0),
     "plain job": Work(calls=34.22, statements=0.036, buffers=27.37, wal_bytes=956.4),
     "job among 200 kinds": Work(calls=81.62, statements=0.09, buffers=33.74, wal_bytes=991.0),
-    "step": Work(calls=218.4, statements=1.01, buffers=9.793, wal_bytes=402.6),
+    "step": Work(calls=197.4, statements=1.01, buffers=9.793, wal_bytes=402.6),
 }
 """The counts on Python 3.11 and PostgreSQL 15."""
 ROOM = 0.03

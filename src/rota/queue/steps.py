@@ -60,6 +60,13 @@ class StepState(StrEnum):
     """It raises the cancellation of its job, whose reason is its error."""
 
 
+STEP: Final = StepType.STEP
+WAITING: Final = StepState.WAITING
+FAILED: Final = StepState.FAILED
+CANCELLED: Final = StepState.CANCELLED
+"""For the code that runs for every step. On Python 3.11, looking up an enum member costs as much as a call."""
+
+
 class Step(Struct, frozen=True, gc=False):
     """A stored step.
 

@@ -102,6 +102,8 @@ class Turns:
     def receive(self, name: str) -> None:
         """Records that the handler has received the outcome of a call."""
         self.received = max(self.received, self._held.pop(name))
+        if not self._held:
+            self._held_heap.clear()
 
     def next(self) -> str | None:
         """Returns the call that holds the earliest turn."""

@@ -23,7 +23,7 @@ from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
 from rota.queue.failures import Failure
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
-from rota.queue.steps import Order, Rejected, Step, StepState, StepType
+from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success
 from rota.steps.idle import Evict
 from rota.steps.io.call import Call
@@ -99,7 +99,8 @@ class Branches:
         self.unstarted.pop(name, None)
         call = Call(name, called, blocking=blocking)
         with self.scheduler.lock:
-            self._check_may_continue(call)
+            if self._suspension is not None or self._handler_ended or self._run_ended:
+                self._check_may_continue(call)
             self.scheduler.add(call)
         if self._owed and call.task is not None and call.task.cancelling() >= self._owed.pop(call.task, math.inf):
             call.cancellation = asyncio.CancelledError()
@@ -110,16 +111,18 @@ class Branches:
         with self.scheduler.lock:
             self._replay = self.scheduler.replay = replay
             self.scheduler.turns = replay.turns
-            call.stored = replay.find(call.name, call.type)
+            if replay.stored:
+                call.stored = replay.find(call.name, call.type)
+                replay.turns.begin(call.name)
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
-            replay.turns.begin(call.name)
-        self.logs.called(call.name, call.stored)
+        if call.stored is not None or self.logs.is_holding:
+            self.logs.called(call.name, call.stored)
 
     def leave(self, call: Call) -> None:
         """Records that a call returns or raises."""
         with self.scheduler.lock:
-            turn = self.scheduler.turns.held(call.name)
-            if self._handler_ended and turn is not None and not call.is_received and call.type is not StepType.STEP:
+            turn = self.scheduler.turns.held(call.name) if self._handler_ended else None
+            if turn is not None and not call.is_received and call.type is not StepType.STEP:
                 # It may have taken a signal, which must stay for the next round.
                 self.unstored.setdefault(call.name, self.order(call, abandoned=True))
             self.scheduler.remove(call)
@@ -176,8 +179,9 @@ class Branches:
             if written.reason is None:
                 raise self.must_stop(name)
             raise StepError(f"Step {name!r} cannot be stored: {written.reason.rstrip('.')}.")
-        check_type(written, called)
-        if written.state is not StepState.WAITING or called is StepType.STEP:
+        if written.type is not called:
+            check_type(written, called)
+        if written.state is not WAITING or called is StepType.STEP:
             # A call that keeps waiting must not hide a stalled step.
             self._services.progressed()
         return written
@@ -204,15 +208,10 @@ class Branches:
 
     async def wait_for_turn(self, call: Call, *, is_ready: bool = True) -> None:
         """Waits until the handler may receive the outcome of a call. Without `is_ready`, it waits to be cancelled."""
-        if call.is_next:
-            return
-        scheduler = self.scheduler
-        if scheduler.idler is not None:
+        if self.scheduler.idler is not None and not call.is_next:
             await self.wait_for_slot(call, to_run=False)
-        with scheduler.lock:
-            # No other call can hold an earlier turn then.
-            if is_ready and scheduler.is_alone(call) and not scheduler.turns.is_early(call.name):
-                return
+        if call.is_next or (is_ready and self.scheduler.is_unrivalled(call)):
+            return
         call.is_ready, call.due_at, call.recheck_at = is_ready, math.inf, math.inf
         await self._park(call)
         self._services.progressed()

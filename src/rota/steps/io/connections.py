@@ -99,7 +99,7 @@ def _search(values: Iterable[Any], found: list[Any], depth: int) -> None:
         elif cls is partial:
             if depth:
                 _search((value.func, *value.args, *value.keywords.values()), found, depth - 1)
-        elif (library := _library(value)) is not None and library != "django":
+        elif cls is not int and cls is not str and (library := _library(value)) is not None and library != "django":
             found.append(value)
 
 

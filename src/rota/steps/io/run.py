@@ -20,8 +20,12 @@ from rota.ids import JobId
 from rota.io.logs.log import get_logger
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.steps import (
+    CANCELLED,
+    FAILED,
     LOST_WRITE,
     NAME_LENGTH_MAX,
+    STEP,
+    WAITING,
     Dependency,
     Discard,
     Join,
@@ -128,7 +132,7 @@ class StepRun:
             StepError: The name is invalid or in use, or no step may start here.
         """
         text, token = arguments.checked_name(name), object()
-        if (outer := self.current) is not None:
+        if CURRENT_STEP.get() is not None and (outer := self.current) is not None:
             raise StepError(
                 f"Step {text!r} is called inside step {outer.name!r}, which a later run skips. "
                 "Call it from the handler, or from a function that is not a step."
@@ -162,7 +166,7 @@ class StepRun:
             step = call.stored
             if step is not None and action_for(step) is Action.SUSPEND:
                 await branches.wait_for_event(call, step)
-            while step is None or step.state is StepState.WAITING:
+            while step is None or step.state is WAITING:
                 if branches.scheduler.idler is not None:
                     await branches.wait_for_slot(call, to_run=True)
                 current = CurrentStep(
@@ -172,12 +176,12 @@ class StepRun:
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)
                 tried = await attempt.run(blocking=blocking)
                 step, error = tried.step, tried.error
-                if step.state is StepState.WAITING or tried.suspends:
+                if step.state is WAITING or tried.suspends:
                     await branches.wait_for_event(call, step, tried.failed, ends_run=tried.suspends)
             return step
 
-        step = await self._call(name, StepType.STEP, advance, blocking=blocking)
-        if step.state is StepState.FAILED:
+        step = await self._call(name, STEP, advance, blocking=blocking)
+        if step.state is FAILED:
             if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
                 raise raised.with_traceback(None if error is None else error.__traceback__)
             raise step_failed(step) from error
@@ -449,12 +453,12 @@ class StepRun:
         if step is None:
             assert call.cancellation is not None, "an abandoned call has been cancelled"
             raise call.cancellation
-        if step.state is StepState.CANCELLED:
+        if step.state is CANCELLED:
             reason = self.branches.cancelled = step.error or ""
             raise own_cancellation(self.services.job.id, reason)
         return step
 
-    async def _outcome(self, call: Call, advance: Advance, before_turn: Prepare | None) -> Step | None:
+    async def _outcome(self, call: Call, advance: Advance, before_turn: Prepare | None) -> Step | None:  # noqa: PLR0912
         """Returns when it is the call's turn, with its step or with None if it is abandoned."""
         branches, blocking = self.branches, call.blocking
         replay = self._replay or await self._load(call)
@@ -479,14 +483,15 @@ class StepRun:
             step = await (
                 advance(call, replay) if compensation is None else compensation.advance(call, replay, advance)
             )
-            if step.turn != branches.take_turn(call):
+            if step.turn != (replay.turns.held(call.name) or branches.take_turn(call)):
                 unstored = await self._order_of(call, step)
         if before_turn is not None:
             await before_turn(replay)
         if unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
             branches.accepted(call.name, call.type, await self.services.write(unstored, blocking=blocking))
             unstored = None
-        await branches.wait_for_turn(call)
+        if branches.scheduler.idler is not None or not branches.scheduler.is_unrivalled(call):
+            await branches.wait_for_turn(call)
         if branches.unstored:
             await branches.store_order(blocking=blocking)
         if unstored is not None:

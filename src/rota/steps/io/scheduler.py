@@ -33,6 +33,8 @@ THREAD_PAUSE_S: Final = 0.002
 """The same for threads, in seconds."""
 THREADS_IDLE_S: Final = 0.05
 """How long threads must look idle. One that has been woken looks idle until it gets the interpreter's lock."""
+_NO_TURNS: Final = Turns(())
+"""Stands in until the stored steps are loaded. No call takes a turn before that."""
 
 
 class Scheduler:
@@ -68,7 +70,7 @@ class Scheduler:
         self.timeouts: Timeouts | None = None
         self._sleep = sleep
         self.lock = threading.RLock()
-        self.turns = Turns(())
+        self.turns = _NO_TURNS
         self.calls: dict[str, Call] = {}
         self.parked: dict[str, Call] = {}
         self.ending: set[str] = set()
@@ -129,6 +131,11 @@ class Scheduler:
     def is_alone(self, call: Call) -> bool:
         """Returns whether the handler has no other branch, as far as the step calls and its tasks show."""
         return len(self.calls) == 1 and not (self._tasks or self._threads or self._services.has_tasks())
+
+    def is_unrivalled(self, call: Call) -> bool:
+        """Returns whether no other call can hold an earlier turn, or is expected before this one's."""
+        with self.lock:
+            return self.is_alone(call) and not self.turns.is_early(call.name)
 
     async def park(self, call: Call) -> None:
         """Waits until the call is released, and raises its interruption, if any."""

@@ -9,6 +9,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
+from types import CoroutineType
 from typing import Any, Final, TypeVar
 
 from msgspec import Struct, structs
@@ -173,7 +174,7 @@ class StepTry(Struct):
             write = self._in_turn(await self._watched_call(blocking=blocking))
         except BaseException as error:
             return await self._fail(error, blocking=blocking)
-        step = self.branches.accepted(name, StepType.STEP, await services.write(write, blocking=blocking))
+        step = self.branches.accepted(name, self.place.type, await services.write(write, blocking=blocking))
         return Tried(step, services.replays)
 
     def _watched_call(self, *, blocking: bool) -> Awaitable[Succeeded]:
@@ -196,7 +197,7 @@ class StepTry(Struct):
                 value = self._in_own_thread()
             else:
                 value = call.function(*call.args)
-            if type(value) not in _PLAIN_VALUES and inspect.isawaitable(value):
+            if type(value) is CoroutineType or (type(value) not in _PLAIN_VALUES and inspect.isawaitable(value)):
                 in_thread, work = False, value if call.timeout_s is None else self._within_timeout(value)
                 value = run_on_new_loop(work) if blocking else await work
         except StopIteration as error:
@@ -206,8 +207,10 @@ class StepTry(Struct):
             raise
         finally:
             # The garbage collector closes a stopped handler in another context.
-            with suppress(ValueError):
+            try:  # noqa: SIM105 - this runs for every step
                 CURRENT_STEP.reset(outer)
+            except ValueError:
+                pass
         return self._succeeded(value, in_thread=in_thread)
 
     async def _within_timeout(self, work: Awaitable[T]) -> T:

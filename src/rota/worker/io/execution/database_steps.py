@@ -5,6 +5,7 @@ import concurrent.futures
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import copy_context
 from dataclasses import dataclass
+from queue import Empty, SimpleQueue
 from random import Random
 from typing import Any, Final, TypeVar
 
@@ -30,7 +31,7 @@ from rota.worker.child_steps import (
     StepReply,
     StepRequest,
 )
-from rota.worker.io.execution.host import Host
+from rota.worker.io.execution.host import STOP_CHECK_S, Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
 from rota.worker.io.execution.idle_runs import Reply
 from rota.worker.io.execution.stream_writer import StreamWriter
@@ -118,6 +119,12 @@ class WorkerSteps(HostedSteps):
         steps = self._shared.store.steps
         return await self._read(lambda: steps.check_transactions(self.job.lease, rolled_back), blocking=blocking)
 
+    def progressed(self) -> None:
+        """Records progress, unless the lease has some that the heartbeat thread has yet to see."""
+        self.has_progressed, held = True, self._held
+        if not held.progressed or held.quiet_until is not None:
+            self.host.progressed(None)
+
     def ask_worker(self, request: Idle | Resume) -> concurrent.futures.Future[Evict | None]:
         """Passes on the request of an idle run."""
         reply = concurrent.futures.Future[Evict | None]()
@@ -136,7 +143,9 @@ class WorkerSteps(HostedSteps):
 
     def write(self, write: StepWrite, *, blocking: bool) -> Awaitable[Step | Rejected]:
         """Queues a write, and returns an awaitable for its outcome."""
-        if blocking or asyncio.get_running_loop() is not self._loop:
+        if blocking:
+            return self._write_from_thread(write)
+        if asyncio.get_running_loop() is not self._loop:
             outcome: concurrent.futures.Future[Step | Rejected] = concurrent.futures.Future()
             outcome.set_running_or_notify_cancel()
             self._loop.call_soon_threadsafe(self._add, write, outcome.set_result)
@@ -144,6 +153,16 @@ class WorkerSteps(HostedSteps):
         future: asyncio.Future[Step | Rejected] = self._loop.create_future()
         self._add(write, lambda step: None if future.done() else future.set_result(step))
         return future
+
+    async def _write_from_thread(self, write: StepWrite) -> Step | Rejected:
+        """Like `reply`, with a queue, because a future's condition variable adds a tenth to the cost of a step."""
+        outcome: SimpleQueue[Step | Rejected] = SimpleQueue()
+        self._loop.call_soon_threadsafe(self._add, write, outcome.put)
+        while True:
+            try:
+                return outcome.get(timeout=STOP_CHECK_S)
+            except Empty:
+                self.host.check_may_wait(self.job.id)
 
     def _add(self, write: StepWrite, on_written: OnWritten) -> None:
         def written(step: Step | Rejected) -> None:
@@ -153,7 +172,8 @@ class WorkerSteps(HostedSteps):
                 self._shared.lose(write.lease, Loss.TAKEN)
 
         self._unwritten += 1
-        if (stream := self._shared.streams.buffers.get(write.lease)) is None:
+        buffers = self._shared.streams.buffers
+        if not buffers or (stream := buffers.get(write.lease)) is None:
             self._shared.writer.add(write, written)
         else:
             stream.flush(lambda refusal: written(refusal) if refusal else self._shared.writer.add(write, written))

@@ -141,8 +141,12 @@ class Host(ABC):
             except TimeoutError:
                 if future.done():
                     return future.result()
-            if self.should_stop() or step_should_stop():
-                raise LeaseLost(f"Job {job} must stop: it has lost its lease or was cancelled.")
+            self.check_may_wait(job)
+
+    def check_may_wait(self, job: JobId | str | None) -> None:
+        """Raises `LeaseLost` if the job or the caller's step must stop."""
+        if self.should_stop() or step_should_stop():
+            raise LeaseLost(f"Job {job} must stop: it has lost its lease or was cancelled.") from None
 
     def add_follow_up(self, job: NewJob) -> None:
         """Records a job to enqueue together with the success."""
