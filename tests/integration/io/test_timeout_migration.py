@@ -8,7 +8,7 @@ from rota.io.postgres.migrate import migrations, up
 FILES = "SELECT pg_relation_filenode('rota.open_jobs'), pg_relation_filenode('rota.ended_jobs')"
 MAY_CALL = """
     SELECT has_function_privilege($1, oid, 'EXECUTE') FROM pg_proc
-    WHERE pronamespace = 'rota'::regnamespace AND proname ~ 'enqueue(_many)?$' ORDER BY proname
+    WHERE pronamespace = 'rota'::regnamespace AND proname ~ '^enqueue(_many)?$' ORDER BY proname
 """
 
 

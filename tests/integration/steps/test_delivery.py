@@ -293,3 +293,17 @@ async def test_the_oldest_message_wins_also_within_one_transaction(bench, connec
         await send()
     await drain(app)
     assert await app.result(job, timeout_s=WAIT_S) == list(range(7))
+
+
+async def test_a_sender_that_may_not_enqueue_gets_a_copy_of_the_job(bench, connect, chat):
+    conn = await connect()
+    await conn.execute("""
+        CREATE FUNCTION public.post() RETURNS boolean SECURITY DEFINER LANGUAGE sql AS $$
+            SELECT rota.send(id, 'chat', '2') FROM rota.enqueue('chat', dedupe_key => 'chat', priority => -5) $$;
+        SET ROLE pg_monitor
+    """)
+    chat.last = lambda _: conn.execute("SELECT post()")
+    await bench.app.enqueue("chat", dedupe=KEY, priority=3)
+    await drain(bench.app)
+    assert chat.received == [[], [2]]
+    assert await bench.value("SELECT array_agg(priority) FROM rota.jobs") == [3, 3]
