@@ -58,12 +58,14 @@ class CurrentStep:
 
     __slots__ = ("_delegated", "_generation", "_must_stop", "_services", "_stop_seen", "_threads", "name", "tries")
 
-    def __init__(self, name: str, tries: int, services: StepServices, generation: int, threads: StepThreads) -> None:
+    _threads: StepThreads
+    """Set by the try."""
+
+    def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
         self.name = name
         self.tries = tries
         self._services = services
         self._generation = generation
-        self._threads = threads
         self._must_stop = self._stop_seen = False
         self._delegated: dict[Future[None], asyncio.Future[Any]] = {}
         """The unfinished calls of `asyncio.to_thread` in this try, each with the future that awaits it."""
@@ -161,6 +163,7 @@ class StepTry(Struct):
     async def run(self, *, blocking: bool) -> Tried:
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
         name, services = self.call.name, self.services
+        self.current._threads = self.threads
         if self.threads.is_used:
             await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():
