@@ -67,7 +67,7 @@ def _requeues_cancelled_jobs(monkeypatch: pytest.MonkeyPatch) -> None:
         requeue(rows, row, at, cancel_asked_at=None, **changes)
 
     monkeypatch.setattr(MemoryRows, "requeue", clearing_the_cancel)
-    monkeypatch.setattr(MemoryLeases, "_state_after_requeue", lambda self, row, **_: State.QUEUED)
+    monkeypatch.setattr(MemoryLeases, "_state_after_requeue", lambda *_: State.QUEUED)
 
 
 def _follows_twice(original: Any, leases: MemoryLeases, finishes: Sequence[Finish], **options: Any) -> Any:
