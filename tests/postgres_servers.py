@@ -42,6 +42,9 @@ ALL_SERVERS = tuple(
 )
 TEMPLATE = "migrated_template"
 MEMORY_BYTES_MIN = 2 << 30  # a run uses a few hundred MB, and a container's /dev/shm often has only 64 MB
+# An automatic ANALYZE makes statements plan again, and its snapshot keeps dead rows. Both would change the pages that
+# tests count. Autovacuum itself stays on, because `rota doctor` reports a server without it.
+SETTINGS = {"autovacuum_naptime": "1d"}
 ACTIVITY = """
     SELECT concat_ws(' | ', pid, backend_type, datname, wait_event, left(query, 60))
     FROM pg_stat_activity WHERE pid <> pg_backend_pid()"""
@@ -125,7 +128,7 @@ class PostgresServers:
         """Returns a server, starting it if necessary. Skips or fails the test if the machine lacks that version."""
         if name not in self._running:
             binaries = server_binaries(name)
-            postgres = EmbeddedPostgres(self._root / name, binaries=binaries, fsync=False)
+            postgres = EmbeddedPostgres(self._root / name, binaries=binaries, settings=SETTINGS, fsync=False)
             postgres.start()
             self._running[name] = Server(name, binaries, postgres, self._prepare, connect_admin(postgres.dsn))
         return self._running[name]
