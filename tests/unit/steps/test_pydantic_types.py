@@ -78,6 +78,7 @@ OF_STEPS = {
     "standard classes": (tuple[deque[int], IPv4Address, Fraction], (deque([1]), IPv4Address(1), Fraction(1, 3))),
     "base class": (list[BaseMessage], CHAT),
 }
+IMAGE = ai.ImageUrl("https://example.com/a.png")
 
 
 async def step_results(annotation, value):
@@ -106,6 +107,21 @@ async def test_a_step_returns_a_file_of_a_model():
     file = ai.BinaryContent(b"\xfb\xff\0", media_type="image/png")
     _, replayed = await step_results(ai.ModelResponse, ai.ModelResponse([ai.FilePart(file)]))
     assert [(one.data, one.identifier) for one in replayed.files] == [(file.data, file.identifier)]
+
+
+async def test_a_class_that_is_recognized_by_a_computed_field_is_restored():
+    history = [ai.ModelRequest([ai.ToolReturnPart("draw", ["See", IMAGE])])]
+    app = rota.App()
+
+    @app.task
+    async def chat(history: list[ai.ModelMessage]) -> str:
+        return history[0].parts[0].content[1].url
+
+    with in_memory(app) as queue:
+        job = await chat.aenqueue(history)
+        await queue.drain()
+        assert await app.result(job) == IMAGE.url
+    assert [one.return_value.url for one in await step_results(ai.ToolReturn, ai.ToolReturn(IMAGE))] == [IMAGE.url] * 2
 
 
 async def test_a_step_returns_a_whole_run_of_an_agent():

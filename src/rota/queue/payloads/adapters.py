@@ -10,6 +10,7 @@ from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
+from itertools import product
 from pathlib import PurePath
 from typing import Any, Literal
 
@@ -75,11 +76,14 @@ class Adapter:
         return _with_bytes(value, msgspec.json.decode(text)) if self._reads_bytes_as_text else value
 
     def dumps(self, value: Any) -> Iterator[Any]:
-        """Yields the JSON values that pydantic can write for a value: by field name, and then by alias."""
-        for by_alias in (False, True):
+        """Yields the JSON values that pydantic can write for a value: by field name, and then by alias.
+
+        The last two have the computed fields, which most classes ignore or refuse, but some validators need.
+        """
+        for round_trip, by_alias in product((True, False), (False, True)):
             try:
                 dumped = self._of_list.dump_python(
-                    [value], mode="json", round_trip=True, by_alias=by_alias, warnings=False
+                    [value], mode="json", round_trip=round_trip, by_alias=by_alias, warnings=False
                 )
             except Exception:
                 return

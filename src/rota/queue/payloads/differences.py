@@ -128,6 +128,11 @@ def find_base_models(sent: Any, got: Any) -> Iterator[Difference]:
             yield Difference(path, _BASE_MODEL, of_type=True)
 
 
+def count_records(root: Any) -> int:
+    """Returns the number of dataclasses, Structs and models in a value, at all levels."""
+    return sum(fields_of(part) is not None for _, part, _ in parts(root, "$"))
+
+
 def find_non_json(root: Any) -> str | None:
     """Returns the path of a part of a value that JSON does not preserve, if any. A tuple may become a list."""
     for path, value, _ in parts(root, "$", skip=_ATOMS):

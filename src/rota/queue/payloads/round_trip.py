@@ -11,6 +11,7 @@ import dataclasses
 import functools
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from itertools import chain
 from typing import Any, Final
 from uuid import UUID
@@ -25,6 +26,7 @@ from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_
 from rota.queue.payloads.differences import (
     SCALARS,
     Difference,
+    count_records,
     find_base64,
     find_base_models,
     find_differences,
@@ -110,8 +112,9 @@ class PayloadType:
         return text, difference
 
     def _adapted(self, value: Any, write: Write, *, what: str, finished: bool) -> tuple[str, Difference | None]:
-        """Returns the first form of a value that pydantic reads back unchanged, or raises `PayloadError`."""
-        errors, restorable = [], None
+        """Returns the form of a value that pydantic reads back best, or raises `PayloadError`."""
+        errors, restorable, records = [], None, count_records(value)
+        accepted: dict[str, int] = {}
         # pydantic leaves out the fields of a subclass, which the value's usual form has.
         for form in chain(self._adapter.dumps(value), [value]):
             try:
@@ -121,10 +124,18 @@ class PayloadType:
                 continue
             difference = self._difference(value, text, finished=finished)
             if difference is None:
-                return text, None
+                # Where a type allows any value, a record that it does not recognize in this form arrives as a dict.
+                accepted[text] = records
+                with suppress(PayloadError):  # The follow-up of a batch still lacks a field.
+                    accepted[text] = count_records(self._decode(text))
+                if accepted[text] >= records:
+                    break
+                continue
             if difference.is_base_model:
                 restorable = text, difference
             errors.append(refusal(what, difference))
+        if accepted:
+            return max(accepted, key=accepted.__getitem__), None
         if restorable is None:
             raise errors[0]
         return restorable
