@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from durable import Durable
+from durable import durable
 from pydantic_ai import Agent, ModelMessage, ModelRetry, RunContext
 from scripted import model
 
@@ -23,7 +23,7 @@ async def conversation(turn: int = 1, history: list[ModelMessage] | None = None)
     if text is None or text.lower() == "bye":
         return None
     ctx.emit({"type": "user", "text": text})
-    result = await agent.run(text, message_history=history, deps=turn, capabilities=[Durable(f"turn-{turn}")])
+    result = await agent.run(text, message_history=history, deps=turn, capabilities=[durable(f"turn-{turn}")])
     return rota.Again(payload={"turn": turn + 1, "history": recent(result.all_messages())})
 
 

@@ -1,59 +1,58 @@
-"""Makes a pydantic-ai agent durable: `await agent.run(…, capabilities=[Durable("name")])`."""
+"""Runs a pydantic-ai agent's model requests and tool calls as steps: `agent.run(…, capabilities=[durable("name")])`."""
 
-from dataclasses import dataclass
+from contextlib import asynccontextmanager
 from itertools import count
 from typing import Any
 
-from pydantic import TypeAdapter
-from pydantic_ai import ModelResponse, ModelRetry, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta, ToolFailed
+import pydantic_ai as ai
+from pydantic import ValidationError
 from pydantic_ai.capabilities import AbstractCapability
-from pydantic_ai.messages import ToolReturn
-from pydantic_ai.models.wrapper import WrapperModel
-from pydantic_ai.toolsets import AbstractToolset, WrapperToolset
+from pydantic_ai.models import CompletedStreamedResponse, Model, wrapper
 
 import rota
 
-
-class Durable(AbstractCapability):
-    """Runs each model request and each tool call of one agent run as a step, whose name starts with `prefix`."""
-
-    def __init__(self, prefix: str) -> None:
-        self.prefix, self.names = prefix, (f"{prefix}-model-{number}" for number in count(1))
-
-    def get_wrapper_model(self, model: Any) -> WrapperModel:
-        return DurableModel(model, self.names)
-
-    def get_wrapper_toolset(self, toolset: AbstractToolset) -> AbstractToolset:
-        return DurableTools(toolset, self.prefix)
+OUTCOMES = (ai.ModelRetry, ai.ToolFailed, ai.ApprovalRequired, ai.CallDeferred, ValidationError)
 
 
-class DurableModel(WrapperModel):
-    def __init__(self, model: Any, names: Any) -> None:
-        super().__init__(model)
-        self.names = names
-
-    async def request(self, *request: Any) -> ModelResponse:
-        return await rota.current().step(next(self.names), self.stream_to_job, *request)
-
-    async def stream_to_job(self, *request: Any) -> ModelResponse:
-        async with self.wrapped.request_stream(*request) as stream:
-            async for event in stream:
-                match event:
-                    case PartStartEvent(part=TextPart(text)) | PartDeltaEvent(delta=TextPartDelta(text)):
-                        rota.current().emit({"type": "token", "text": text})
-        return stream.get()
+async def ask_model(model: Model, *request: Any) -> ai.ModelResponse:
+    async with model.request_stream(*request) as stream:
+        async for event in stream:
+            match event:
+                case ai.PartStartEvent(part=ai.TextPart(text)) | ai.PartDeltaEvent(delta=ai.TextPartDelta(text)):
+                    rota.current().emit({"type": "token", "text": text})
+    return stream.get()
 
 
-@dataclass
-class DurableTools(WrapperToolset):
-    prefix: str
+async def run_tool(toolset: ai.AbstractToolset, *call: Any) -> ai.ToolReturn:
+    value = await toolset.call_tool(*call)
+    return value if isinstance(value, ai.ToolReturn) else ai.ToolReturn(value)
 
-    async def call_tool(self, name: str, tool_args: dict[str, Any], ctx: Any, tool: Any) -> Any:
-        call = (name, tool_args, ctx, tool)
-        if (tool.tool_def.metadata or {}).get("own_steps"):  # A step cannot contain a wait or another step.
-            return await self.wrapped.call_tool(*call)
-        # The call's ID is a part of the model's stored response, so every replay has the same one.
-        step = f"{self.prefix}-{name}-{ctx.run_step}-{ctx.tool_call_id}"
-        value = await rota.current().step(step, self.wrapped.call_tool, *call, raises=(ModelRetry, ToolFailed))
-        is_rich = isinstance(value, dict) and value.get("kind") == "tool-return"
-        return TypeAdapter(ToolReturn).validate_python(value) if is_rich else value
+
+def durable(prefix: str) -> AbstractCapability:
+    """Returns the capability for one run of an agent. The names of its steps start with `prefix`."""
+    names = (f"{prefix}-model-{number}" for number in count(1))
+
+    class DurableModel(wrapper.WrapperModel):
+        async def request(self, *request: Any) -> ai.ModelResponse:
+            return await rota.current().step(next(names), ask_model, self.wrapped, *request)
+
+        @asynccontextmanager
+        async def request_stream(self, messages: Any, settings: Any, parameters: Any, run_context: Any = None) -> Any:
+            response = await self.request(messages, settings, parameters, run_context)
+            yield CompletedStreamedResponse(response, model_request_parameters=parameters, replay_events=True)
+
+    class DurableTools(ai.WrapperToolset):
+        async def call_tool(self, name: str, tool_args: dict[str, Any], ctx: Any, tool: Any) -> Any:
+            if (tool.tool_def.metadata or {}).get("own_steps"):  # A step cannot contain a wait or another step.
+                return await self.wrapped.call_tool(name, tool_args, ctx, tool)
+            step = f"{prefix}-{name}-{ctx.run_step}-{ctx.tool_call_id}{'-approved' if ctx.tool_call_approved else ''}"
+            return await rota.current().step(step, run_tool, self.wrapped, name, tool_args, ctx, tool, raises=OUTCOMES)
+
+    class Durable(AbstractCapability):
+        def get_wrapper_model(self, model: Model) -> Model:
+            return DurableModel(model)
+
+        def get_wrapper_toolset(self, toolset: ai.AbstractToolset) -> ai.AbstractToolset:
+            return DurableTools(toolset)
+
+    return Durable()

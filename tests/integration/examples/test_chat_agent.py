@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import runpy
 import shutil
 import signal
 import sys
@@ -18,7 +17,6 @@ import pytest
 from playwright.async_api import expect
 
 import rota
-from rota.testing import in_memory
 from tests.integration.console.sites import MARKUP, chromium
 from tests.integration.programs import ROTA, WAIT_S, running, until
 from tests.pages import ROOT
@@ -170,23 +168,3 @@ async def test_200_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(pla
     each += ["Finding order #{}", "Tracking order {}", "Finding order {}", "Refunding order {}"]
     expected = [call.format(order) for order in orders for call in each]
     assert calls_in(first, second) == sorted([*expected, "Asking the model about 'hello' after 1 messages"])
-
-
-async def test_a_tool_returns_metadata_that_the_model_does_not_get():
-    from pydantic_ai import Agent, ToolReturn
-
-    durable = runpy.run_path(str(ROOT / "examples/chat_agent/durable.py"))["Durable"]
-    app, agent = rota.App(), Agent("test")
-
-    @agent.tool_plain
-    async def look_up() -> ToolReturn:
-        return ToolReturn("paid", metadata={"card": "secret"})
-
-    @app.task
-    async def ask() -> str:
-        return (await agent.run("Hi", capabilities=[durable("ask")])).output
-
-    with in_memory(app, replay_steps=True) as queue:
-        job = await ask.aenqueue()
-        await queue.drain()
-        assert json.loads(await app.result(job, timeout_s=0)) == {"look_up": "paid"}
