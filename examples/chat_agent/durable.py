@@ -25,7 +25,7 @@ async def ask_model(model: Model, *request: Any) -> ai.ModelResponse:
 
 async def run_tool(toolset: ai.AbstractToolset, *call: Any) -> ai.ToolReturn:
     value = await toolset.call_tool(*call)
-    return value if isinstance(value, ai.ToolReturn) else ai.ToolReturn(value)
+    return value if isinstance(value, ai.ToolReturn) else ai.ToolReturn(value)  # This type restores files.
 
 
 def durable(prefix: str) -> AbstractCapability:
@@ -45,6 +45,7 @@ def durable(prefix: str) -> AbstractCapability:
         async def call_tool(self, name: str, tool_args: dict[str, Any], ctx: Any, tool: Any) -> Any:
             if (tool.tool_def.metadata or {}).get("own_steps"):  # A step cannot contain a wait or another step.
                 return await self.wrapped.call_tool(name, tool_args, ctx, tool)
+            # The call's ID is a part of the model's stored response, so every replay has the same one.
             step = f"{prefix}-{name}-{ctx.run_step}-{ctx.tool_call_id}{'-approved' if ctx.tool_call_approved else ''}"
             return await rota.current().step(step, run_tool, self.wrapped, name, tool_args, ctx, tool, raises=OUTCOMES)
 

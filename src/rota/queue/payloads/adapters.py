@@ -78,7 +78,7 @@ class Adapter:
     def dumps(self, value: Any) -> Iterator[Any]:
         """Yields the JSON values that pydantic can write for a value: by field name, and then by alias.
 
-        The last two have the computed fields, which most classes ignore or refuse, but some validators need.
+        Both come first without computed fields, which a class may refuse, and then with them, which some classes need.
         """
         for round_trip, by_alias in product((True, False), (False, True)):
             try:

@@ -112,7 +112,7 @@ class PayloadType:
         return text, difference
 
     def _adapted(self, value: Any, write: Write, *, what: str, finished: bool) -> tuple[str, Difference | None]:
-        """Returns the form of a value that pydantic reads back best, or raises `PayloadError`."""
+        """Returns the valid JSON form from which pydantic restores the most records, or raises `PayloadError`."""
         errors, restorable, records = [], None, count_records(value)
         accepted: dict[str, int] = {}
         # pydantic leaves out the fields of a subclass, which the value's usual form has.
