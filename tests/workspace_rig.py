@@ -6,6 +6,7 @@ The engine and the runner's file ops are the real ones. Containers are replaced,
 import asyncio
 import contextlib
 import hashlib
+import itertools
 import shutil
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -195,7 +196,10 @@ class _Client:
 
     async def staging(self, job_id):
         await self._objects.at("before staging")
-        return len(self._rig.ops)
+        return next(self._rig.staging_numbers)
+
+    async def staging_numbers(self, job_id, count):
+        return [await self.staging(job_id) for _ in range(count)]
 
     async def op(self, session_id, *, op_id, op, args, timeout_s):
         job = self._rig.jobs[session_id]
@@ -261,6 +265,7 @@ class Rig:
     ops: list = field(default_factory=list)
     processes: list = field(default_factory=list)
     command: object = None
+    staging_numbers: object = field(default_factory=itertools.count)
 
     def process(self):
         objects = MemoryObjects(self.data)

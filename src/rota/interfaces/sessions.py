@@ -4,15 +4,19 @@ The worker passes these objects to handlers without importing `rota.runners`, an
 without importing the worker. `rota.testing` can implement them without a gateway. See docs/guide/runners.md.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping, Sequence
+import builtins
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final, Literal, Protocol, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, Protocol, TypedDict, TypeVar
 from uuid import uuid4
 
 from rota.durations import Duration
 from rota.errors import SettingsError
+
+if TYPE_CHECKING:
+    from rota.interfaces.workspaces import WorkspaceEntry
 
 Target = Literal["CloudPool", "OrgRunner"]
 CompileMode = Literal["Reencode", "StreamCopy"]
@@ -354,6 +358,33 @@ class Session(Protocol):
             OpFailed: The object is missing, the download failed or the digest differs (`stage_failed`), the object
                 exceeds `bytes_max` (`file_too_large`), or the runner has no room for it (`disk_full`).
             ObjectError: The key is invalid or outside the session's `prefix`, or the object store is unavailable.
+        """
+        ...
+
+    def write(self, path: str, content: str | bytes) -> Coroutine[Any, Any, Transferred]:
+        """Creates or replaces a file, such as a concat list or subtitles, and creates its folders.
+
+        Args:
+            path: The file to write.
+            content: Its content. Text is stored as UTF-8.
+
+        Raises:
+            OpFailed: The path is invalid or names a folder (`invalid_path`), or the runner has no room (`disk_full`).
+        """
+        ...
+
+    def list(
+        self, path: str = ".", *, depth: int | None = None
+    ) -> Coroutine[Any, Any, builtins.list["WorkspaceEntry"]]:
+        """Returns the entries below a folder, sorted by path. Their paths are relative to the session's folder.
+
+        Args:
+            path: The folder.
+            depth: The number of levels to list. By default, all are listed.
+
+        Raises:
+            OpFailed: The path is not a folder (`invalid_path`), or the runner must be updated (`unsupported_op`, which
+                is retryable).
         """
         ...
 

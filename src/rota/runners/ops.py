@@ -16,9 +16,11 @@ from msgspec import Meta
 from rota.errors import ProtocolError
 from rota.runners.codes import JobType, OpCode
 from rota.runners.frames import PAYLOAD_BYTES_MAX
-from rota.runners.messages import Count, JsonObject, Part, Text, Word
+from rota.runners.messages import Count, JsonObject, OpError, Part, Text, Word
 
 PATH_CHARACTERS_MAX: Final = 4096
+BATCH_FILES_MAX: Final = 1000
+"""The most files in one `publishFiles`. Their outcomes fit into one message even if all are errors."""
 Path = Annotated[str, Meta(min_length=1, max_length=PATH_CHARACTERS_MAX)]
 Url = Annotated[str, Meta(min_length=1, max_length=16_384)]
 Digest = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{64}$(?!\n)")]
@@ -121,6 +123,25 @@ class PublishArgs(Part, frozen=True):
     content_type: Word
 
 
+class PublishFilesArgs(Part, frozen=True):
+    """Arguments of `publishFiles`: upload several files in parallel."""
+
+    files: Annotated[tuple[PublishArgs, ...], Meta(min_length=1, max_length=BATCH_FILES_MAX)]
+
+
+class FileOutcome(Part, frozen=True):
+    """The outcome of one file of `publishFiles`. It is empty if the upload was not started."""
+
+    result: TransferResult | None = None
+    error: OpError | None = None
+
+
+class PublishFilesResult(Part, frozen=True):
+    """The result of `publishFiles`: one outcome for each file, in the same order."""
+
+    files: tuple[FileOutcome, ...]
+
+
 class PathArgs(Part, frozen=True):
     """Arguments of `stat` and `deletePath`."""
 
@@ -152,7 +173,7 @@ class ReadFileResult(Part, frozen=True):
 
 
 class ListFilesArgs(Part, frozen=True):
-    """Arguments of `listFiles`. No path, an empty path and `.` all name the workspace itself."""
+    """Arguments of `listFiles`. No path, an empty path and `.` all name the session's own folder."""
 
     path: Annotated[str, Meta(max_length=PATH_CHARACTERS_MAX)] | None = None
     depth: Count | None = None
@@ -303,7 +324,10 @@ MEDIA_OPS: Final[Mapping[str, Op]] = MappingProxyType(
         "ffprobe": Op(FfmpegArgs, FfprobeResult),
         "read": Op(ReadArgs, ReadResult),
         "publish": Op(PublishArgs, TransferResult),
+        "publishFiles": Op(PublishFilesArgs, PublishFilesResult),
         "stat": Op(PathArgs, StatResult),
+        "listFiles": Op(ListFilesArgs, ListFilesResult),
+        "writeFile": Op(WriteFileArgs, TransferResult),
         "close": Op(Nothing, Nothing),
     }
 )
@@ -317,6 +341,7 @@ WORKSPACE_OPS: Final[Mapping[str, Op]] = MappingProxyType(
         "status": Op(Nothing, StatusResult),
         "stage": Op(StageArgs, TransferResult),
         "publish": Op(PublishArgs, TransferResult),
+        "publishFiles": Op(PublishFilesArgs, PublishFilesResult),
         "render": Op(RenderArgs, RenderResult),
         "hydrate": Op(HydrateArgs, HydrateResult),
         "saveChanges": Op(SaveChangesArgs, SaveChangesResult),

@@ -78,7 +78,7 @@ async def session_on(settings, folder):
 
             return run
 
-        gateway = fake_internal_api.FakeGateway(stage=handler("stage"), publish=handler("publish"))
+        gateway = fake_internal_api.FakeGateway(**{op: handler(op) for op in ("stage", "publish", "publishFiles")})
         async with fake_internal_api.serving(gateway):
             store, client = store_of(settings), GatewayClient(gateway.url, token=gateway.token)
             engine = Engine(SessionServices(client, store, Promotion(store), poll_s=0.01), EngineOptions(wait_s=30))

@@ -63,8 +63,8 @@ class Fabric:
 
 
 @contextmanager
-def fabric_of(dsn: str, folder: Path) -> Iterator[Fabric]:
-    """Runs a gateway that also serves a folder of objects."""
+def fabric_of(dsn: str, folder: Path, **environ: str) -> Iterator[Fabric]:
+    """Runs a gateway that also serves a folder of objects, with additional environment variables."""
     folder.mkdir(exist_ok=True)
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
@@ -77,7 +77,9 @@ def fabric_of(dsn: str, folder: Path) -> Iterator[Fabric]:
             "ROTA_OBJECTS": str(settings.objects), "ROTA_OBJECTS_URL": str(settings.objects_url),
         }  # fmt: skip
         gateway = stack.enter_context(
-            running([*ROTA, "gateway", "--port", str(port)], folder=folder, environ=fabric.environ, name="gateway")
+            running(
+                [*ROTA, "gateway", "--port", str(port)], folder=folder, environ=fabric.environ | environ, name="gateway"
+            )
         )
         gateway.says("gateway at")
         yield fabric

@@ -67,7 +67,7 @@ async def test_arguments_of_the_wrong_type_are_invalid_args(harness: Harness) ->
 
 
 @pytest.mark.parametrize(
-    "op", ["", "exec", "writeFile", "hydrate", "STAGE", "stage ", "close\0", "__init__", "x" * 9999]
+    "op", ["", "exec", "deletePath", "hydrate", "STAGE", "stage ", "close\0", "__init__", "x" * 9999]
 )
 async def test_unknown_ops_are_unsupported(harness: Harness, op: str) -> None:
     result = await harness.run_op(op, path="real")

@@ -145,6 +145,22 @@ async def test_escaping_links_and_special_files_are_listed_and_deleted_but_never
     assert not folder.exists() and await workspace.store.head("out") is None
 
 
+async def test_a_hard_linked_file_is_read_and_published_while_all_its_names_are_inside(workspace, outside):
+    written = await workspace.write("cache/film", "content")
+    os.link(workspace.folder / "cache/film", workspace.folder / "film")
+    args = {"path": "film", "putUrl": await workspace.store.mint_put("out"), "maxBytes": MIB}
+    args["contentType"] = "application/octet-stream"
+    assert await workspace.read("film") == "content"
+    assert await workspace.ok("publish", **args) == written
+    assert await workspace.ok("publishFiles", files=[args]) == {"files": [{"result": written}]}
+    assert workspace.progress[-1][1].startswith(("0 of 1 files", "1 of 1 files"))
+    os.link(workspace.folder / "film", outside / "film")
+    await workspace.fails("readFile", "invalid_path", path="film", maxBytes=MIB)
+    await workspace.fails("publish", "invalid_path", **args)
+    assert (await workspace.ok("publishFiles", files=[args]))["files"][0]["error"]["code"] == "invalid_path"
+    (outside / "film").unlink()
+
+
 async def test_a_folder_that_keeps_turning_into_a_link_lets_no_op_out(workspace, outside):
     real, link, name = (workspace.folder / name for name in ("real", "link", "swapped"))
     await workspace.write("real/secret", "inside")

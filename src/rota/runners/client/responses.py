@@ -65,9 +65,10 @@ class OpAnswer(Struct, frozen=True, rename="camel"):
 
 
 class Staging(Struct, frozen=True):
-    """A newly allocated number for a staging key."""
+    """Newly allocated numbers for staging keys: `count` consecutive ones, starting with `n`."""
 
     n: Annotated[int, Meta(ge=0)]
+    count: Annotated[int, Meta(ge=1)] = 1
 
 
 class Refusal(Struct, frozen=True, rename="camel"):
@@ -84,9 +85,10 @@ def read_job(body: bytes) -> JobView:
     return _read(body, JobView)
 
 
-def read_staging(body: bytes) -> int:
-    """Parses a staging number. Raises `GatewayRefused` if the body is malformed."""
-    return _read(body, Staging).n
+def read_staging(body: bytes) -> range:
+    """Parses staging numbers. Raises `GatewayRefused` if the body is malformed."""
+    staging = _read(body, Staging)
+    return range(staging.n, staging.n + staging.count)
 
 
 def read_op_response(body: bytes) -> OpAnswer:
@@ -117,12 +119,17 @@ def result_or_raise(op: str, response: OpAnswer) -> JsonObject:
         )
         lost.failure_class = "runner"
         raise lost
+    raise op_error(op, error)
+
+
+def op_error(op: str, error: OpError) -> OpFailed:
+    """Returns the exception for an error that a runner has reported."""
     message = f"The {op} op failed ({error.code}): {error.message[:2000]}"
     if error.content_md5 is None:
-        raise OpFailed(message, code=error.code, retryable=error.retryable)
+        return OpFailed(message, code=error.code, retryable=error.retryable)
     refusal = ChecksumRequired(message, code=error.code, retryable=error.retryable)
     refusal.content_md5 = error.content_md5
-    raise refusal
+    return refusal
 
 
 def error_for_response(status: int, body: bytes) -> SessionError:

@@ -4,7 +4,8 @@ import base64
 import binascii
 
 from rota.errors import OpFailed
-from rota.interfaces.sessions import Transferred
+from rota.interfaces.sessions import Transferred, marked
+from rota.interfaces.workspaces import WorkspaceEntry
 from rota.runners import ops
 
 
@@ -31,6 +32,12 @@ def check_stored(path: str, reply: ops.TransferResult | Transferred, sent: Trans
     """Raises `OpFailed` unless the runner reports the size and digest of the content that was sent."""
     if (reply.bytes, reply.sha256.lower()) != (sent.bytes, sent.sha256):
         raise invalid_result(f"The runner reported another size or SHA-256 for {path!r} than that of the content sent.")
+
+
+def entries_of(reply: ops.ListFilesResult, *, from_runner: bool) -> list[WorkspaceEntry]:
+    """Returns the entries of `listFiles`, sorted by path."""
+    entries = (marked(WorkspaceEntry(entry.path, kind_of(entry), entry.bytes), from_runner) for entry in reply.entries)
+    return sorted(entries, key=lambda entry: entry.path)
 
 
 def kind_of(entry: ops.Entry) -> str:

@@ -24,6 +24,8 @@ from rota.runners.records import JobOutcome, NewRunnerJob, RunnerJob, version_ke
 
 WAIT_S_MAX: Final = 60
 """Longer waits are capped at this, because many proxies close a request that is silent for longer."""
+STAGING_COUNT_MAX: Final = 10_000
+"""The most staging numbers that one request allocates."""
 UNTIL: Final = ("ended", "running")
 """The states that a read can wait for. A wait for `running` also returns when the job ends."""
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024 + 64 * 1024
@@ -206,9 +208,13 @@ class Scaling(Body, frozen=True):
 
 
 class Staging(Body, frozen=True):
-    """A number for the key `runner-staging/{jobId}/{n}`, unique across all ops, epochs and sessions of the job."""
+    """A number for the key `runner-staging/{jobId}/{n}`, unique across all ops, epochs and sessions of the job.
+
+    `count` consecutive numbers, of which `n` is the first, are allocated.
+    """
 
     n: int
+    count: int = 1
 
 
 class Renew(Body, frozen=True):
@@ -354,6 +360,11 @@ def same_request(job: RunnerJob, request: NewRunnerJob) -> bool:
         (job.target, job.org_id, job.job_type, job.execution_id, dict(job.spec))
         == (request.target, request.org_id, request.job_type, request.execution_id, dict(request.spec))
     )  # fmt: skip
+
+
+def staging_count(text: str) -> int | None:
+    """Parses the parameter `count` of a request for staging numbers. Returns None if it is invalid."""
+    return int(text) if re.fullmatch(r"[0-9]{1,9}", text) and 1 <= int(text) <= STAGING_COUNT_MAX else None
 
 
 def wait_s(text: str | None) -> int | None:

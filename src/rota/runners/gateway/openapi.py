@@ -25,6 +25,11 @@ _UNTIL: Final = {
     "description": "The state to wait for: the job has ended, or a runner has accepted it.",
 }  # fmt: skip
 
+_COUNT: Final = {
+    "name": "count", "in": "query", "schema": {"type": "integer", "minimum": 1, "maximum": api.STAGING_COUNT_MAX},
+    "description": "How many consecutive numbers to allocate. Defaults to 1.",
+}  # fmt: skip
+
 _ORG: Final = {"name": "org", "in": "query", "schema": {"type": "string"}}
 _CAPS: Final = {
     "name": "caps", "in": "query", "schema": {"type": "string"},
@@ -62,7 +67,7 @@ def document() -> dict[str, Any]:
         },
         "/internal/v1/jobs/{id}/staging": {
             "parameters": [_ID],
-            "post": _route("Allocate a number for a staging key.", {200: "Staging", 404: "Problem"}),
+            "post": _route("Allocate numbers for staging keys.", {200: "Staging", 404: "Problem"}, query=[_COUNT]),
         },
         "/internal/v1/jobs/{id}/verdict": {
             "parameters": [_ID],

@@ -6,8 +6,8 @@ new staging key. Responses from the runner are untrusted: they are validated, an
 
 import asyncio
 import mimetypes
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Final, TypeVar
 from uuid import UUID, uuid4
@@ -20,7 +20,9 @@ from rota.objects.keys import staging_key
 from rota.objects.store import CONTENT_TYPE, ObjectStore
 from rota.runners import ops
 from rota.runners.client.boundary import check_inside, prefix_of
+from rota.runners.client.content_types import has_playlist, streaming_type
 from rota.runners.client.ended_jobs import explained
+from rota.runners.client.io.batch_upload import BatchFile, BatchUpload
 from rota.runners.client.io.command_watch import WATCHED_OPS, CommandWatch
 from rota.runners.client.io.ffmpeg_task import progress_of
 from rota.runners.client.io.http import GatewayClient
@@ -29,7 +31,7 @@ from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
 from rota.runners.client.responses import ChecksumRequired, JobView, result_or_raise
-from rota.runners.codes import OpCode
+from rota.runners.codes import JobType, OpCode
 from rota.runners.media.file_types import formats_differ
 from rota.runners.messages import Part
 
@@ -73,6 +75,7 @@ class SessionChannel:
     Attributes:
         from_runner: Whether a runner holds the session, as opposed to this machine.
         closed: Whether this client has ended the session.
+        unsupported: The optional ops that the runner has turned out to lack.
     """
 
     client: GatewayClient
@@ -84,6 +87,7 @@ class SessionChannel:
     output_bytes_max: int
     from_runner: bool = True
     closed: bool = False
+    unsupported: set[str] = field(default_factory=set)
 
     async def op(
         self,
@@ -110,14 +114,19 @@ class SessionChannel:
         try:
             reply = ops.result_of(self.request.job_type, op, result_or_raise(op, response))
         except OpFailed as error:
-            if self.from_runner and is_platform_fault(self.request.target, error.code, retryable=error.retryable):
-                error.failure_class = "platform"
+            self.classified(error)
             raise
         if not isinstance(reply, result):
             raise SessionError(
                 f"A {self.request.job_type} session defines {op} differently. Use the ops of that job type."
             )
         return reply
+
+    def classified(self, error: OpFailed) -> OpFailed:
+        """Sets the failure class of an op's error if the platform is responsible for it, and returns the error."""
+        if self.from_runner and is_platform_fault(self.request.target, error.code, retryable=error.retryable):
+            error.failure_class = "platform"
+        return error
 
     async def _explain(self, lost: SessionLost) -> SessionError:
         """Returns the error for a lost session, refined with the outcome of its job if that can be read."""
@@ -152,6 +161,12 @@ class SessionChannel:
     ) -> ops.TransferResult:
         """Like `stage`, but returns the runner's whole result."""
         check_inside(self.request, source)
+        return await self.download(path, source=source, sha256=sha256, bytes_max=bytes_max)
+
+    async def download(
+        self, path: str, *, source: str, sha256: str | None, bytes_max: int | None
+    ) -> ops.TransferResult:
+        """Like `stage_op`, for a key that Rota has chosen. It may be outside the session's prefix."""
 
         async def issue() -> ops.TransferResult:
             head = await self.objects.head(source)
@@ -178,8 +193,7 @@ class SessionChannel:
     async def upload(self, path: str, *, content_type: str | None = None, bytes_max: int | None = None) -> Upload:
         """Publishes a file into a staging object."""
         mime_type = content_type or content_type_of(path)
-        wanted = bytes_max or default_publish_bytes_max(self.request, path=path, content_type=mime_type)
-        limit = min(wanted, self.output_bytes_max)
+        limit = self._limit_of(path, mime_type, bytes_max)
 
         async def publish(url: str) -> ops.TransferResult:
             args = ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=mime_type)
@@ -187,6 +201,29 @@ class SessionChannel:
 
         n, reply = await self.with_keepalive(self.to_staging(mime_type, publish))
         return Upload(n, path, limit, Transferred(reply.bytes, reply.sha256.lower()))
+
+    async def upload_all(self, paths: Sequence[str], *, bytes_max: int | None = None) -> list[Upload]:
+        """Publishes files into staging objects, in parallel if the runner can. If one fails, none stays staged.
+
+        Args:
+            paths: The files. The result has the same order, and each object the content type of its name.
+            bytes_max: The size limit of each file.
+        """
+        may_be_source = self.request.job_type == JobType.REMOTION and not has_playlist(paths)
+        files = []
+        for path in paths:
+            content_type = content_type_of(path, may_be_source=may_be_source)
+            files.append(BatchFile(path, content_type, self._limit_of(path, content_type, bytes_max)))
+        await self.with_keepalive(BatchUpload(self, files, tries_max=TRANSFER_TRIES).run())
+        return [
+            Upload(file.n, file.path, file.bytes_max, Transferred(file.claimed.bytes, file.claimed.sha256.lower()))
+            for file in files
+            if file.claimed is not None
+        ]
+
+    def _limit_of(self, path: str, content_type: str, bytes_max: int | None) -> int:
+        wanted = bytes_max or default_publish_bytes_max(self.request, path=path, content_type=content_type)
+        return min(wanted, self.output_bytes_max)
 
     async def to_staging(self, content_type: str, send: Callable[[str], Awaitable[P]]) -> tuple[int, P]:
         """Calls `send`, an op that uploads to a URL, with retries. Returns the staging key's number and the result."""
@@ -264,9 +301,9 @@ class SessionChannel:
             return None
 
 
-def content_type_of(path: str) -> str:
-    """Guesses a file's content type from its name."""
-    return mimetypes.guess_type(path)[0] or CONTENT_TYPE
+def content_type_of(path: str, *, may_be_source: bool = False) -> str:
+    """Guesses a file's content type from its name. See `streaming_type` for `may_be_source`."""
+    return streaming_type(path, may_be_source=may_be_source) or mimetypes.guess_type(path)[0] or CONTENT_TYPE
 
 
 def no_source(source: str) -> OpFailed:

@@ -117,11 +117,21 @@ class GatewayClient:
         Raises:
             JobNotFound: The job does not exist.
         """
+        return (await self.staging_numbers(job_id, 1))[0]
+
+    async def staging_numbers(self, job_id: str, count: int) -> list[int]:
+        """Allocates `count` numbers like `staging`, in one request unless the gateway hands out one at a time."""
+        numbers: list[int] = []
         try:
-            return read_staging(await self._request_with_retries("POST", f"/jobs/{job_id}/staging"))
+            while missing := count - len(numbers):
+                body = await self._request_with_retries(
+                    "POST", f"/jobs/{job_id}/staging", query={"count": str(missing)}
+                )
+                numbers += read_staging(body)[:missing]
         except GatewayRefused:
             # Other implementations of the protocol lack this route. Several processes may share a job, so do not count.
-            return secrets.randbits(STAGING_BITS)
+            return [secrets.randbits(STAGING_BITS) for _ in range(count)]
+        return numbers
 
     async def verdict(self, job_id: str, message: str) -> None:
         """Reports that an output of the job failed verification. The job fails with the failure class `runner`.

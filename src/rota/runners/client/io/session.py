@@ -1,5 +1,6 @@
 """The client side of one media session: ffmpeg and ffprobe on a runner, and the files that they read and write."""
 
+import builtins
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,8 +19,10 @@ from rota.interfaces.sessions import (
     Transferred,
     marked,
 )
+from rota.interfaces.workspaces import WorkspaceEntry
 from rota.objects.store import ObjectStore
 from rota.runners import ops
+from rota.runners.client.io import session_files
 from rota.runners.client.io.channel import SessionChannel, content_type_of
 from rota.runners.client.io.delivery import Delivery
 from rota.runners.client.io.ffmpeg_task import FfmpegTask
@@ -27,6 +30,7 @@ from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.output_rules import typed_name
 from rota.runners.client.results import content_of
+from rota.runners.client.workspace_ops import bytes_of
 from rota.runners.codes import OpCode
 from rota.runners.media.tool_faults import is_crash, signal_of
 
@@ -86,6 +90,14 @@ class RunnerSession:
     ) -> Transferred:
         """See `Session.stage`."""
         return await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
+
+    async def write(self, path: str, content: str | bytes) -> Transferred:
+        """See `Session.write`."""
+        return await session_files.write(self.channel, path, bytes_of(content))
+
+    async def list(self, path: str = ".", *, depth: int | None = None) -> builtins.list[WorkspaceEntry]:
+        """See `Session.list`."""
+        return await session_files.list_files(self.channel, path, depth)
 
     def ffmpeg(
         self,

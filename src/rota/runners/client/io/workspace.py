@@ -41,7 +41,7 @@ from rota.runners.client.io.workspace_changes import JournalledCommand
 from rota.runners.client.io.workspace_queue import OpQueue, closed_error
 from rota.runners.client.io.workspace_sessions import OpenSession, WorkspaceSessions
 from rota.runners.client.output_rules import render_path, typed_name
-from rota.runners.client.results import content_of, kind_of
+from rota.runners.client.results import content_of, entries_of
 from rota.runners.client.workspace_ops import INLINE_BYTES_MAX, canonical, checked
 from rota.runners.codes import OpCode
 from rota.runners.journal.entries import RENDER
@@ -215,10 +215,7 @@ class RunnerWorkspace:
         name = None if isinstance(path, str) and names_root(path) else canonical(path)
         args = checked("listFiles", ops.ListFilesArgs(path=name, depth=depth))
         reply = await self._run("listFiles", lambda c: c.op("listFiles", args, ops.ListFilesResult))
-        entries = (
-            marked(WorkspaceEntry(entry.path, kind_of(entry), entry.bytes), self.from_runner) for entry in reply.entries
-        )
-        return sorted(entries, key=lambda entry: entry.path)
+        return entries_of(reply, from_runner=self.from_runner)
 
     async def status(self) -> WorkspaceStatus:
         """See `Workspace.status`."""

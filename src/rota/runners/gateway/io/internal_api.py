@@ -186,8 +186,11 @@ class InternalApi:
         return to_json(api.Renewed(jobs=await self._creation.renew(requested.job_ids)), 200)
 
     async def _staging(self, request: Request) -> Response:
-        n = await self._exchange.store.next_staging(_uuid(request, "job_not_found"))
-        return to_json(api.Staging(n=n), 200)
+        count = api.staging_count(request.query_params.get("count", "1"))
+        if count is None:
+            raise Refused(400, "invalid_count", f"count must be a whole number from 1 to {api.STAGING_COUNT_MAX:,}.")
+        n = await self._exchange.store.next_staging(_uuid(request, "job_not_found"), count=count)
+        return to_json(api.Staging(n=n, count=count), 200)
 
     async def _verdict(self, request: Request) -> Response:
         job_id = _uuid(request, "job_not_found")

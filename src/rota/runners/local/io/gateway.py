@@ -92,6 +92,10 @@ class LocalGateway(GatewayClient):
         """See `GatewayClient.staging`."""
         return self._job(job_id).next_output()
 
+    async def staging_numbers(self, job_id: str, count: int) -> list[int]:
+        """See `GatewayClient.staging_numbers`."""
+        return [await self.staging(job_id) for _ in range(count)]
+
     async def verdict(self, job_id: str, message: str) -> None:
         """See `GatewayClient.verdict`."""
         self._job(job_id).end("Failed", api.UNVERIFIED)

@@ -15,7 +15,8 @@ from rota.errors import ArgvNotAllowed
 from rota.io.process.usage import UsageSample, read_bytes
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import is_full
-from rota.runners.agent.io.sessions.files import NewFile, canonical_path, make_folders
+from rota.runners.agent.io.sessions.files import NewFile, canonical_path
+from rota.runners.agent.io.sessions.output_folders import make_output_folders, remove_unused
 from rota.runners.agent.io.sessions.quota import OpWrites
 from rota.runners.argv import Compiled, compile_argv
 from rota.runners.codes import OpCode
@@ -61,6 +62,7 @@ class CommandOp:
         self._saved_paths = [canonical_path(path) for path in (args.stdout_path, args.stderr_path) if path is not None]
         self._save_failure: OpFailure | None = None
         self._replaced_bytes = 0
+        self._provisional_folders: list[str] = []
 
     async def ffmpeg(self, timeout_s: float) -> ops.FfmpegResult:
         """Runs ffmpeg. Raises `OpFailure` if the command is rejected or exceeds a limit."""
@@ -68,6 +70,8 @@ class CommandOp:
         if ended.exit_code != 0:
             # Partial files from a failed run must never be mistaken for outputs.
             await asyncio.to_thread(self._writes.undo, keep=self._saved_paths)
+        elif self._provisional_folders:
+            await asyncio.to_thread(remove_unused, self._folder, self._provisional_folders)
         stdout, truncated = await asyncio.to_thread(self._inline_stdout)
         return ops.FfmpegResult(
             exit_code=ended.exit_code, duration_ms=ended.duration_ms,
@@ -128,8 +132,8 @@ class CommandOp:
                     OpCode.INVALID_PATH, f"{path[:200]!r}: the op already uses this file. Save the stream to another."
                 )
             used.add(path.casefold())
+        self._provisional_folders = make_output_folders(self._folder, compiled.writes)
         for path in compiled.writes:
-            make_folders(self._folder, path)
             if (entry := files.entry(path)) is not None:
                 self._replaced_bytes = max(self._replaced_bytes, entry.size or 0)
         return compiled

@@ -108,6 +108,11 @@ async def stop_task(task: "asyncio.Task[Any]") -> None:
             raise asyncio.CancelledError
 
 
+async def stop_all(tasks: "list[asyncio.Task[None]]") -> None:
+    """Stops several tasks like `stop_task`."""
+    await asyncio.gather(*map(stop_task, tasks))
+
+
 async def in_thread(work: Callable[[Checkpoint], T]) -> T:
     """Runs blocking work in a thread. Cancelling stops it at its next checkpoint, so it never overlaps the next op."""
     stopped = threading.Event()

@@ -1,9 +1,9 @@
 """Opens a session's files safely: one path component at a time, relative to a descriptor, without following links.
 
 A concurrent rename or replacement therefore cannot redirect a read or write out of the session. Anything other than a
-regular file, such as a FIFO, is rejected immediately instead of blocking. Symbolic links are never followed, and files
-with more than one hard link cannot be read. New files and folders get the owner of the session's folder, which may be a
-container's user.
+regular file, such as a FIFO, is rejected immediately instead of blocking. Symbolic links are never followed, and a file
+that may have a hard link outside the session cannot be read. New files and folders get the owner of the session's
+folder, which may be a container's user.
 """
 
 import contextlib
@@ -17,6 +17,7 @@ from typing import BinaryIO, Final
 
 from rota.errors import PathNotAllowed
 from rota.io.tree import grant_owner, open_folder
+from rota.runners.agent.io.sessions.hard_links import HardLinks
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.paths import existing_spelling, session_path
@@ -47,12 +48,13 @@ def spelling_in(root: Path, name: str) -> str:
     return existing_spelling(name, exists)
 
 
-def open_to_read(root: Path, path: str) -> BinaryIO:
+def open_to_read(root: Path, path: str, links: HardLinks | None = None) -> BinaryIO:
     """Opens a regular file of the session for reading.
 
     Args:
         root: The session's folder.
         path: The path as received, not yet validated.
+        links: The session's hard links, if its programs can create any. Without it, a file must have only one name.
 
     Raises:
         OpFailure: The file is missing, is not a regular file, or might be outside the session (`invalid_path`).
@@ -71,9 +73,9 @@ def open_to_read(root: Path, path: str) -> BinaryIO:
         status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
             raise _invalid(path, "it is not a regular file")
-        if status.st_nlink > 1:
+        if status.st_nlink > 1 and not (links is not None and links.are_inside(status)):
             raise _invalid(path, "the file has another hard link, which may be outside the session")
-    except OpFailure:
+    except BaseException:
         os.close(descriptor)
         raise
     os.set_blocking(descriptor, True)
@@ -99,11 +101,12 @@ def size_of(root: Path, path: str) -> int | None:
     return status.st_size
 
 
-def make_folders(root: Path, path: str) -> None:
-    """Creates the parent folders of a session file. Raises `OpFailure` (`invalid_path`, `disk_full`) on failure."""
+def make_folders(root: Path, path: str) -> list[str]:
+    """Creates the parent folders of a file and returns the new ones. Raises `OpFailure` like `NewFile`."""
+    made: list[str] = []
     try:
-        with parent_of(root, canonical_path(path), made=[]):
-            return
+        with parent_of(root, canonical_path(path), made=made):
+            return made
     except OSError as error:
         raise failure_for(path, error) from None
 

@@ -1,4 +1,4 @@
-"""Implements the ops of a media session on a runner: stage, ffmpeg, ffprobe, read, stat and publish.
+"""Implements the ops of a media session on a runner. See docs/protocol/runners.md.
 
 The runner validates every op itself and does not rely on checks by the gateway or the client. Paths and command lines
 are resolved within the session's folder, bytes are counted as they arrive, and a failed op leaves no partial output
@@ -6,27 +6,33 @@ behind. An op returns a result or an `OpError`; an exception indicates a bug.
 """
 
 import asyncio
+import hashlib
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from rota.io.cancellation import run_shielded
 from rota.runners import ops
+from rota.runners.agent.io.sessions.batch_publish import BatchPublish
 from rota.runners.agent.io.sessions.commands import CommandOp, OnProgress
-from rota.runners.agent.io.sessions.dispatch import OpDispatcher
+from rota.runners.agent.io.sessions.dispatch import OpDispatcher, in_thread
 from rota.runners.agent.io.sessions.file_ops import (
     byte_progress,
     check_digest,
+    list_files,
     object_too_large,
     publish_file,
     read_file,
 )
-from rota.runners.agent.io.sessions.files import NewFile, size_of
+from rota.runners.agent.io.sessions.files import NewFile, canonical_path, size_of
 from rota.runners.agent.io.sessions.quota import DiskLedger, OpWrites, op_writes
-from rota.runners.agent.io.sessions.transfers import Transfers
+from rota.runners.agent.io.sessions.transfers import OnBytes, Transfers
 from rota.runners.codes import JobType
+from rota.runners.inline import decoded_file
 from rota.runners.media.io.supervision import MediaTools
 from rota.runners.messages import Part
+from rota.runners.workspaces.paths import names_root
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,18 +85,46 @@ class MediaSession(OpDispatcher):
                 return await self._stage(args, progress)
             case ops.FfmpegArgs():
                 return await self._command(op, args, min(timeout_s, args.timeout_sec or timeout_s), progress)
+            case ops.PublishArgs():
+                return await self._publish(args, byte_progress(progress))
+            case ops.PublishFilesArgs():
+                return await BatchPublish(args, self._publish, progress).run()
+            case _:
+                return await self._file_op(args)
+
+    async def _file_op(self, args: Part) -> Part:
+        match args:
             case ops.ReadArgs():
                 return await asyncio.to_thread(read_file, self._folder, args)
-            case ops.PublishArgs():
-                return await publish_file(
-                    self._folder, args, transfers=self._transfers, output_bytes_max=self._limits.output_bytes_max,
-                    on_bytes=byte_progress(progress),
-                )  # fmt: skip
+            case ops.WriteFileArgs():
+                async with self._writes() as writes:
+                    return await in_thread(lambda _: self._write(args, writes))
+            case ops.ListFilesArgs():
+                name = None if names_root(args.path) else canonical_path(args.path or "")
+                return await in_thread(partial(list_files, self._folder, name, args.depth))
             case ops.PathArgs():
                 size = await asyncio.to_thread(size_of, self._folder, args.path)
                 return ops.StatResult(exists=size is not None, bytes=size or 0)
             case _:
                 return ops.Nothing()
+
+    async def _publish(self, args: ops.PublishArgs, on_bytes: OnBytes) -> ops.TransferResult:
+        bytes_max = self._limits.output_bytes_max
+        return await publish_file(
+            self._folder, args, transfers=self._transfers, output_bytes_max=bytes_max, on_bytes=on_bytes
+        )
+
+    def _write(self, args: ops.WriteFileArgs, writes: OpWrites) -> Part:
+        content = decoded_file(args.content, args.encoding)
+        writes.check(writes.used_before + len(content))
+        new_file = NewFile(self._folder, args.path)
+        try:
+            new_file.write(content)
+            writes.bytes_left()  # checks the quota while the file that this one replaces still exists
+            new_file.commit()
+        finally:
+            new_file.discard()
+        return ops.TransferResult(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
 
     async def _stage(self, args: ops.StageArgs, progress: OnProgress) -> Part:
         async with self._writes() as writes:

@@ -19,9 +19,11 @@ from msgspec.structs import replace
 from rota.failure_classes import was_interrupted
 from rota.io import timeouts
 from rota.runners import ops
+from rota.runners.agent.io.sessions.batch_publish import BatchPublish
 from rota.runners.agent.io.sessions.commands import OnProgress
 from rota.runners.agent.io.sessions.dispatch import OpDispatcher, in_thread
 from rota.runners.agent.io.sessions.file_ops import byte_progress, publish_file, read_file
+from rota.runners.agent.io.sessions.hard_links import HardLinks
 from rota.runners.agent.io.sessions.quota import DiskLedger
 from rota.runners.agent.io.sessions.transfers import OnBytes, Transfers
 from rota.runners.agent.io.sessions.workspace_archives import apply_changes, save_changes
@@ -138,8 +140,6 @@ class WorkspaceSession(OpDispatcher):
             case ops.ReadArgs():
                 return await asyncio.to_thread(self._read, args)
             case ops.ListFilesArgs():
-                if args.depth == 0:
-                    raise OpFailure(OpCode.INVALID_ARGS, "Invalid depth 0: use 1 or more, or omit it for all levels.")
                 name = None if names_root(args.path) else workspace_path(args.path or "")
                 return await in_thread(partial(self._files.list, name, args.depth))
             case ops.PathArgs():
@@ -150,6 +150,10 @@ class WorkspaceSession(OpDispatcher):
                 return await self._downloads.stage(args, progress)
             case ops.HydrateArgs():
                 return await self._downloads.hydrate(args, progress)
+            case ops.PublishFilesArgs():
+                for file in args.files:
+                    check_fields({"putUrl": file.put_url, "contentType": file.content_type})
+                return await BatchPublish(args, partial(self._publish, links=HardLinks(self._folder)), progress).run()
             case _:
                 assert isinstance(args, ops.PublishArgs)
                 return await self._publish(args, byte_progress(progress))
@@ -161,7 +165,8 @@ class WorkspaceSession(OpDispatcher):
         return ops.TransferResult(bytes=len(content), sha256=sha256, resolved_path=redirection(args.path, name))
 
     def _read(self, args: ops.ReadArgs) -> Part:
-        read = read_file(self._folder, replace(args, path=as_operand(self._files.resolve(args.path))))
+        resolved = replace(args, path=as_operand(self._files.resolve(args.path)))
+        read = read_file(self._folder, resolved, HardLinks(self._folder))
         if json_bytes(read.content) > CONTENT_BYTES_MAX:
             raise OpFailure(
                 OpCode.FILE_TOO_LARGE,
@@ -170,11 +175,13 @@ class WorkspaceSession(OpDispatcher):
             )
         return ops.ReadFileResult(content=read.content, encoding=read.encoding, bytes=read.bytes, truncated=False)
 
-    async def _publish(self, args: ops.PublishArgs, on_bytes: OnBytes) -> ops.TransferResult:
+    async def _publish(
+        self, args: ops.PublishArgs, on_bytes: OnBytes, links: HardLinks | None = None
+    ) -> ops.TransferResult:
         name = await asyncio.to_thread(self._files.resolve, args.path)
         return await publish_file(
             self._folder, replace(args, path=as_operand(name)), transfers=self._transfers,
-            output_bytes_max=self._limits.output_bytes_max, on_bytes=on_bytes,
+            output_bytes_max=self._limits.output_bytes_max, on_bytes=on_bytes, links=links or HardLinks(self._folder),
         )  # fmt: skip
 
     async def _status(self) -> Part:

@@ -16,7 +16,7 @@ from rota.io.cancellation import run_shielded
 from rota.objects.store import CHUNK_BYTES
 from rota.runners import ops
 from rota.runners.agent.io.sessions.commands import OnProgress
-from rota.runners.agent.io.sessions.dispatch import Checkpoint, in_thread, stop_task
+from rota.runners.agent.io.sessions.dispatch import Checkpoint, in_thread, stop_all
 from rota.runners.agent.io.sessions.file_ops import byte_progress, check_digest, object_too_large
 from rota.runners.agent.io.sessions.files import open_to_read
 from rota.runners.agent.io.sessions.transfers import SMALL_BYTES, OnBytes, Transfers
@@ -126,7 +126,7 @@ class _Hydration:
         try:
             await asyncio.gather(*workers)
         finally:
-            await run_shielded(_stop_all(workers))
+            await run_shielded(stop_all(workers))
         await self._commit_batch()
 
     async def _work(self) -> None:
@@ -227,7 +227,3 @@ def _restoring(name: str) -> Iterator[None]:
     except OpFailure as failure:
         text = f"The workspace is incomplete, because {name[:200]!r} cannot be restored. {failure.error.message}"
         raise OpFailure(failure.error.code, text, retryable=failure.error.retryable) from None
-
-
-async def _stop_all(tasks: "list[asyncio.Task[None]]") -> None:
-    await asyncio.gather(*map(stop_task, tasks))

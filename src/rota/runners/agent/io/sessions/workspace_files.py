@@ -15,18 +15,15 @@ from rota.io.tree import Entry, opened_folder, walk
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import NAME_BYTES, usage_of
 from rota.runners.agent.io.sessions.dispatch import Checkpoint
-from rota.runners.agent.io.sessions.files import NewFile, failure_for, parent_of, spelling_in
+from rota.runners.agent.io.sessions.file_ops import list_files
+from rota.runners.agent.io.sessions.files import NewFile, failure_for, parent_of
 from rota.runners.agent.io.sessions.workspace_quota import WorkspaceQuota
-from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.inline import CONTENT_BYTES_MAX, json_bytes
 from rota.runners.workspaces.links import resolve_links
 from rota.runners.workspaces.paths import as_operand, invalid_path, workspace_path
 
 FOLDER_BYTES: Final = 2 * NAME_BYTES
 """What a new folder counts for until the workspace is measured: its name and one block."""
-ENTRY_JSON_BYTES: Final = len('{"path":,"kind":"","bytes":},')
-_KINDS: Final = {stat.S_IFREG: "file", stat.S_IFDIR: "dir", stat.S_IFLNK: "symlink"}
 
 
 class WorkspaceFiles:
@@ -102,22 +99,7 @@ class WorkspaceFiles:
 
     def list(self, name: str | None, depth: int | None, checkpoint: Checkpoint) -> ops.ListFilesResult:
         """Lists the folder `name`, or the whole workspace. Raises `OpFailure` (`output_too_large`) if that is long."""
-        entries, room = [], CONTENT_BYTES_MAX
-        inside = f"{spelling_in(self.folder, self.resolve(name))}/." if name else "."
-        with _reported(name or "."), parent_of(self.folder, inside) as (folder, _):
-            for entry in walk(folder, depth=depth):
-                checkpoint()
-                path = os.fsencode(f"{name}/{entry.path}" if name else entry.path).decode(errors="replace")
-                kind = _KINDS.get(stat.S_IFMT(entry.status.st_mode), "other")
-                size = entry.status.st_size if kind == "file" else 0
-                room -= ENTRY_JSON_BYTES + json_bytes(path) + len(kind) + len(str(size))
-                if room < 0 or len(path) > ops.PATH_CHARACTERS_MAX:
-                    problem = "more than 4 MiB" if room < 0 else f"a path of over {ops.PATH_CHARACTERS_MAX} characters"
-                    raise OpFailure(
-                        OpCode.OUTPUT_TOO_LARGE, f"The listing has {problem}. List a subfolder, or use a smaller depth."
-                    )
-                entries.append(ops.Entry(path=path, kind=kind, bytes=size))
-        return ops.ListFilesResult(entries=tuple(sorted(entries, key=lambda entry: entry.path)))
+        return list_files(self.folder, name, depth, checkpoint, resolve=self.resolve)
 
     def _remove(self, entry: Entry) -> None:
         with contextlib.suppress(FileNotFoundError):
