@@ -5,7 +5,7 @@ without importing the worker. `rota.testing` can implement them without a gatewa
 """
 
 import builtins
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -476,8 +476,8 @@ class Session(Protocol):
             path: The file to publish.
             to: The final key in the object store. The content must have the format of its extension. Defaults to a
                 unique key below `outputs/` in the session's `prefix`.
-            expect: A `rota.Media` that describes the expected output. With `None`, media is still probed, and the main
-                output is compared with the spec's `requested`.
+            expect: A `rota.Media` that describes the expected output. Media is probed in any case, and compared with
+                the spec's `requested` in what the expectation leaves open. `rota.Media()` marks a side file.
             content_type: The content type of the object. By default, it is guessed from the file name.
             bytes_max: The size limit. It defaults to the session's `output_bytes_max`, and cannot exceed it. If that is
                 not given either, an extract session allows 512 MiB for a WAV file and 256 MiB for any other.
@@ -487,12 +487,41 @@ class Session(Protocol):
 
         Raises:
             VerificationFailed: The output is not what it must be. It is deleted, and the session ends. If it only
-                differs from the spec, the end of the block raises this, unless another output matches.
+                differs from the spec, the end of the block raises this, unless another output matches. A playlist is
+                checked against its segments at the end of the block too.
             OpFailed: The file is missing (`invalid_path`) or too large (`output_too_large`), or the upload failed
                 (`publish_failed`).
             ObjectError: `to` or `content_type` is invalid, or the object store is unavailable.
             MediaError: ffprobe failed on this machine, or is missing although `expect` or `spot_checks` needs it.
             TypeError: `expect` is neither a `rota.Media` nor `None`.
+        """
+        ...
+
+    def publish_set(
+        self, files: str | Iterable[str], *, to: str, expect: object = None
+    ) -> Coroutine[Any, Any, dict[str, Published]]:
+        """Uploads several files in parallel, verifies them together, and only then stores them.
+
+        Each playlist of HLS or DASH is checked against its segments. The segments get unique file names, and the
+        playlist is rewritten to use them, so a player never gets a mixture of two sets. If the spec orders a duration,
+        all films of the set must have it. A set of which no film matches the spec is stored when the block ends, and
+        only if another output does.
+
+        Args:
+            files: A folder, whose files are named relative to it, or several paths, which are their own names.
+            to: The folder in the object store. Each file is stored below it under its name.
+            expect: A `rota.Media` for every playlist and every audio or video file, or a mapping from names to such
+                expectations. `{"preview.mp4": rota.Media()}` marks one side file.
+
+        Returns:
+            The key, size and digest of each stored file, by its name.
+
+        Raises:
+            VerificationFailed: A file is not what it must be. Nothing is stored, and the session ends.
+            OpFailed: There are no files, or as for `publish`.
+            ObjectError: `to` is invalid, the object store is unavailable, or the worker has no room for the set.
+            MediaError: As for `publish`.
+            ValueError: `expect` names a file that is not in the set.
         """
         ...
 

@@ -5,7 +5,7 @@
 
 import builtins
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -245,6 +245,12 @@ class Workspace(Protocol):
         bytes_max: int | None = None,
     ) -> Coroutine[Any, Any, Published]:
         """Uploads a file, verifies it, and stores it at its final key. See `Session.publish`."""
+        ...
+
+    def publish_set(
+        self, files: str | Iterable[str], *, to: str, expect: object = None
+    ) -> Coroutine[Any, Any, dict[str, Published]]:
+        """Uploads several files, verifies them together, and only then stores them. See `Session.publish_set`."""
         ...
 
     def render(

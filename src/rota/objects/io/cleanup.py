@@ -60,7 +60,8 @@ class Cleanup:
 
     async def discard(self, *keys: str) -> None:
         """Deletes the objects, and waits a short time for that."""
-        await asyncio.wait([self._start(self._delete(key)) for key in keys], timeout=WAIT_S)
+        if keys:
+            await asyncio.wait([self.start(self._delete(key)) for key in keys], timeout=WAIT_S)
 
     def sweep_if_due(self, new_key: str | None = None) -> None:
         """Starts a sweep in the background, unless one was started recently.
@@ -71,7 +72,7 @@ class Cleanup:
         """
         if self._swept_at is None or time.monotonic() - self._swept_at >= SWEEP_S:
             self._swept_at = time.monotonic()
-            self._start(self._sweep(new_key))
+            self.start(self._sweep(new_key))
 
     async def close(self) -> None:
         """Briefly waits for the work in progress and repeats the failed deletions, then stops. Safe to repeat."""
@@ -85,7 +86,8 @@ class Cleanup:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _start(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+    def start(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Runs clean-up work in the background. `close` waits for it briefly."""
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

@@ -1,4 +1,4 @@
-"""Decides what each output of a session must be, from its name, the spec and the caller's expectation.
+"""Decides which format each output of a session must have, from its name and from the commands that wrote it.
 
 See "Verifying outputs" in docs/guide/object-stores.md.
 """
@@ -8,23 +8,21 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Final, NoReturn
+from typing import Final
 
-from rota.errors import ObjectError, VerificationFailed
+from rota.errors import ObjectError
 from rota.interfaces.sessions import SessionRequest
 from rota.objects.keys import check_final_key
 from rota.runners.client.boundary import check_inside
 from rota.runners.codes import JobType
 from rota.runners.media.file_types import DOCUMENTS, FILE_TYPES, extension_of, formats_differ
-from rota.runners.media.requested import Requested, requested_of
+from rota.runners.media.film import Film
+from rota.runners.media.playlists.formats import is_playlist
 
 _SEGMENTS: Final = re.compile(r"(^-f |\bf=)(dash|hls|s?segment|stream_segment)\b|\.(m3u8|mpd)\b")
 """Matches an option and its value if they make ffmpeg write segments, also through the muxer `tee`."""
+_SEGMENT_EXTENSIONS: Final = frozenset({".m4s", ".ts", ".vtt"})
 _TYPESCRIPT: Final = frozenset({".ts", ".mts"})
-
-
-def _refuse(difference: str) -> NoReturn:
-    raise spec_error(difference)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,18 +31,19 @@ class MediaRules:
 
     Attributes:
         extension: Its format, as a key of `FILE_TYPES`.
-        requested: What the spec requests, if this may be the main output.
-        on_match: Called if the output matches `requested`.
         spot_checks: At how many places to decode it.
-        on_mismatch: Called with the difference from `requested`, if the caller expects nothing. Unless it raises, the
-            output is stored.
+        on_film: If given, the output is measured, and this receives the result or the reason why there is none. Unless
+            it raises, the output is stored.
     """
 
     extension: str
-    requested: Requested | None
-    on_match: Callable[[], None]
-    spot_checks: int
-    on_mismatch: Callable[[str], Awaitable[None]] = _refuse
+    spot_checks: int = 0
+    on_film: Callable[[Film | str], Awaitable[None]] | None = None
+
+    @property
+    def kind(self) -> str:
+        """What the format usually holds: `video`, `audio` or `image`."""
+        return FILE_TYPES[self.extension].kind
 
 
 class OutputRules:
@@ -52,9 +51,6 @@ class OutputRules:
 
     def __init__(self, request: SessionRequest) -> None:
         self._request = request
-        self._main: dict[str, str] = {}
-        self._mismatches: dict[str, tuple[str, str]] = {}
-        self._step = request.step_key()
         self._has_segments = False
         self._whole_files: set[str] = set()
 
@@ -79,39 +75,23 @@ class OutputRules:
             return None
         if to is not None and extension_of(to) in DOCUMENTS:
             raise wrong_extension(path, to)
-        kind, name = FILE_TYPES[extension].kind, to or path
-        is_segment = self._has_segments and kind != "image" and posixpath.normpath(path) not in self._whole_files
-        if is_segment and not formats_differ(path, name):
+        if self._is_written_in_segments(path) and not formats_differ(path, to or path):
             return None
-        spots = 0 if kind == "image" else self._request.spot_checks
-        return MediaRules(extension, self._requested(kind, name), lambda: self._main.update({kind: name}), spots)
+        return MediaRules(extension, 0 if FILE_TYPES[extension].kind == "image" else self._request.spot_checks)
 
-    def note_mismatch(self, rules: MediaRules, name: str, difference: str) -> None:
-        """Records an output that differs from the spec. It is a side file if the main output follows.
+    def is_segment(self, path: str) -> bool:
+        """Returns whether a file looks like a segment, which is withdrawn together with a refused playlist."""
+        return extension_of(path) in _SEGMENT_EXTENSIONS or self._is_written_in_segments(path)
 
-        Raises:
-            VerificationFailed: It would replace the main output. Or a step inside the block would record it as
-                delivered, and a retry would then skip both the step and the verdict.
-        """
-        kind = FILE_TYPES[rules.extension].kind
-        if self._main.get(kind) == name or self._request.step_key() != self._step:
-            raise spec_error(difference)
-        self._mismatches[name] = (kind, difference)
+    def _is_written_in_segments(self, path: str) -> bool:
+        file_type = FILE_TYPES.get(extension_of(path))
+        is_film = file_type is not None and file_type.kind != "image"
+        return self._has_segments and is_film and posixpath.normpath(path) not in self._whole_files
 
-    def unmatched(self, name: str) -> str | None:
-        """Returns the difference that was noted for an output, or None if a main output makes it a side file."""
-        kind, difference = self._mismatches[name]
-        return None if kind in self._main or "video" in self._main else difference
 
-    def _requested(self, kind: str, name: str) -> Requested | None:
-        request = self._request
-        requested = requested_of(request.spec, request.mode)
-        # The spec of an extract session describes its input.
-        if requested is None or kind == "image" or request.job_type == JobType.EXTRACT:
-            return None
-        if kind == "audio" and (requested.width or requested.height or "video" in self._main):
-            return None
-        return requested if self._main.get(kind, name) == name else None
+def names_playlist(path: str, key: str) -> bool:
+    """Returns whether an output is a playlist, by its key, or by its path if the key has no extension."""
+    return is_playlist(key if extension_of(key) else path)
 
 
 def typed_name(path: str, to: str | None) -> str:
@@ -128,14 +108,6 @@ def render_path(output: str, to: str | None) -> str:
     if to is not None and formats_differ(output, to):
         raise wrong_extension(output, to)
     return output
-
-
-def spec_error(difference: str) -> VerificationFailed:
-    """Returns the error for a main output that is not what the spec requests."""
-    return VerificationFailed(
-        f"The output does not match the spec: {difference}. If it is a side file, such as a preview, publish it with "
-        "expect=rota.Media()."
-    )
 
 
 def wrong_extension(path: str, to: str) -> ObjectError:

@@ -4,17 +4,21 @@ ffprobe reports a duration for almost any file. If the file does not store one, 
 the first packets, and can be wrong by any factor.
 """
 
-from collections.abc import Mapping
+from bisect import bisect_right
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 from typing import Any, Final
 
 ESTIMATE_WARNING: Final = b"Estimating duration from bitrate"
-PACKET_ENTRIES: Final = "packet=stream_index,pts,dts,duration"
+PACKET_ENTRIES: Final = "packet=stream_index,pts,dts,duration,pos"
 """The value of ffprobe's `-show_entries` that `PacketTimes` needs."""
 LINE_BYTES_MAX: Final = 4096
 RESTART_S: Final = 0.5
 """A decoding time that goes back by more than this starts another part of a concatenated file."""
+
+HOLE_S: Final = 0.5
+"""A longer pause between two segments, in streams that have no such pause elsewhere, means that packets are missing."""
 
 SHORTFALL_S: Final = 0.25
 """The packets of an audio file may last this much less than its header says, before it counts as truncated."""
@@ -66,14 +70,6 @@ def is_truncated(probed: Mapping[str, Any], measured_s: float | None, stderr: by
             return (measured_s or 0.0) < float(probed["format"]["duration"]) - SHORTFALL_S
 
 
-def with_duration(probed: Mapping[str, Any], duration_s: float | None) -> dict[str, Any]:
-    """Returns ffprobe's output with a measured duration in place of all the reported ones."""
-    return {
-        "format": {**probed["format"], "duration": duration_s},
-        "streams": [{**stream, "duration": None} for stream in probed["streams"]],
-    }
-
-
 @dataclass(slots=True)
 class _Stream:
     """The packets of one stream so far. Times are in ticks of `tick_s` seconds.
@@ -87,6 +83,9 @@ class _Stream:
         previous: The decoding time of the previous packet.
         step: The duration of the previous packet.
         offset: What is added to the timestamps of the current part.
+        segment: The number of the segment that holds the previous packet.
+        gap: The longest time between two packets of one segment.
+        pause: The longest time between the packets of two segments.
     """
 
     tick_s: float
@@ -97,8 +96,19 @@ class _Stream:
     previous: float | None = None
     step: float = 0
     offset: float = 0
+    segment: int = 0
+    gap: float = 0
+    pause: float = 0
 
-    def add(self, pts: int | None, dts: int | None, duration: int | None) -> None:
+    @property
+    def start_s(self) -> float:
+        return self.first * self.tick_s
+
+    @property
+    def end_s(self) -> float:
+        return max(self.end, self.guessed_end) * self.tick_s
+
+    def add(self, pts: int | None, dts: int | None, duration: int | None, segment: int) -> None:
         expected = 0 if self.previous is None else self.previous + self.step
         if self.joinable and dts is not None and self.previous is not None:
             went_back_s = (self.previous - dts - self.offset) * self.tick_s
@@ -112,7 +122,11 @@ class _Stream:
         elif self.previous is not None:
             # FLV and ASF store no durations, so a frame is taken to last as long as the one before it.
             self.step = max(0, decoded - self.previous)
-        self.previous = decoded
+        if self.previous is not None and segment == self.segment:
+            self.gap = max(self.gap, decoded - self.previous)
+        elif self.previous is not None:
+            self.pause = max(self.pause, decoded - self.previous)
+        self.previous, self.segment = decoded, segment
         self.first = min(self.first, start)
         self.end = max(self.end, start + max(0, duration or 0))
         self.guessed_end = start + self.step
@@ -123,9 +137,12 @@ class PacketTimes:
 
     Args:
         probed: ffprobe's JSON output for the same file, with `streams`.
+        cuts: The offsets at which segments start, if the file was joined from segments.
     """
 
-    def __init__(self, probed: Mapping[str, Any]) -> None:
+    def __init__(self, probed: Mapping[str, Any], cuts: Sequence[int] = ()) -> None:
+        self._probed = probed
+        self._cuts = cuts
         self._rest = b""
         self._streams: dict[bytes, _Stream] = {}
         joinable = _format_name(probed) in _JOINABLE
@@ -142,14 +159,41 @@ class PacketTimes:
         for line in lines:
             fields = dict(field.partition(b"=")[::2] for field in line.split(b"|"))
             if (stream := self._streams.get(fields.get(b"stream_index", b""))) is not None:
-                stream.add(_ticks(fields.get(b"pts")), _ticks(fields.get(b"dts")), _ticks(fields.get(b"duration")))
+                pts, dts, duration, at = (_ticks(fields.get(name)) for name in (b"pts", b"dts", b"duration", b"pos"))
+                stream.add(pts, dts, duration, stream.segment if at is None else bisect_right(self._cuts, at))
 
     def duration_s(self) -> float | None:
         """Returns the time from the start of the first packet to the end of the last, or None if it is unknown."""
-        streams = [stream for stream in self._streams.values() if stream.previous is not None]
-        first_s = min((stream.first * stream.tick_s for stream in streams), default=0.0)
-        end_s = max((max(stream.end, stream.guessed_end) * stream.tick_s for stream in streams), default=0.0)
+        streams = self._with_packets().values()
+        first_s = min((stream.start_s for stream in streams), default=0.0)
+        end_s = max((stream.end_s for stream in streams), default=0.0)
         return end_s - first_s if end_s > first_s else None
+
+    def measured(self) -> dict[str, Any]:
+        """Returns ffprobe's output with the measured times in place of the reported ones."""
+        found, duration_s = self._with_packets(), self.duration_s()
+        first_s = min((stream.start_s for stream in found.values()), default=0.0)
+
+        def times(index: int) -> dict[str, float | None]:
+            if (stream := found.get(index)) is None:
+                return {"start_time": first_s, "duration": duration_s and 0.0}
+            return {"start_time": stream.start_s, "duration": stream.end_s - stream.start_s}
+
+        streams = [{**stream, **times(stream["index"])} for stream in self._probed["streams"]]
+        return {"format": {**self._probed["format"], "duration": duration_s}, "streams": streams}
+
+    def gaps_s(self) -> dict[int, float]:
+        """Returns the longest time between two packets of each stream, by its index."""
+        return {index: max(one.gap, one.pause) * one.tick_s for index, one in self._with_packets().items()}
+
+    def hole_s(self) -> float:
+        """Returns how much time all streams lack between two segments, or 0 if they only pause as they do elsewhere."""
+        streams = self._with_packets().values()
+        holes_s = (one.pause * one.tick_s if 0 < 2 * one.gap < one.pause else 0.0 for one in streams)
+        return hole_s if (hole_s := min(holes_s, default=0.0)) > HOLE_S else 0.0
+
+    def _with_packets(self) -> dict[int, _Stream]:
+        return {int(index): stream for index, stream in self._streams.items() if stream.previous is not None}
 
 
 def _format_name(probed: Mapping[str, Any]) -> str:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from rota.durations import Duration, convert_fields
+from rota.runners.media.film import Stream, played_streams, seconds, shown_size, span_s
 
 TOLERANCE_S: Final = 0.5
 """The default tolerance of a duration. It allows for cuts at key frames and for an encoder's padding."""
@@ -31,13 +32,14 @@ class Media:
     Attributes:
         duration_s: The length in seconds. In a format that stores an exact duration, such as MP4, both that and the
             span of the streams must match, and the file must not be truncated. Any other file is measured from its
-            packets. No packet is decoded.
+            packets. No packet is decoded. Subtitles may run on for longer, and the picture must last at least half
+            as long as the sound.
         tolerance_s: By how many seconds the length may differ from `duration_s`.
         video: The codec of the first video stream as ffprobe names it, such as `h264`. True accepts any video
-            stream, and False requires that there is none.
+            stream, and False requires that there is none but a cover image.
         audio: The same for the first audio stream.
-        width: The width of the video in pixels.
-        height: The height of the video in pixels.
+        width: The width of the video in pixels, either as it is stored or as a player shows it.
+        height: The same for its height.
         format: One of ffprobe's names for the container, such as `mp4`.
         streams: The number of streams of all types.
     """
@@ -70,6 +72,13 @@ class Media:
         convert_fields(self, "duration_s", "tolerance_s")
 
 
+def media_of(expect: object) -> Media | None:
+    """Returns the argument `expect` of `publish`, or raises `TypeError` if it has another type."""
+    if expect is not None and not isinstance(expect, Media):
+        raise TypeError(f"expect must be a rota.Media or None, not {type(expect).__name__}")
+    return expect
+
+
 def mismatch(expected: Media, probed: Mapping[str, Any]) -> str | None:
     """Describes the first property that differs from the expectation, or returns None if all match.
 
@@ -89,51 +98,68 @@ def mismatch(expected: Media, probed: Mapping[str, Any]) -> str | None:
     names += _IMAGE_FORMATS.get((names[0], str(streams[0].get("codec_name"))), ())
     if expected.format is not None and expected.format not in names:
         return f"its format is {_printable(names[0])}, not {expected.format}"
+    played = played_streams(streams)
+    return (
+        _codec_mismatch(expected, streams, played)
+        or _size_mismatch(expected, _first("video", played, streams) or {})
+        or _duration_mismatch(expected, container, streams, played)
+    )
+
+
+def _codec_mismatch(expected: Media, streams: Sequence[Stream], played: Sequence[Stream]) -> str | None:
     for kind, wanted in (("video", expected.video), ("audio", expected.audio)):
-        found = next(
-            (str(stream.get("codec_name", "")) for stream in streams if stream.get("codec_type") == kind), None
-        )
-        if wanted is None:
-            continue
-        if (found is None) != (wanted is False):
-            return f"it has {'no' if found is None else 'a stream of'} {kind}"
-        if isinstance(wanted, str) and found != wanted:
-            return f"its {kind} is {_printable(found or '')}, not {wanted}"
-    video = next((stream for stream in streams if stream.get("codec_type") == "video"), {})
-    for side, size in (("width", expected.width), ("height", expected.height)):
-        if size is not None and video.get(side) != size:
-            return f"its {side} is {_printable(str(video.get(side)))}, not {size}"
-    if expected.duration_s is not None:
-        for length_s in _durations(container, streams):
-            # Written with `not` so that NaN fails too.
-            if length_s is None or not abs(length_s - expected.duration_s) <= expected.tolerance_s:
-                lasts = "an unknown time" if length_s is None else f"{length_s:g} s"
-                return f"it lasts {lasts}, not {expected.duration_s:g} s"
+        # A cover image counts only for a caller that asks for video.
+        stream = _first(kind, played, streams if wanted else ())
+        if wanted is not None and (stream is None) != (wanted is False):
+            return f"it has {'no' if stream is None else 'a stream of'} {kind}"
+        if isinstance(wanted, str) and stream is not None and stream.get("codec_name") != wanted:
+            return f"its {kind} is {_printable(str(stream.get('codec_name', '')))}, not {wanted}"
     return None
 
 
-def _durations(container: Mapping[str, Any], streams: Sequence[Mapping[str, Any]]) -> list[float | None]:
-    """Returns the container's duration and, because a container can claim any, that of the streams if it is known."""
-    container_s, spans = _seconds(container.get("duration")), _spans(streams)
-    start_s = _seconds(container.get("start_time")) or 0.0
-    # Some versions of ffprobe count the time before a late start as part of an MP4 file's duration.
-    if container_s is not None and spans and abs(container_s - start_s - spans[0]) < abs(container_s - spans[0]):
-        container_s -= start_s
-    return [container_s, *spans]
+def _size_mismatch(expected: Media, video: Stream) -> str | None:
+    def differences(width: object, height: object) -> list[str]:
+        sides = (("width", width, expected.width), ("height", height, expected.height))
+        return [
+            f"its {side} is {_printable(str(found))}, not {wanted}"
+            for side, found, wanted in sides
+            if wanted not in (None, found)
+        ]
+
+    return next(iter(differences(video.get("width"), video.get("height")) and differences(*shown_size(video))), None)
 
 
-def _spans(streams: Sequence[Mapping[str, Any]]) -> list[float]:
-    """Returns the time from the first stream's start to the last stream's end, or an empty list if it is unknown."""
-    timings = [(_seconds(stream.get("start_time")) or 0.0, _seconds(stream.get("duration"))) for stream in streams]
-    known = [(start_s, start_s + length_s) for start_s, length_s in timings if length_s is not None]
-    return [max(end_s for _, end_s in known) - min(start_s for start_s, _ in known)] if known else []
-
-
-def _seconds(value: object) -> float | None:
-    try:
-        return float(str(value))
-    except ValueError:
+def _duration_mismatch(
+    expected: Media, container: Mapping[str, Any], streams: Sequence[Stream], played: Sequence[Stream]
+) -> str | None:
+    if (wanted_s := expected.duration_s) is None:
         return None
+
+    def matches(length_s: float | None) -> bool:
+        return length_s is not None and abs(length_s - wanted_s) <= expected.tolerance_s
+
+    if len(played) < len(streams) and matches(span_s(played)):
+        return None
+    for length_s in _durations(container, streams):
+        if not matches(length_s):
+            return f"it lasts {'an unknown time' if length_s is None else f'{length_s:g} s'}, not {wanted_s:g} s"
+    return None
+
+
+def _first(kind: str, *candidates: Sequence[Stream]) -> Stream | None:
+    return next((stream for streams in candidates for stream in streams if stream.get("codec_type") == kind), None)
+
+
+def _durations(container: Mapping[str, Any], streams: Sequence[Stream]) -> list[float | None]:
+    """Returns the container's duration and, because a container can claim any, that of the streams if it is known."""
+    container_s, streams_s = seconds(container.get("duration")), span_s(streams)
+    if streams_s is None:
+        return [container_s]
+    start_s = seconds(container.get("start_time")) or 0.0
+    # Some versions of ffprobe count the time before a late start as part of an MP4 file's duration.
+    if container_s is not None and abs(container_s - start_s - streams_s) < abs(container_s - streams_s):
+        container_s -= start_s
+    return [container_s, streams_s]
 
 
 def _mapping(value: object) -> Mapping[str, Any]:

@@ -13,6 +13,8 @@ DOCUMENTS: Final = frozenset(
     {".csv", ".html", ".json", ".m3u8", ".pdf", ".srt", ".svg", ".txt", ".vtt", ".xml", ".zip"}
 )
 """Common extensions that no media file has."""
+WEBM_SEGMENT: Final = b"\x1f\x43\xb6\x75"
+"""The start of a cluster, with which a segment of DASH in WebM begins."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,13 +1,14 @@
-"""Compares a session's main output with the duration and resolution that its spec requests.
+"""Compares a film with the duration and resolution that a spec requests.
 
-A spec states what was ordered and priced, in round figures, so this is more tolerant than a `Media` expectation.
+A spec states what was ordered and priced, in round figures, so this is more tolerant than a `Media` expectation. A
+difference that the film has inherited from a staged source is no fault.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from rota.runners.media.expectation import Media, mismatch
+from rota.runners.media.film import Film, Picture
 
 ROUNDING_S: Final = 1.0
 ROUNDING_SHARE: Final = 0.02
@@ -17,47 +18,104 @@ ROUNDING_PIXELS: Final = 2
 OTHER_SIDE_FACTOR: Final = 4
 """Scaling that keeps the aspect ratio reaches only one requested side. The other may differ by this factor."""
 
+Sources = Sequence[Film | None]
+"""The videos that a session has staged. None stands for one that has been deleted or replaced since."""
+
 
 @dataclass(frozen=True, slots=True)
 class Requested:
     """The `requested` object of a spec, and whether the mode is `StreamCopy`."""
 
     duration_s: float | None
-    width: float | None
-    height: float | None
+    width: float | None = None
+    height: float | None = None
     copies_streams: bool = False
 
-    def mismatch(self, probed: Mapping[str, Any]) -> str | None:
-        """Describes how ffprobe's description of a media file differs from the request, or returns None."""
-        return self._size_mismatch(probed) or self._duration_mismatch(probed)
+    @property
+    def has_size(self) -> bool:
+        """Whether a picture is requested."""
+        return self.width is not None or self.height is not None
 
-    def _duration_mismatch(self, probed: Mapping[str, Any]) -> str | None:
+    def mismatch(self, film: Film, sources: Sources = ()) -> str | None:
+        """Describes how a film differs from the request, or returns None."""
+        if film.picture is None and self.has_size and not film.is_opaque:
+            return "it has no video"
+        return self.duration_mismatch(film, sources) or self._size_mismatch(film.picture, sources)
+
+    def may_inherit(self, film: Film) -> bool:
+        """Returns whether a source could explain a film's difference, so that it is worth probing the sources."""
+        return film.picture is not None and any(
+            map(self.is_duration, (film.picture.duration_s, film.duration_s, film.stated_s))
+        )
+
+    def duration_mismatch(self, film: Film, sources: Sources = ()) -> str | None:
+        """Describes how a film's duration, or that of its picture, differs from the request, or returns None."""
+        picture = film.picture
         if self.duration_s is None:
             return None
+        wrong = f"it lasts {film.duration_s:g} s, not {self.duration_s:g} s"
+        if picture is None or not self.may_inherit(film):
+            return None if self.is_duration(film.duration_s) else wrong
+        if self.is_duration(picture.duration_s):
+            overhang_s = film.duration_s - picture.duration_s
+            return None if self.is_duration(film.duration_s) or _has_overhang(sources, overhang_s) else wrong
+        # Few formats say how long the last frame lasts. A single frame is a still image that goes with the sound.
+        is_still = picture.gap_s == 0 and self.is_duration(film.duration_s)
+        if is_still or self.is_duration(min(self.duration_s, picture.duration_s + (picture.gap_s or 0))):
+            return None
+        if 2 * picture.duration_s >= film.duration_s and _has_overhang(sources, self.duration_s - picture.duration_s):
+            return None
+        return f"its picture lasts {picture.duration_s:g} s, not {self.duration_s:g} s"
+
+    def is_duration(self, length_s: float) -> bool:
+        """Returns whether a length is the requested one, within the tolerance."""
+        if self.duration_s is None:
+            return True
         tolerance_s = max(ROUNDING_S, self.duration_s * ROUNDING_SHARE)
         if self.copies_streams:
-            is_longer = float(probed["format"].get("duration") or 0) > self.duration_s
+            is_longer = length_s > self.duration_s
             cut_s = KEY_FRAME_INTERVAL_S if is_longer else min(KEY_FRAME_INTERVAL_S, self.duration_s / 2)
             tolerance_s = max(tolerance_s, cut_s)
-        return mismatch(Media(duration_s=self.duration_s, tolerance_s=tolerance_s), probed)
+        return abs(length_s - self.duration_s) <= tolerance_s
 
-    def _size_mismatch(self, probed: Mapping[str, Any]) -> str | None:
-        if self.width is None and self.height is None:
+    def _size_mismatch(self, picture: Picture | None, sources: Sources) -> str | None:
+        if picture is None or not self.has_size or None in sources:
             return None
-        for stream in probed["streams"]:
-            if stream.get("codec_type") == "video" and not stream.get("disposition", {}).get("attached_pic"):
-                width, height = stream.get("width", 0), stream.get("height", 0)
-                is_rotated = any(data.get("rotation", 0) % 180 == 90 for data in stream.get("side_data_list", ()))
-                if self._fits(width, height) or (is_rotated and self._fits(height, width)):
-                    return None
-                return f"its size is {width}x{height}, not {self.width or width}x{self.height or height}"
-        return "it has no video"
+        width, height = picture.stored
+        sizes = [picture.stored, picture.shown, *([(height, width)] if picture.is_rotated else [])]
+        originals = [source.picture for source in sources if source is not None and source.picture is not None]
+        # ffprobe gives the size of an upright phone film as it is stored, and ffmpeg turns it.
+        turned = [replace(self, width=self.height, height=self.width)] if any(p.is_rotated for p in originals) else []
+        for request in (self, *turned):
+            if any(request._fits(size) for size in sizes):
+                return None
+            if any(request._is_not_enlarged(picture, original) for original in originals):
+                return None
+        width, height = picture.shown
+        return f"its size is {width}x{height}, not {self.width or width}x{self.height or height}"
 
-    def _fits(self, width: int, height: int) -> bool:
-        sides = [(found, wanted) for found, wanted in ((width, self.width), (height, self.height)) if wanted]
+    def _fits(self, size: tuple[int, int]) -> bool:
+        sides = self._sides(size)
         return any(abs(found - wanted) <= ROUNDING_PIXELS for found, wanted in sides) and all(
             max(side) <= min(side) * OTHER_SIDE_FACTOR for side in sides
         )
+
+    def _is_not_enlarged(self, picture: Picture, original: Picture) -> bool:
+        """Returns whether a source is smaller than requested, and the picture has its size or the next smaller one."""
+        is_small = any(found < wanted for found, wanted in self._sides(original.shown))
+        return is_small and max(original.shown) / 2 < max(picture.shown) <= max(original.shown) + ROUNDING_PIXELS
+
+    def _sides(self, size: tuple[int, int]) -> list[tuple[int, float]]:
+        return [(found, wanted) for found, wanted in zip(size, (self.width, self.height), strict=True) if wanted]
+
+
+def _has_overhang(sources: Sources, overhang_s: float) -> bool:
+    """Returns whether a source goes on for about this long after its picture has ended, or longer."""
+    least_s = overhang_s - ROUNDING_S / 2
+    return any(
+        source is None or (source.picture and source.stated_s - source.picture.duration_s >= least_s)
+        for source in sources
+    )
 
 
 def requested_of(spec: Mapping[str, Any], mode: str | None) -> Requested | None:

@@ -249,9 +249,13 @@ class SessionChannel:
         """Returns the session's staging key with this number."""
         return staging_key(UUID(self.job_id), n)
 
+    def final_key(self, upload: Upload, to: str | None) -> str:
+        """Returns the key at which an upload is stored."""
+        return to or f"{prefix_of(self.request)}outputs/{self.job_id}/{upload.n}/{PurePosixPath(upload.name).name}"
+
     async def promote(self, upload: Upload, *, to: str | None, expect: object, rules: MediaRules | None) -> Published:
         """Verifies an upload and stores it at its final key. A failed verification ends the session."""
-        final = to or f"{prefix_of(self.request)}outputs/{self.job_id}/{upload.n}/{PurePosixPath(upload.name).name}"
+        final = self.final_key(upload, to)
         verification = self.outputs.promote(
             UUID(self.job_id), upload.n, to=final, expect=expect, bytes_max=upload.bytes_max, claimed=upload.claimed,
             rules=rules,

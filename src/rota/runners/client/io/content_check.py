@@ -6,8 +6,9 @@ from pathlib import Path
 from rota.errors import MediaError, VerificationFailed
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.media.expectation import Media
-from rota.runners.media.file_types import FILE_TYPES, SIGNATURE_BYTES
+from rota.runners.media.file_types import FILE_TYPES, SIGNATURE_BYTES, WEBM_SEGMENT
 from rota.runners.media.io.inspection import find_mismatch, inspect
+from rota.runners.media.io.mp4_boxes import is_fragment
 from rota.runners.media.io.run import ToolRunner
 
 
@@ -16,22 +17,24 @@ async def check_content(tools: ToolRunner | None, path: Path, expect: Media | No
 
     Without `tools`, only the file's signature is checked.
     """
-    if rules is not None and not FILE_TYPES[rules.extension].matches(await asyncio.to_thread(_start_of, path)):
-        raise VerificationFailed(f"The output is not a {rules.extension} file.")
+    if rules is not None:
+        start, is_segment = await asyncio.to_thread(_start_of, path)
+        if is_segment and rules.kind != "image" and expect is None:
+            if rules.on_film is not None:
+                await rules.on_film("it is a segment, and no playlist lists it")
+            return
+        if not FILE_TYPES[rules.extension].matches(start):
+            raise VerificationFailed(f"The output is not a {rules.extension} file.")
     if tools is None:
         assert expect is None, "an expectation needs ffprobe"
     elif rules is None:
         _reject_if(await find_mismatch(tools, path, expect or Media()))
     else:
-        timed = rules.requested is not None
-        probed, difference = await inspect(tools, path, expect or Media(), timed=timed, spot_checks=rules.spot_checks)
-        _reject_if(difference)
-        if rules.requested is None:
-            return
-        if (difference := rules.requested.mismatch(probed)) is None:
-            rules.on_match()
-        elif expect is None:
-            await rules.on_mismatch(difference)
+        timed = rules.on_film is not None
+        found = await inspect(tools, path, expect or Media(), timed=timed, spot_checks=rules.spot_checks)
+        _reject_if(found.difference)
+        if rules.on_film is not None and found.film is not None:
+            await rules.on_film(found.film)
 
 
 def _reject_if(difference: str | None) -> None:
@@ -39,9 +42,11 @@ def _reject_if(difference: str | None) -> None:
         raise VerificationFailed(f"The output does not match the expectation: {difference}.")
 
 
-def _start_of(path: Path) -> bytes:
+def _start_of(path: Path) -> tuple[bytes, bool]:
+    """Returns the start of a file, and whether the file is a segment that cannot be probed alone."""
     try:
         with path.open("rb") as file:
-            return file.read(SIGNATURE_BYTES)
+            start = file.read(SIGNATURE_BYTES)
+        return start, start.startswith(WEBM_SEGMENT) or is_fragment(path)
     except OSError as error:
         raise MediaError(f"Cannot read the output for verification: {error.strerror}. Try again.") from None

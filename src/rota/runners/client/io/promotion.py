@@ -12,7 +12,7 @@ from rota.objects.keys import staging_key
 from rota.objects.store import VISIBLE_S, ObjectStore
 from rota.runners.client.io.verifier import Verifier
 from rota.runners.client.output_rules import MediaRules
-from rota.runners.media.expectation import Media
+from rota.runners.media.expectation import Media, media_of
 from rota.runners.media.file_types import FILE_TYPES
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import working_sandbox
@@ -31,11 +31,14 @@ class Promotion:
         objects: The store that holds staged and final outputs.
         ffmpeg: The path of ffmpeg; ffprobe must be in the same folder. Defaults to the one on PATH.
         visible_s: How long to wait for a new object to appear in the store.
+
+    Attributes:
+        cleanup: Deletes temporary objects, in the background if need be.
     """
 
     def __init__(self, objects: ObjectStore, *, ffmpeg: Path | str | None = None, visible_s: float = VISIBLE_S) -> None:
-        self._visible_s = visible_s
-        self._cleanup = Cleanup(objects)
+        self.visible_s = visible_s
+        self.cleanup = Cleanup(objects)
         self._objects = objects
         self._ffmpeg = ffmpeg
         self._setup_lock = asyncio.Lock()
@@ -69,8 +72,8 @@ class Promotion:
             ObjectError: The store is unavailable.
         """
         media = media_of(expect)
-        tools = await self._tools_for(to, media, rules)
-        promoted = await Verifier(self._objects, tools, cleanup=self._cleanup, visible_s=self._visible_s).promote(
+        tools = await self.tools_for(to, media, rules)
+        promoted = await Verifier(self._objects, tools, cleanup=self.cleanup, visible_s=self.visible_s).promote(
             staging_key(job_id, n), to, bytes_max=bytes_max, expect=media, rules=rules, sha256_hint=claimed.sha256
         )
         return Published(promoted.key, promoted.size_bytes, promoted.sha256)
@@ -80,9 +83,9 @@ class Promotion:
         tools, self._tools = self._tools, None
         if tools is not None:
             await tools.close()
-        await self._cleanup.close()
+        await self.cleanup.close()
 
-    async def _tools_for(self, key: str, expect: Media | None, rules: MediaRules | None) -> ToolRunner | None:
+    async def tools_for(self, key: str, expect: Media | None, rules: MediaRules | None) -> ToolRunner | None:
         """Returns the ffprobe for an output. It is optional on a worker, unless the caller has asked for a check."""
         if expect is not None:
             return await self._media_tools()
@@ -105,10 +108,3 @@ class Promotion:
     def _find_tools(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
         return found, working_sandbox(found.ffprobe)
-
-
-def media_of(expect: object) -> Media | None:
-    """Returns the argument `expect` of `publish`, or raises `TypeError` if it has another type."""
-    if expect is not None and not isinstance(expect, Media):
-        raise TypeError(f"expect must be a rota.Media or None, not {type(expect).__name__}")
-    return expect

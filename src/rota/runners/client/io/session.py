@@ -1,7 +1,7 @@
 """The client side of one media session: ffmpeg and ffprobe on a runner, and the files that they read and write."""
 
 import builtins
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from uuid import uuid4
@@ -29,6 +29,7 @@ from rota.runners.client.io.ffmpeg_task import FfmpegTask
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.output_rules import typed_name
+from rota.runners.client.output_sets import paths_below, paths_named
 from rota.runners.client.results import content_of
 from rota.runners.client.workspace_ops import bytes_of
 from rota.runners.codes import OpCode
@@ -89,7 +90,9 @@ class RunnerSession:
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
     ) -> Transferred:
         """See `Session.stage`."""
-        return await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
+        staged = await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
+        self.delivery.sources.note(source, staged)
+        return staged
 
     async def write(self, path: str, content: str | bytes) -> Transferred:
         """See `Session.write`."""
@@ -172,6 +175,12 @@ class RunnerSession:
         content_type = content_type or content_type_of(typed_name(path, to))
         upload = await self.channel.upload(path, content_type=content_type, bytes_max=bytes_max)
         return await self.delivery.promote(self.channel, upload, to=to, expect=expect, rules=rules)
+
+    async def publish_set(self, files: str | Iterable[str], *, to: str, expect: object = None) -> dict[str, Published]:
+        """See `Session.publish_set`."""
+        paths = paths_below(files, await self.list(files)) if isinstance(files, str) else paths_named(files)
+        request = self.delivery.set_request(paths, to, expect)
+        return await self.delivery.promote_set(self.channel, request, await self.channel.upload_all([*paths.values()]))
 
     async def stat(self, path: str) -> Stat:
         """See `Session.stat`."""

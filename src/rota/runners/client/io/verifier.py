@@ -9,13 +9,9 @@ The store is not taken at its word either. Nothing is deleted until the final ob
 store raises `ObjectError`, which is no verdict on the runner.
 """
 
-import asyncio
-import contextlib
-import hashlib
 import posixpath
 import re
 import secrets
-import tempfile
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -27,6 +23,7 @@ from rota.objects.io.visibility import Content, confirm, existing, previous, req
 from rota.objects.keys import check_final_key, verifying_key
 from rota.objects.store import VISIBLE_S, Head, ObjectStore
 from rota.runners.client.io.content_check import check_content
+from rota.runners.client.io.downloads import download, temporary_folder
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
@@ -145,8 +142,8 @@ class Verifier:
             )
         # Check the size again: the staged object may have been replaced before it was copied.
         check_size(head, terms.bytes_max)
-        with self._temporary_folder() as folder:
-            path = Path(folder) / probed_name(final, terms.rules)
+        async with temporary_folder(self._folder) as folder:
+            path = folder / probed_name(final, terms.rules)
             is_media = terms.expect is not None or terms.rules is not None
             sha256 = await self._despite_delay(
                 lambda: self._download(private_copy, head.size_bytes, path if is_media else None)
@@ -169,33 +166,13 @@ class Verifier:
 
     async def _download(self, key: str, size_bytes: int, path: Path | None) -> str:
         """Returns an object's digest, and saves the object if `path` is given."""
-        digest, size = hashlib.sha256(), 0
-        try:
-            with contextlib.nullcontext() if path is None else path.open("wb") as file:
-                async with contextlib.aclosing(self._store.read(key)) as chunks:
-                    async for chunk in chunks:
-                        size += len(chunk)
-                        if size > size_bytes:
-                            break
-                        digest.update(chunk)
-                        if file is not None:
-                            await asyncio.to_thread(file.write, chunk)
-        except OSError as error:
-            raise ObjectError(
-                f"Cannot download the output for verification: {error.strerror}. Free some disk space."
-            ) from None
-        if size != size_bytes:
+        found = await download(self._store, key, path, bytes_max=size_bytes)
+        if found.bytes != size_bytes:
             # Runners cannot write to this key, so the store is at fault.
             raise ObjectError(
-                f"The store returned {size:,} bytes or more for an object of {size_bytes:,} bytes. Try again."
+                f"The store returned {found.bytes:,} bytes or more for an object of {size_bytes:,} bytes. Try again."
             )
-        return digest.hexdigest()
-
-    def _temporary_folder(self) -> "tempfile.TemporaryDirectory[str]":
-        try:
-            return tempfile.TemporaryDirectory(prefix="rota-verify-", dir=self._folder)
-        except OSError as error:
-            raise ObjectError(f"Cannot create a folder to verify the output in: {error}. Check TMPDIR.") from None
+        return found.sha256
 
 
 def check_size(head: Head, bytes_max: int) -> None:

@@ -4,7 +4,7 @@ import asyncio
 import builtins
 import contextlib
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -41,6 +41,7 @@ from rota.runners.client.io.workspace_changes import JournalledCommand
 from rota.runners.client.io.workspace_queue import OpQueue, closed_error
 from rota.runners.client.io.workspace_sessions import OpenSession, WorkspaceSessions
 from rota.runners.client.output_rules import render_path, typed_name
+from rota.runners.client.output_sets import paths_below, paths_named
 from rota.runners.client.results import content_of, entries_of
 from rota.runners.client.workspace_ops import INLINE_BYTES_MAX, canonical, checked
 from rota.runners.codes import OpCode
@@ -167,7 +168,9 @@ class RunnerWorkspace:
                 channel, self._journal, name, source=source, sha256=sha256, bytes_max=bytes_max
             )
 
-        return await self._run("stage", stage, changes_files=True)
+        staged = await self._run("stage", stage, changes_files=True)
+        self._delivery.sources.note(source, staged)
+        return staged
 
     async def delete(self, path: str) -> bool:
         """See `Workspace.delete`."""
@@ -212,9 +215,13 @@ class RunnerWorkspace:
 
     async def list(self, path: str = ".", *, depth: int | None = None) -> builtins.list[WorkspaceEntry]:
         """See `Workspace.list`."""
+        async with self._op_queue.take():
+            return await self._list(path, depth)
+
+    async def _list(self, path: str, depth: int | None) -> builtins.list[WorkspaceEntry]:
         name = None if isinstance(path, str) and names_root(path) else canonical(path)
         args = checked("listFiles", ops.ListFilesArgs(path=name, depth=depth))
-        reply = await self._run("listFiles", lambda c: c.op("listFiles", args, ops.ListFilesResult))
+        reply = await self._start("listFiles", lambda c: c.op("listFiles", args, ops.ListFilesResult))
         return entries_of(reply, from_runner=self.from_runner)
 
     async def status(self) -> WorkspaceStatus:
@@ -270,6 +277,17 @@ class RunnerWorkspace:
             return channel.upload(name, content_type=content_type, bytes_max=bytes_max)
 
         return await self._deliver("publish", name, upload, to=to, expect=expect)
+
+    async def publish_set(self, files: str | Iterable[str], *, to: str, expect: object = None) -> dict[str, Published]:
+        """See `Workspace.publish_set`."""
+        async with self._op_queue.take():
+            if isinstance(files, str):
+                paths = paths_below(files, await self._list(files, None))
+            else:
+                paths = paths_named(map(canonical, files))
+            request = self._delivery.set_request(paths, to, expect)
+            uploads = await self._start("publish", lambda channel: channel.upload_all([*paths.values()]))
+            return await self._delivery.promote_set(self._sessions.channel, request, uploads)
 
     async def render(
         self,
@@ -357,7 +375,7 @@ class RunnerWorkspace:
             if not must_hurry:
                 await self._op_queue.finished()
                 await self._close_journal()
-                await self._delivery.finish(self._sessions.channel, cause)
+            await self._delivery.finish(self._sessions.channel, cause)
         except BaseException as interruption:
             error = interruption
             raise

@@ -6,11 +6,12 @@ from uuid import UUID
 from rota.interfaces.sessions import Published, Transferred
 from rota.objects.keys import check_final_key, staging_key
 from rota.runners.client.io.content_check import check_content
-from rota.runners.client.io.promotion import Promotion, media_of
+from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.io.verifier import check_size, probed_name
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.local.io.outputs import Outputs
 from rota.runners.local.io.store import LocalStore
+from rota.runners.media.expectation import media_of
 
 
 class LocalPromotion(Promotion):
@@ -45,7 +46,7 @@ class LocalPromotion(Promotion):
             check_size(head, bytes_max)
             if (media := media_of(expect)) is not None or rules is not None:
                 path = self._outputs.rename(key, probed_name(to, rules))
-                await check_content(await self._tools_for(to, media, rules), path, media, rules)
+                await check_content(await self.tools_for(to, media, rules), path, media, rules)
             await self._objects.copy(key, to)
         finally:
             await self._outputs.delete(key)

@@ -12,6 +12,7 @@ import os
 import random
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,9 +26,9 @@ from rota.runners.media.duration import (
     is_mp4,
     is_stored,
     is_truncated,
-    with_duration,
 )
 from rota.runners.media.expectation import Media, mismatch
+from rota.runners.media.film import Film, film_of
 from rota.runners.media.io.mp4_boxes import ends_inside_a_box
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.session_folder import SessionFolder
@@ -51,28 +52,53 @@ ROOM_BYTES: Final = 1024 * 1024
 
 _ENTRIES: Final = (
     "error=code:format=format_name,start_time,duration:stream_disposition=attached_pic"
-    ":stream=index,codec_type,codec_name,width,height,time_base,start_time,duration:stream_side_data=rotation"
+    ":stream=index,codec_type,codec_name,width,height,sample_aspect_ratio,time_base,start_time,duration"
+    ":stream_side_data=rotation"
 )
 _UNREADABLE: Final = (-errno.ENOENT, -errno.EACCES)
 """ffprobe's error codes for a file that it could not open."""
 
 
+@dataclass(frozen=True, slots=True)
+class Inspection:
+    """What ffprobe has found in a file.
+
+    Attributes:
+        difference: The first property that differs from the expectation, if any.
+        probed: ffprobe's description, with reliable durations if they were measured.
+        film: The file's picture and sound, if they were measured and the file is complete.
+        hole_s: How much is missing between two of its segments.
+    """
+
+    difference: str | None
+    probed: Mapping[str, Any]
+    film: Film | None = None
+    hole_s: float = 0.0
+
+
 async def find_mismatch(tools: ToolRunner, path: Path, expected: Media) -> str | None:
     """Describes the first property of a file that differs from the expectation, or returns None if all match."""
-    return (await inspect(tools, path, expected))[1]
+    return (await inspect(tools, path, expected)).difference
 
 
 async def inspect(
-    tools: ToolRunner, path: Path, expected: Media, *, timed: bool = False, spot_checks: int = 0
-) -> tuple[Mapping[str, Any], str | None]:
-    """Returns ffprobe's description of a file, and the first property that differs from the expectation, if any.
+    tools: ToolRunner,
+    path: Path,
+    expected: Media,
+    *,
+    timed: bool = False,
+    spot_checks: int = 0,
+    cuts: Sequence[int] = (),
+) -> Inspection:
+    """Probes a file and compares it with an expectation.
 
     Args:
         tools: Runs ffprobe.
         path: The file. ffprobe can read its whole folder.
         expected: The required properties.
-        timed: Whether the description needs a reliable duration, even if none is expected.
+        timed: Whether to measure the file, even if no duration is expected.
         spot_checks: At how many places to decode the file.
+        cuts: The offsets at which segments start, if the file was joined from segments. Its header is then ignored.
 
     Raises:
         MediaError: ffprobe failed on this machine. The file may be valid, and the call can be repeated.
@@ -80,18 +106,24 @@ async def inspect(
     try:
         probed, is_estimate = await _probe(tools, path)
         if not probed:
-            return probed, mismatch(expected, probed)
+            return Inspection(mismatch(expected, probed), probed)
         has_partial_box = is_mp4(probed) and await asyncio.to_thread(ends_inside_a_box, path)
+        film, packets = None, PacketTimes(probed, cuts)
         if timed or spot_checks or has_partial_box or expected.duration_s is not None:
-            measured_s, stderr = await _measure(tools, path, probed)
-            stored = is_stored(probed, warned=is_estimate)
+            stderr = await _measure(tools, path, packets)
+            measured_s, stored = packets.duration_s(), is_stored(probed, warned=is_estimate)
             if has_partial_box or (stored and is_truncated(probed, measured_s, stderr)):
-                return probed, f"it is truncated after {measured_s or 0:g} s"
-            if not stored:
-                probed = with_duration(probed, measured_s)
-        return probed, mismatch(expected, probed) or await _find_damage(tools, path, probed, spot_checks)
+                return Inspection(f"it is truncated after {measured_s or 0:g} s", probed)
+            if cuts or not stored:
+                probed = packets.measured()
+            film = film_of(probed, packets.gaps_s())
+        difference = mismatch(expected, probed)
+        if film is not None and expected.duration_s is not None:
+            difference = difference or film.short_picture()
+        difference = difference or await _find_damage(tools, path, probed, spot_checks)
+        return Inspection(difference, probed, film, packets.hole_s())
     except ArgvNotAllowed as error:
-        return {}, f"{mismatch(expected, {})}: {error.reason}"
+        return Inspection(f"{mismatch(expected, {})}: {error.reason}", {})
     except OpFailure as failure:
         raise _unverified(failure.error.message) from None
     except OSError as error:
@@ -116,16 +148,15 @@ async def _probe(tools: ToolRunner, path: Path) -> tuple[Mapping[str, Any], bool
     return probed, ESTIMATE_WARNING in stderr
 
 
-async def _measure(tools: ToolRunner, path: Path, probed: Mapping[str, Any]) -> tuple[float | None, bytes]:
-    """Returns the duration of a file's packets, and ffprobe's errors. The packets are read but not decoded."""
-    packets = PacketTimes(probed)
+async def _measure(tools: ToolRunner, path: Path, packets: PacketTimes) -> bytes:
+    """Feeds a file's packets to `packets`, and returns ffprobe's errors. The packets are read but not decoded."""
     timeout_s = PROBE_S + await asyncio.to_thread(os.path.getsize, path) / READ_BYTES_PER_S
     options = ["-v", "error", "-show_entries", PACKET_ENTRIES, "-of", "compact"]
     exit_code, stderr = await _ffprobe(tools, options, path, timeout_s=timeout_s, stdout=packets.feed)
     if exit_code != 0:
         # It has opened the same file before, and it ignores damaged packets.
         raise _unverified(f"ffprobe failed with exit code {exit_code}. {last_line(stderr)}")
-    return packets.duration_s(), stderr
+    return stderr
 
 
 async def _find_damage(tools: ToolRunner, path: Path, probed: Mapping[str, Any], spots: int) -> str | None:
