@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final, Literal, Protocol, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
 from uuid import uuid4
 
 from rota.durations import Duration
@@ -163,12 +163,14 @@ class OpResult:
     """The base class of the results of ops."""
 
     __slots__ = ("_from_runner",)
+    _any_local: ClassVar[bool] = False
+    """Whether this process has marked a result as local. Until then, no step has to search its result for marks."""
 
     @property
     def from_runner(self) -> bool:
         """Whether a runner produced this result, as opposed to this machine. A cache should not store such results.
 
-        This is not a field, so comparing and serialising leave it out. It is true for a copy.
+        This is not a field, so comparing and serialising leave it out. It is true for a copy. A step keeps it.
         """
         return getattr(self, "_from_runner", True)
 
@@ -179,6 +181,8 @@ R = TypeVar("R", bound=OpResult)
 def marked(result: R, from_runner: bool) -> R:
     """Sets the origin of a new result, and returns the result."""
     object.__setattr__(result, "_from_runner", from_runner)
+    if not from_runner:
+        OpResult._any_local = True
     return result
 
 
@@ -310,14 +314,15 @@ class FfmpegRun(Protocol):
 class Session(Protocol):
     """A session on a runner: a private folder in which to stage files, run ffmpeg and publish the results.
 
-    A session executes one op (operation) at a time. All paths are relative to the session's folder.
+    A session executes one op (operation) at a time, and concurrent calls wait for their turn in the order of the calls.
+    All paths are relative to the session's folder.
 
     Besides the errors listed for each method, every op can raise these subclasses of `SessionError`:
 
     - `OpFailed`: the runner could not execute the op. Its `code` gives the reason, such as `invalid_path`.
     - `SessionLost`: the session has ended and its files are gone. Open a new session and start over, or let the error
       propagate so that the job is retried.
-    - `OpInFlight`: another op of this session is still running.
+    - `OpInFlight`: another client of this session is running an op, or the call is inside a loop over `ffmpeg`.
     - `OpCancelled`: the session was cancelled while the op was running.
     - `OpTimeout`: the runner did not respond in time.
     - `GatewayAway`: the gateway is unavailable.

@@ -2,6 +2,7 @@
 
 Such a result is stored with notes: a JSON object that says, by path, what the text cannot. A subclass is restored from
 its note. Bytes stay Base64 text, which a program may decode, but fail the job if they are used as if they were bytes.
+The notes also keep the origin of op results; see `rota.steps.result_origins`.
 """
 
 from base64 import b64encode
@@ -14,13 +15,26 @@ from rota.queue.payloads.codec import class_decoder, encode, fields_of
 from rota.queue.payloads.differences import find_losses, parts
 from rota.queue.payloads.subclasses import descendants, rebuilt
 from rota.steps.replay import RUN_AGAIN
+from rota.steps.result_origins import has_local_results, local_paths, mark_local
 
 _BYTES: Final = "bytes"
 _COLLISION: Final = "colliding keys"
+_LOCAL: Final = "local"
+"""The key of the note on op results. Every other key is a path, and starts with `$`."""
 
 
-def notes_on(value: Any, got: Any) -> str | None:
-    """Returns the notes for a result that is decoded as `got`, or None if it needs none."""
+def notes_on(value: Any, got: Any, *, changed: bool = True) -> str | None:
+    """Returns the notes for a result that is decoded as `got`, or None if it needs none.
+
+    `changed` says whether JSON is known to have changed it.
+    """
+    notes: dict[str, object] = dict(_changes(value, got)) if changed else {}
+    if has_local_results(value) and (paths := local_paths(value, got)):
+        notes[_LOCAL] = paths
+    return msgspec.json.encode(notes).decode() if notes else None
+
+
+def _changes(value: Any, got: Any) -> dict[str, str]:
     arrived = {path: part for path, part, _ in parts(got, "$", skip=())}
     notes = {loss.path: _COLLISION for loss in find_losses(value, in_models=False)}
     for path, part, in_record in parts(value, "$"):
@@ -30,12 +44,13 @@ def notes_on(value: Any, got: Any) -> str | None:
                 notes[path] = _BYTES
         elif type(other) not in (type(part), dict) and fields_of(part) is not None:
             notes[path] = _name(type(part))
-    return msgspec.json.encode(notes).decode() if notes else None
+    return notes
 
 
 def with_notes(name: str, got: Any, text: str, notes: str) -> Any:
     """Applies the notes of a step to its decoded result. One that does not fit the current code is ignored."""
     by_path = msgspec.json.decode(notes)
+    local = by_path.pop(_LOCAL, None)
 
     def change(part: Any, stored: Any, path: str) -> Any:
         if (note := by_path.get(path)) is None:
@@ -55,7 +70,11 @@ def with_notes(name: str, got: Any, text: str, notes: str) -> Any:
                     return part
         return part
 
-    return rebuilt(got, msgspec.json.decode(text), change)
+    if by_path:
+        got = rebuilt(got, msgspec.json.decode(text), change)
+    if local:
+        mark_local(got, local)
+    return got
 
 
 def _name(cls: type) -> str:

@@ -33,6 +33,7 @@ from rota.steps.io.threads import StepThreads, start_watched, wait_for_all
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
+from rota.steps.result_origins import has_local_results
 from rota.steps.results import Signature, encode_result
 from rota.steps.tries import CANCELLED, FailedTry, retry_in_s
 
@@ -283,9 +284,10 @@ class StepTry(Struct):
             raise self.branches.must_stop(name)
         result, warning = encode_result(name, value, self.signature.type)
         notes = None
-        if warning is not None:
+        if warning is not None or has_local_results(value):
             with suppress(PayloadError):
-                notes = notes_on(value, self.signature.decode(result))
+                notes = notes_on(value, self.signature.decode(result), changed=warning is not None)
+        if warning is not None:
             self._log_change(warning)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
