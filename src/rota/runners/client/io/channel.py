@@ -12,7 +12,16 @@ from pathlib import PurePosixPath
 from typing import Final, TypeVar
 from uuid import UUID, uuid4
 
-from rota.errors import GatewayAway, JobNotFound, OpFailed, OpTimeout, SessionError, SessionLost, VerificationFailed
+from rota.errors import (
+    GatewayAway,
+    JobNotFound,
+    OpCancelled,
+    OpFailed,
+    OpTimeout,
+    SessionError,
+    SessionLost,
+    VerificationFailed,
+)
 from rota.failure_classes import is_platform_fault
 from rota.interfaces.sessions import Published, SessionRequest, Transferred, marked
 from rota.io.logs.log import get_logger
@@ -24,9 +33,10 @@ from rota.runners.client.content_types import has_playlist, streaming_type
 from rota.runners.client.ended_jobs import explained
 from rota.runners.client.io.batch_upload import BatchFile, BatchUpload
 from rota.runners.client.io.command_watch import WATCHED_OPS, CommandWatch
-from rota.runners.client.io.ffmpeg_task import progress_of
+from rota.runners.client.io.ffmpeg_task import PROGRESS_POLL_S, progress_of
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.keepalive import keepalive
+from rota.runners.client.io.op_turns import OpTurns
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
@@ -76,6 +86,7 @@ class SessionChannel:
         from_runner: Whether a runner holds the session, as opposed to this machine.
         closed: Whether this client has ended the session.
         unsupported: The optional ops that the runner has turned out to lack.
+        turns: The order of the ops. An upload takes its turn itself. For any other op, the caller does.
     """
 
     client: GatewayClient
@@ -88,6 +99,12 @@ class SessionChannel:
     from_runner: bool = True
     closed: bool = False
     unsupported: set[str] = field(default_factory=set)
+    poll_s: float = PROGRESS_POLL_S
+    turns: OpTurns = field(init=False)
+    _rejecting: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+
+    def __post_init__(self) -> None:
+        self.turns = OpTurns(self.fetch_job, self.request.moved, poll_s=self.poll_s)
 
     async def op(
         self,
@@ -106,10 +123,17 @@ class SessionChannel:
         pending = self.client.op(self.session_id, op_id=op_id, op=op, args=ops.plain(args), timeout_s=timeout_s)
         if op in WATCHED_OPS:
             pending = CommandWatch(self.request, op, op_id).during(pending, self.fetch_job)
+        if self.request.job_type != JobType.REMOTION:  # a workspace's queue keeps its whole op running
+            pending = self.turns.answer(pending)
         try:
             response = await (self.with_keepalive(pending) if renew_lease else pending)
-        except SessionLost as lost:
-            raise (lost if op == "close" else await self._explain(lost)) from None
+        except (SessionLost, OpCancelled) as error:
+            # If a refused output has ended the session, a `gather` must raise that refusal and not this consequence.
+            async with self._rejecting:
+                pass
+            if isinstance(error, OpCancelled) or op == "close":
+                raise
+            raise await self._explain(error) from None
         self.request.moved()
         try:
             reply = ops.result_of(self.request.job_type, op, result_or_raise(op, response))
@@ -199,7 +223,8 @@ class SessionChannel:
             args = ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=mime_type)
             return await self.transfer("publish", args, ops.TransferResult)
 
-        n, reply = await self.with_keepalive(self.to_staging(mime_type, publish))
+        async with self.turns.take():
+            n, reply = await self.with_keepalive(self.to_staging(mime_type, publish))
         return Upload(n, path, limit, Transferred(reply.bytes, reply.sha256.lower()))
 
     async def upload_all(self, paths: Sequence[str], *, bytes_max: int | None = None) -> list[Upload]:
@@ -214,7 +239,8 @@ class SessionChannel:
         for path in paths:
             content_type = content_type_of(path, may_be_source=may_be_source)
             files.append(BatchFile(path, content_type, self._limit_of(path, content_type, bytes_max)))
-        await self.with_keepalive(BatchUpload(self, files, tries_max=TRANSFER_TRIES).run())
+        async with self.turns.take():
+            await self.with_keepalive(BatchUpload(self, files, tries_max=TRANSFER_TRIES).run())
         return [
             Upload(file.n, file.path, file.bytes_max, Transferred(file.claimed.bytes, file.claimed.sha256.lower()))
             for file in files
@@ -271,7 +297,8 @@ class SessionChannel:
     async def report_rejection(self, reason: str) -> None:
         """Fails the runner job after a verification failure. This ends the session and records the failure."""
         try:
-            await self.client.verdict(self.job_id, reason)
+            async with self._rejecting:
+                await self.client.verdict(self.job_id, reason)
             self.closed = True
         except (SessionError, JobNotFound) as error:
             log.warning("job of a refused output was not failed", job_id=self.job_id, error=str(error))

@@ -86,9 +86,12 @@ class Engine:
             session = await self._opener.open(opening)
             try:
                 yield session
+                await session.channel.turns.delivered()
             except BaseException as error:
+                session.channel.turns.close()
                 await session.delivery.finish(session.channel, error)
                 raise
+            session.channel.turns.close()
             await session.delivery.finish(session.channel)
         except BaseException as error:
             if session is not None and is_suspension(error):

@@ -5,10 +5,12 @@ runner job once a second, and only while the caller is waiting, so a run puts li
 """
 
 import asyncio
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
 from typing import Any, Final
 
 from rota.interfaces.sessions import FfmpegDone, FfmpegProgress
+from rota.runners.client.io.op_turns import OpTurns
 from rota.runners.client.responses import JobView
 
 PROGRESS_POLL_S: Final = 1.0
@@ -20,6 +22,7 @@ class FfmpegTask:
     Args:
         op_id: The op's ID, which identifies its progress reports.
         run: Executes the op.
+        turns: The order of the session's ops.
         fetch_job: Reads the runner job, or returns `None` if the gateway is unavailable.
         on_progress: Called whenever the progress changes.
         poll_s: The interval between reads of the job, in seconds.
@@ -30,12 +33,14 @@ class FfmpegTask:
         op_id: str,
         *,
         run: Callable[[], Coroutine[Any, Any, FfmpegDone]],
+        turns: OpTurns,
         fetch_job: Callable[[], Awaitable[JobView | None]],
         on_progress: Callable[[], None],
         poll_s: float = PROGRESS_POLL_S,
     ) -> None:
         self._op_id = op_id
         self._run = run
+        self._turns = turns
         self._fetch_job = fetch_job
         self._on_progress = on_progress
         self._poll_s = poll_s
@@ -58,11 +63,18 @@ class FfmpegTask:
                 pass
         return self.done
 
-    async def __aiter__(self) -> AsyncIterator[FfmpegProgress]:
+    def __aiter__(self) -> AsyncIterator[FfmpegProgress]:
+        # A loop that has ended with `break` drops its generator at once, although that is closed only later.
+        reports = self._reports(lambda: generator() is not None)
+        generator: weakref.ref[AsyncIterator[FfmpegProgress]] = weakref.ref(reports)
+        return reports
+
+    async def _reports(self, is_iterated: Callable[[], bool]) -> AsyncIterator[FfmpegProgress]:
         if self._started:
             raise RuntimeError("This ffmpeg run has already started. Call `s.ffmpeg(…)` again for another run.")
         self._started = True
-        task = asyncio.get_running_loop().create_task(self._run())
+        caller = asyncio.current_task()
+        task = await self._turns.start(self._run, is_in_loop=lambda: asyncio.current_task() is caller and is_iterated())
         last: FfmpegProgress | None = None
         try:
             while not (await asyncio.wait({task}, timeout=self._poll_s))[0]:

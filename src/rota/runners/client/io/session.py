@@ -63,7 +63,7 @@ class RunnerSession:
         self.delivery = Delivery(request)
         self.channel = SessionChannel(
             services.client, services.objects, services.outputs, request, session_id, job_id, output_bytes_max,
-            from_runner=services.from_runner,
+            from_runner=services.from_runner, poll_s=services.poll_s,
         )  # fmt: skip
 
     @property
@@ -90,17 +90,20 @@ class RunnerSession:
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
     ) -> Transferred:
         """See `Session.stage`."""
-        staged = await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
+        async with self.channel.turns.take():
+            staged = await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
         self.delivery.sources.note(source, staged)
         return staged
 
     async def write(self, path: str, content: str | bytes) -> Transferred:
         """See `Session.write`."""
-        return await session_files.write(self.channel, path, bytes_of(content))
+        async with self.channel.turns.take():
+            return await session_files.write(self.channel, path, bytes_of(content))
 
     async def list(self, path: str = ".", *, depth: int | None = None) -> builtins.list[WorkspaceEntry]:
         """See `Session.list`."""
-        return await session_files.list_files(self.channel, path, depth)
+        async with self.channel.turns.take():
+            return await session_files.list_files(self.channel, path, depth)
 
     def ffmpeg(
         self,
@@ -131,8 +134,9 @@ class RunnerSession:
             return marked(done, self.from_runner)
 
         return FfmpegTask(
-            op_id, run=run, fetch_job=self.channel.fetch_job, on_progress=self._request.moved, poll_s=self._poll_s
-        )
+            op_id, run=run, turns=self.channel.turns, fetch_job=self.channel.fetch_job,
+            on_progress=self._request.moved, poll_s=self._poll_s,
+        )  # fmt: skip
 
     async def ffprobe(
         self,
@@ -146,7 +150,8 @@ class RunnerSession:
         """See `Session.ffprobe`."""
         timeout_s = to_whole_seconds(timeout_s)
         args = ops.FfmpegArgs(argv=tuple(argv), timeout_sec=timeout_s, stdout_path=stdout_path, stderr_path=stderr_path)
-        reply = await self.channel.op("ffprobe", args, ops.FfprobeResult, timeout_s)
+        async with self.channel.turns.take():
+            reply = await self.channel.op("ffprobe", args, ops.FfprobeResult, timeout_s)
         _check_saved(args, reply)
         if check:
             _check_exit_code("ffprobe", reply)
@@ -158,7 +163,8 @@ class RunnerSession:
 
     async def read(self, path: str, *, bytes_max: int = READ_BYTES_MAX) -> bytes:
         """See `Session.read`."""
-        reply = await self.channel.op("read", ops.ReadArgs(path=path, max_bytes=bytes_max), ops.ReadResult)
+        async with self.channel.turns.take():
+            reply = await self.channel.op("read", ops.ReadArgs(path=path, max_bytes=bytes_max), ops.ReadResult)
         return content_of(path, reply, bytes_max=bytes_max)
 
     async def publish(
@@ -173,8 +179,9 @@ class RunnerSession:
         """See `Session.publish`."""
         rules = self.delivery.rules.of(path, to)
         content_type = content_type or content_type_of(typed_name(path, to))
-        upload = await self.channel.upload(path, content_type=content_type, bytes_max=bytes_max)
-        return await self.delivery.promote(self.channel, upload, to=to, expect=expect, rules=rules)
+        with self.channel.turns.delivery():
+            upload = await self.channel.upload(path, content_type=content_type, bytes_max=bytes_max)
+            return await self.delivery.promote(self.channel, upload, to=to, expect=expect, rules=rules)
 
     async def publish_set(self, files: str | Iterable[str], *, to: str, expect: object = None) -> dict[str, Published]:
         """See `Session.publish_set`."""
@@ -184,13 +191,20 @@ class RunnerSession:
 
     async def stat(self, path: str) -> Stat:
         """See `Session.stat`."""
-        reply = await self.channel.op("stat", ops.PathArgs(path=path), ops.StatResult)
+        async with self.channel.turns.take():
+            reply = await self.channel.op("stat", ops.PathArgs(path=path), ops.StatResult)
         return marked(Stat(reply.exists, reply.bytes), self.from_runner)
 
     async def close(self) -> None:
         """See `Session.close`."""
-        await self.delivery.finish(self.channel)
-        await self.channel.close()
+        channel = self.channel
+        await channel.turns.delivered()
+        async with channel.turns.take(after_abandoned=False):
+            await self.delivery.finish(channel)
+            if channel.turns.is_busy and not channel.closed:
+                await channel.client.cancel(channel.job_id)  # the only way to stop that op
+                channel.closed = True
+            await channel.close()
 
 
 def _check_saved(args: ops.FfmpegArgs, reply: ops.FfmpegResult | ops.FfprobeResult) -> None:
