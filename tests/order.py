@@ -12,6 +12,7 @@ LONG: Final = (
     "deploy/test_image.py",
     "integration/examples/test_chat_agent.py",
     "integration/project/test_guides.py",
+    "integration/examples/test_video_service.py",
     "faults/test_gateway_replicas.py",
     "integration/project/test_bench.py",
     "integration/console/test_openapi.py",
