@@ -13,11 +13,11 @@ from bench.machine import BackgroundLoad
 from bench.report import Line, NotMeasured, Sample, Target
 from bench.rounds import BACKGROUND_LOAD_MAX, Measurement, Rounds
 from bench.server import Server, private_server
-from bench.workspaces import memory, workloads
+from bench.workspaces import memory, segments, workloads
 from bench.workspaces.deployment import Deployment, deployed
 from rota.errors import RotaError
 
-WORKLOADS: Final = ("open", "exec", "build", "render", "write", "hydrate", "kill", "lease", "memory")
+WORKLOADS: Final = ("open", "exec", "build", "render", "write", "hydrate", "segments", "kill", "lease", "memory")
 FLAT: Final = 1.5
 """A cost counts as flat if it grows by less than this factor."""
 
@@ -41,6 +41,7 @@ def lines_of(options: argparse.Namespace) -> list[Line]:
         line("hydrate", f"per file of {many:,} : of {few:,}", ("many.per_file", "few.per_file"), FLAT, "ms/file"),
         line("hydrate", f"open from a journal of {few:,} : downloading", ("few.restore", "few.bare")),
         line("hydrate", f"open from a journal of {many:,} : downloading", ("many.restore", "many.bare")),
+        line("segments", f"a set of {options.segments} : upload and copy", ("segments.rota", "segments.bare"), 3),
         line("kill", "closed socket, between ops : the rebuild alone", ("idle.total", "idle.rebuild"), unit="s"),
         line("lease", "closed socket, during an op : the rebuild alone", ("busy.total", "busy.rebuild"), unit="s"),
         line("lease", "silent socket : the rebuild alone", ("silent.total", "silent.rebuild"), unit="s"),
@@ -62,6 +63,7 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     options.times = 1 if options.quick else 10
     options.frames = 30 if options.quick else 1800
     options.files = (20, 100) if options.quick else (200, 2000)
+    options.segments = 20 if options.quick else 400
     options.mib = (
         {"small": 1, "medium": 64, "large": 128} if options.quick else {"small": 1, "medium": 128, "large": 1024}
     )
@@ -79,6 +81,7 @@ def plan(deployment: Deployment, options: argparse.Namespace, *, first: bool) ->
         "hydrate": [
             partial(workloads.hydrates, deployment, *size) for size in zip(("few", "many"), options.files, strict=True)
         ],
+        "segments": [partial(segments.measure, deployment, options.segments, 1 if options.quick else 3)],
         "kill": [partial(workloads.recovery, deployment, "idle")],
     }
     if first:
