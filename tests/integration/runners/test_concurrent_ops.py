@@ -23,10 +23,12 @@ async def gather_everything(app):
             session.stage("list.txt", source="list.txt"),
             session.ffmpeg(["-f", "concat", "-i", "list.txt", "b.wav"]),
             *(session.publish("b.wav", to=f"out/{n}.wav", expect=rota.Media(duration_s=2)) for n in range(4)),
+            session.publish_set(".", to="set"),
             session.write("b.wav", "replaced"),
             session.read("b.wav"),
             session.close(),
         )
+    assert results[8]["b.wav"].sha256 == results[7].sha256
     assert not results[0].exists and results[-2] == b"replaced"
     assert [found.key for found in await app.objects.list("out/")] == [result.key for result in results[4:8]]
 

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import hashlib
+import json
 import os
 import shlex
 
@@ -20,8 +21,9 @@ from tests.compat.deployment import source_of
 from tests.integration.objects.faulty_proxy import error, serving
 from tests.integration.objects.minimal_s3 import MinimalS3
 from tests.integration.objects.test_cloud_stores import object_lock, session_on, settings_of
-from tests.integration.runners.local_apps import COMPILE, TONE, local_app, scratch_files
+from tests.integration.runners.local_apps import COMPILE, TONE, local_app, runtime_settings, scratch_files
 from tests.integration.runners.runner_fabric import fabric_of
+from tests.workspace_image import environ_for
 from tests.workspace_rig import rig_in
 
 MIB = 1 << 20
@@ -250,6 +252,21 @@ async def test_a_result_that_does_not_match_the_batch_is_refused(tmp_path, outco
         with pytest.raises(rota.OpFailed, match="does not match"):
             await workspace._sessions.channel.upload_all(["film"])
         assert not [key for key in rig.data if key.startswith("runner-staging")]
+
+
+async def test_a_workspace_publishes_typescript_and_hard_linked_files(tmp_path, monkeypatch):
+    build = {"scripts": {"build": "mkdir lib && ln index.ts lib/index.ts"}}
+    settings = runtime_settings(environ_for("bubblewrap"), monkeypatch)
+    async with local_app(tmp_path, **settings) as app, app.workspace() as workspace:
+        await workspace.write("package.json", json.dumps(build))
+        await workspace.write("index.ts", "export {};")
+        await workspace.exec("npm run build", check=True)
+        await workspace.publish("index.ts", to="index.ts")
+        await workspace.publish_set("lib", to="lib")
+        async with workspace.stream("index.ts") as chunks:
+            assert [chunk async for chunk in chunks] == [await workspace.read("lib/index.ts")] == [b"export {};"]
+        for key in ("index.ts", "lib/index.ts"):
+            assert (await app.objects.stat(key)).content_type == "text/x-typescript"
 
 
 def test_streaming_formats_have_the_same_content_type_on_every_machine():

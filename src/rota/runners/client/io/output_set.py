@@ -25,6 +25,7 @@ from rota.runners.client.io.verifier import probed_name
 from rota.runners.client.order import Candidate, Order, playlist_candidates, playlist_error
 from rota.runners.client.output_rules import MediaRules, OutputRules
 from rota.runners.client.output_sets import SetRequest, version_of, versioned, versions_in
+from rota.runners.codes import JobType
 from rota.runners.journal.io.journal import measure
 from rota.runners.journal.io.objects import for_each, read_small
 from rota.runners.media.film import Film
@@ -193,7 +194,9 @@ class OutputSet:
         return self._request.folder + (with_prefix(name, self._version) if self._is_segment(name) else name)
 
     async def _write(self, name: str, key: str | None = None) -> None:
-        write = partial(self._channel.objects.write, key or self._key(name), content_type=content_type_of(name))
+        may_be_source = self._channel.request.job_type == JobType.REMOTION and not self._is_segment(name)
+        content_type = content_type_of(name, may_be_source=may_be_source)
+        write = partial(self._channel.objects.write, key or self._key(name), content_type=content_type)
         async with open_source(self._playlists.get(name) or self._files[name].path) as source:
             await write(source.chunks, size_hint=source.size_bytes)
 

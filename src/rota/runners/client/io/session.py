@@ -185,9 +185,12 @@ class RunnerSession:
 
     async def publish_set(self, files: str | Iterable[str], *, to: str, expect: object = None) -> dict[str, Published]:
         """See `Session.publish_set`."""
-        paths = paths_below(files, await self.list(files)) if isinstance(files, str) else paths_named(files)
-        request = self.delivery.set_request(paths, to, expect)
-        return await self.delivery.promote_set(self.channel, request, await self.channel.upload_all([*paths.values()]))
+        with self.channel.turns.delivery():
+            async with self.channel.turns.take():
+                paths = paths_below(files, await self.list(files)) if isinstance(files, str) else paths_named(files)
+                request = self.delivery.set_request(paths, to, expect)
+                uploads = await self.channel.upload_all([*paths.values()])
+            return await self.delivery.promote_set(self.channel, request, uploads)
 
     async def stat(self, path: str) -> Stat:
         """See `Session.stat`."""

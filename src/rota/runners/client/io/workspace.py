@@ -271,7 +271,7 @@ class RunnerWorkspace:
     ) -> Published:
         """See `Workspace.publish`."""
         name = canonical(path)
-        content_type = content_type or content_type_of(typed_name(name, to))
+        content_type = content_type or content_type_of(typed_name(name, to), may_be_source=expect is None)
 
         def upload(channel: SessionChannel) -> Awaitable[Upload]:
             return channel.upload(name, content_type=content_type, bytes_max=bytes_max)
