@@ -68,9 +68,8 @@ async def play(app, key, folder):
         (folder / found.key).parent.mkdir(parents=True, exist_ok=True)
         (folder / found.key).write_bytes(await app.objects.read(found.key))
     entries = ["-count_frames", "-select_streams", "v", "-show_entries", "stream=width,nb_read_frames", "-of", "json"]
-    output = await asyncio.to_thread(
-        subprocess.check_output, [find_tools().ffprobe, "-v", "error", *entries, folder / key]
-    )
+    argv = [find_tools().ffprobe, "-v", "error", *entries, folder / key]
+    output = await asyncio.to_thread(subprocess.check_output, argv, timeout=60)
     return {stream["width"]: int(stream["nb_read_frames"]) for stream in json.loads(output)["streams"]}
 
 

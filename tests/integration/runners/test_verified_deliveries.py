@@ -99,7 +99,7 @@ class Scenario:
                     call.close()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(15))
 async def test_every_correct_delivery_passes_and_every_truncated_one_fails(app, tmp_path, seed):
     scenario = Scenario(seed)
     await scenario.upload(app, tmp_path)

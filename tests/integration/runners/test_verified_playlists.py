@@ -12,6 +12,7 @@ from tests.integration.runners.films import (
     HLS,
     SECONDS,
     encode,
+    ffmpeg_here,
     files_in,
     keys_of,
     ladder,
@@ -23,6 +24,7 @@ from tests.integration.runners.films import (
     sound,
 )
 from tests.integration.runners.local_apps import local_app
+from tests.integration.runners.test_local_workspaces import bubblewrap  # noqa: F401 - a fixture
 
 DASH = "-f dash -seg_duration 2"
 FORMATS = {
@@ -30,14 +32,15 @@ FORMATS = {
     "fmp4": f"{HLS} -hls_segment_type fmp4 out/film.m3u8",
     "segments named mp4": f"{HLS} -hls_segment_type fmp4 -hls_segment_filename out/%d.mp4 out/film.m3u8",
     "byte ranges": f"{HLS} -hls_flags single_file out/film.m3u8",
-    "encrypted": f"{HLS} -hls_enc 1 out/film.m3u8",
+    "encrypted": f"{HLS} -hls_enc 1 -hls_enc_key 0123456789abcdef out/film.m3u8",
     "base url": f"{HLS} -hls_base_url https://cdn.invalid/out/ out/film.m3u8",
     "dash": f"{DASH} out/film.mpd",
     "dash without a timeline": f"{DASH} -use_timeline 0 out/film.mpd",
     "dash with a list": f"{DASH} -use_template 0 out/film.mpd",
     "dash in one file, with hls": f"{DASH} -single_file 1 -hls_playlist 1 out/film.mpd",
 }
-UNPLAYABLE_HERE = {"encrypted", "base url"}
+UNPLAYABLE_HERE = {"encrypted", "base url", "dash with a list", "dash in one file, with hls"}
+"""The first two need a server. ffmpeg cannot play the `SegmentList` that it writes for the others."""
 
 
 @pytest.fixture
@@ -85,7 +88,7 @@ async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace
         ("ts", "film3.ts", lambda _: b"", "'film3.ts', which is truncated"),
         ("ts", "film.m3u8", lambda data: data.replace(b"film2", b"film9"), "'film9.ts', which was not published"),
         ("ts", "film.m3u8", lambda data: data[: data.rindex(b"film2")].replace(b"EXTINF:2", b"EXTINF:4"), "states"),
-        ("fmp4", "film1.m4s", lambda data: data[:-100], "truncated|states"),
+        ("fmp4", "film1.m4s", lambda data: data[:-100], "'film1.m4s', which is truncated"),
         ("byte ranges", "film.ts", lambda data: data[:-188], "which is truncated"),
         ("dash", "chunk-stream0-00004.m4s", lambda data: data[:-100], "truncated"),
         ("dash", "film.mpd", lambda data: data.replace(b'Duration="PT8', b'Duration="PT3'), "ends after 3"),
@@ -241,3 +244,18 @@ async def test_a_cancelled_block_withdraws_its_short_playlist(tmp_path):
             await task
     async with local_app(tmp_path) as app:
         assert await keys_of(app) == []
+
+
+@BOTH_WAYS
+async def test_a_workspace_delivers_segments_that_no_ffmpeg_op_has_written(tmp_path, bubblewrap, publish):  # noqa: F811
+    async def deliver(app, seconds):
+        (folder := tmp_path / str(seconds) / "out").mkdir(parents=True)
+        await ffmpeg_here(folder.parent, f"{picture(seconds)} {FAST} {FORMATS['segments named mp4']}")
+        async with app.workspace(spec=order()) as workspace:
+            await workspace.write_folder("out", source=folder)
+            await publish(workspace, "out", "films/1")
+
+    async with local_app(tmp_path, **bubblewrap) as app:
+        await deliver(app, SECONDS)
+        assert "not 8 s" in await refusal_of(deliver(app, 3))
+        assert await play(app, "films/1/film.m3u8", tmp_path) == {128: 40}

@@ -130,7 +130,7 @@ def playlist_candidates(
     ]
 
 
-def playlist_error(name: str, problem: InvalidPlaylist) -> VerificationFailed:
+def playlist_error(name: str, problem: InvalidPlaylist | str) -> VerificationFailed:
     """Returns the error for a playlist that cannot be delivered."""
     return VerificationFailed(f"The playlist {name[:200]!r} {problem}.")
 

@@ -93,11 +93,7 @@ class OutputSet:
         Raises:
             VerificationFailed: A file is invalid or not as expected.
         """
-        for name in filter(is_playlist, self._request.paths):
-            try:
-                await asyncio.to_thread(self._rewrite, name)
-            except InvalidPlaylist as error:
-                raise playlist_error(name, error) from None
+        await asyncio.to_thread(self._rewrite_playlists)
         films = await self._verify_playlists(order, sources)
         others = [name for name in self._request.paths if name not in self._playlists]
         for name in others:
@@ -105,14 +101,21 @@ class OutputSet:
                 films[self._key(name)] = await self._verify_file(name, rules, order)
         return films
 
-    def _rewrite(self, name: str) -> None:
-        content = self._files[name].read()
-        dropped = read_playlist(content).dropped
-        if dropped is not None and not self._files.keys().isdisjoint(names_of(name, dropped)):
-            raise InvalidPlaylist("lists only the last of its segments. Give ffmpeg -hls_playlist_type vod")
-        self._playlists[name], listed = versioned(name, content, self._files, self._version)
-        self._measured[name] = measure(self._playlists[name])
-        self._listed |= listed - {name}
+    def _rewrite_playlists(self) -> None:
+        dropped: dict[str, str] = {}
+        for name in filter(is_playlist, self._request.paths):
+            content = self._files[name].read()
+            try:
+                if (uri := read_playlist(content).dropped) is not None:
+                    dropped |= dict.fromkeys(names_of(name, uri), name)
+                self._playlists[name], listed = versioned(name, content, self._files, self._version)
+            except InvalidPlaylist as error:
+                raise playlist_error(name, error) from None
+            self._measured[name] = measure(self._playlists[name])
+            self._listed |= listed - {name}
+        for segment, name in dropped.items():
+            if segment in self._files and segment not in self._listed:
+                raise playlist_error(name, "lists only the last of its segments. Give ffmpeg -hls_playlist_type vod")
 
     async def _verify_playlists(
         self, order: Order, sources: Callable[[], Awaitable[Sources]]

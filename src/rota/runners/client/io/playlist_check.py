@@ -19,6 +19,7 @@ from rota.runners.media.expectation import Media
 from rota.runners.media.file_types import extension_of
 from rota.runners.media.film import Film
 from rota.runners.media.io.inspection import Inspection, inspect
+from rota.runners.media.io.mp4_boxes import ends_inside_a_box
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.playlists import rules
 from rota.runners.media.playlists.formats import read_playlist
@@ -153,6 +154,8 @@ class PlaylistCheck:
 def _join(pieces: Sequence[Piece], path: Path) -> None:
     with on_disk(), path.open("wb") as joined:
         for piece in pieces:
+            if ends_inside_a_box(piece.path, piece.offset, piece.offset + piece.size_bytes):
+                raise rules.truncated(piece.uri)
             with piece.path.open("rb") as file:
                 file.seek(piece.offset)
                 left = piece.size_bytes

@@ -17,10 +17,10 @@ _NEEDED: Final = frozenset({b"moov", b"moof", b"mdat"})
 """The boxes that hold the index and the packets. Some cameras append data that only looks like another box."""
 
 
-def ends_inside_a_box(path: Path) -> bool:
-    """Returns whether the file ends before the stated end of its index or its packets."""
+def ends_inside_a_box(path: Path, start: int = 0, end: int | None = None) -> bool:
+    """Returns whether a file, or a range of it, ends before the stated end of its index or its packets."""
     with path.open("rb") as file:
-        return any(name in _NEEDED and not is_whole for name, is_whole in _boxes(file))
+        return any(name in _NEEDED and not is_whole for name, is_whole in _boxes(file, start, end))
 
 
 def is_fragment(path: Path) -> bool:
@@ -35,9 +35,9 @@ def is_fragment(path: Path) -> bool:
         return b"moof" in boxes and b"mdat" in boxes
 
 
-def _boxes(file: BinaryIO) -> Iterator[tuple[bytes, bool]]:
+def _boxes(file: BinaryIO, start: int = 0, end: int | None = None) -> Iterator[tuple[bytes, bool]]:
     """Yields the name of each box, and whether the file holds all of it."""
-    file_bytes, start = os.fstat(file.fileno()).st_size, 0
+    end = os.fstat(file.fileno()).st_size if end is None else end
     for _ in range(BOXES_MAX):
         file.seek(start)
         header = file.read(16)
@@ -46,7 +46,7 @@ def _boxes(file: BinaryIO) -> Iterator[tuple[bytes, bool]]:
             size = int.from_bytes(header[8:])
         start += size
         if len(header) >= 8:
-            yield header[4:8], start <= file_bytes
+            yield header[4:8], start <= end
         # This is the end of the file, or a box of size 0, which extends to the end.
-        if size < 8 or start > file_bytes:
+        if size < 8 or start >= end:
             return

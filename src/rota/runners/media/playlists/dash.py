@@ -95,10 +95,10 @@ def _from_template(
         times = list(islice(_timeline(entries, (period_s or 0) * scale), limit + 1))
         segments += (Segment(uri(template["media"], Number=first + n, Time=at)) for n, (at, _) in enumerate(times))
         return segments, sum(length for _, length in times) / scale
-    # The duration of the whole is rounded, and that of the sound differs a little from that of the picture.
-    count = min(math.ceil((period_s or 0) * scale / int(template["duration"])), limit)
+    # The duration of the whole is rounded, and the sound may end a little before the picture.
+    count = min(math.ceil((period_s or 0) * scale / int(template["duration"])), limit + 1)
     segments += (
-        Segment(uri(template["media"], Number=first + n), is_optional=n + 1 >= count) for n in range(count + 1)
+        Segment(uri(template["media"], Number=first + n), is_optional=0 < n == count - 1) for n in range(count)
     )
     return segments, None
 

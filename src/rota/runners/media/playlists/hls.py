@@ -100,7 +100,7 @@ class _Reader:
         is_film = self._tags.isdisjoint(_NOT_FILMS) and extension_of(self._first.partition("?")[0]) not in _SUBTITLES
         rendition = Rendition(tuple(map(tuple, self._parts)), self._stated_s, self._is_opaque, is_film)
         before = _LAST_NUMBER.sub(lambda found: f"{int(found[0]) - 1:0{len(found[0])}}", self._first)
-        has_dropped = self._sequence > 0 and "#EXT-X-ENDLIST" in self._tags and before != self._first
+        has_dropped = self._sequence > 0 and "#EXT-X-ENDLIST" in self._tags and "#EXT-X-BYTERANGE" not in self._tags
         return Playlist(
             (rendition,) if self._parts else (), tuple(dict.fromkeys(self._playlists)), tuple(self._extras),
             dropped=before if has_dropped else None,

@@ -32,7 +32,7 @@ def piece_of(segment: Segment, path: Path, file_bytes: int, *, is_film: bool) ->
     """Returns the part of a file that a segment names."""
     offset, size_bytes = segment.span or (0, file_bytes)
     if offset + size_bytes > file_bytes or (is_film and not size_bytes):
-        raise _truncated(segment.uri)
+        raise truncated(segment.uri)
     return Piece(segment.uri, path, offset, size_bytes, file_bytes)
 
 
@@ -64,7 +64,7 @@ def check_packets(probed: Mapping[str, Any], pieces: Sequence[Piece]) -> None:
     if probed.get("format", {}).get("format_name") == "mpegts":
         for piece in pieces:
             if piece.size_bytes % TS_PACKET_BYTES and piece.size_bytes % (TS_PACKET_BYTES + 4):
-                raise _truncated(piece.uri)
+                raise truncated(piece.uri)
 
 
 def check_hole(hole_s: float, sources: Sources) -> None:
@@ -128,5 +128,6 @@ def _last_frame_s(film: Film) -> float:
     return (film.picture and film.picture.gap_s) or 0.0
 
 
-def _truncated(uri: str) -> InvalidPlaylist:
+def truncated(uri: str) -> InvalidPlaylist:
+    """Returns the error for a segment that ends early."""
     return InvalidPlaylist(f"lists the segment {uri[:100]!r}, which is truncated")
