@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 import rota
+from rota.runners.local.io.gateway import LocalGateway
 from rota.runners.local.io.promotion import LocalPromotion
 from tests.integration.runners.fake_internal_api import FakeGateway, ok
 from tests.integration.runners.local_apps import COMPILE, ENDLESS, TONE, eventually, local_app, scratch_files
@@ -59,8 +60,15 @@ async def test_verifications_overlap_and_the_end_of_the_block_waits_for_them(tmp
         assert len(await app.objects.list()) == len(await publishes) == 3
 
 
-async def test_a_refused_output_is_the_error_of_a_gather(migrated_dsn, tmp_path):
-    async with app_on(migrated_dsn, tmp_path) as app, app.session(COMPILE) as session:
+async def test_a_refused_output_is_the_error_of_a_gather(tmp_path, monkeypatch):
+    verdict = LocalGateway.verdict
+
+    async def answer_late(*args):
+        await verdict(*args)
+        await asyncio.wait([calls[1]], timeout=1)
+
+    monkeypatch.setattr(LocalGateway, "verdict", answer_late)
+    async with local_app(tmp_path) as app, app.session(COMPILE) as session:
         await session.ffmpeg([*TONE, "a.wav"])
         refused = session.publish("a.wav", to="a.wav", expect=rota.Media(duration_s=30))
         calls = [asyncio.ensure_future(call) for call in (refused, session.ffmpeg(ENDLESS), session.stat("a.wav"))]

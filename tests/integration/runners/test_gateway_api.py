@@ -154,6 +154,10 @@ async def test_staging_numbers_count_up(engine: Engine) -> None:
     job = await engine.create()
     path = f"/internal/v1/jobs/{job['jobId']}/staging"
     assert [(await engine.request("POST", path))[1] for _ in range(3)] == [{"n": 0}, {"n": 1}, {"n": 2}]
+    assert await engine.request("POST", f"{path}?count=400") == (200, {"n": 3, "count": 400})
+    for count in ("0", "10001", "-1", "many"):
+        assert (await engine.request("POST", f"{path}?count={count}"))[1]["code"] == "invalid_count"
+    assert await engine.request("POST", path) == (200, {"n": 403})
     assert (await engine.request("POST", f"/internal/v1/jobs/{uuid4()}/staging"))[0] == 404
 
 

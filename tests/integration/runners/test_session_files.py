@@ -102,6 +102,15 @@ async def test_files_are_written_and_uploaded_with_the_runner_and_gateway_of_eac
         assert head.content_type == "video/mp2t"
 
 
+async def test_more_files_than_one_op_takes_pass_a_gateway(migrated_dsn, tmp_path, monkeypatch):
+    async with app_on(migrated_dsn, tmp_path) as app, app.session(COMPILE) as session:
+        await session.write("a", "a")
+        sent = requests_of(session, monkeypatch)
+        uploads = await session.channel.upload_all(["a"] * (ops.BATCH_FILES_MAX + 1))
+        assert sent == ["staging", "publishFiles"] * 2
+        assert len({upload.n for upload in uploads}) == len(await app.objects.list("runner-")) == len(uploads)
+
+
 async def test_a_local_session_writes_lists_and_uploads(tmp_path):
     files = {"b/c/big": os.urandom(4 * MIB), "b/zero": b"\0\xff", "a.txt": b"text"}
     async with local_app(tmp_path) as app, app.session(COMPILE) as session:
