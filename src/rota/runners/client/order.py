@@ -4,8 +4,10 @@ No output is "the main one". The verdict depends on what the keys hold, and not 
 "Verifying outputs" in docs/guide/object-stores.md.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import Final
 
 from rota.errors import VerificationFailed
 from rota.interfaces.sessions import SessionRequest
@@ -14,6 +16,9 @@ from rota.runners.media.expectation import Media
 from rota.runners.media.film import Film
 from rota.runners.media.playlists.model import InvalidPlaylist
 from rota.runners.media.requested import Requested, Sources, requested_of
+
+LONE_SEGMENT: Final = "it is a segment without a playlist"
+"""The `film` of a file that has the name of a whole one, but cannot be played alone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +45,7 @@ class Order:
         # The spec of an extract session describes its input.
         self.requested = None if request.job_type == JobType.EXTRACT else requested_of(request.spec, request.mode)
         self._candidates: dict[str, Sequence[Candidate]] = {}
+        self._was_met = False
 
     def concerns(self, kind: str) -> bool:
         """Returns whether an output of this kind is compared with the spec."""
@@ -56,6 +62,28 @@ class Order:
     def record(self, key: str, candidates: Sequence[Candidate]) -> None:
         """Notes what a key holds."""
         self._candidates[key] = [candidate for candidate in candidates if self.concerns(candidate.kind)]
+
+    @contextmanager
+    def unless_failing(self, keys: Iterable[str]) -> Iterator[None]:
+        """Undoes what is recorded for these keys if the block raises, because they then hold what they did before."""
+        before = {key: self._candidates.get(key) for key in keys}
+        try:
+            yield
+        except BaseException:
+            for key, candidates in before.items():
+                self._candidates.pop(key, None)
+                if candidates is not None:
+                    self._candidates[key] = candidates
+            raise
+
+    def assume_met(self) -> None:
+        """Notes that a step of an earlier try has published a matching output."""
+        self._was_met = True
+
+    def forget_segments(self) -> None:
+        """Notes that there is a playlist, which is judged in place of the segments."""
+        for key, candidates in self._candidates.items():
+            self._candidates[key] = [candidate for candidate in candidates if candidate.film != LONE_SEGMENT]
 
     def refusal(self, sources: Sources, candidates: Iterable[Candidate] | None = None) -> str | None:
         """Describes a candidate that differs from the spec, unless a matching one makes it a side file.
@@ -108,7 +136,9 @@ class Order:
 
     def _has_match(self, kind: str, sources: Sources) -> bool:
         """Returns whether a candidate of this kind matches the spec. A video also stands for its sound."""
-        return self.requested is not None and any(
+        if self.requested is None or self._was_met:
+            return self._was_met
+        return any(
             candidate.kind in (kind, "video")
             and isinstance(candidate.film, Film)
             and self.requested.mismatch(candidate.film, sources) is None

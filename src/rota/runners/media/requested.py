@@ -4,6 +4,7 @@ A spec states what was ordered and priced, in round figures, so this is more tol
 difference that the film has inherited from a staged source is no fault.
 """
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -17,6 +18,8 @@ KEY_FRAME_INTERVAL_S: Final = 10.0
 ROUNDING_PIXELS: Final = 2
 OTHER_SIDE_FACTOR: Final = 4
 """Scaling that keeps the aspect ratio reaches only one requested side. The other may differ by this factor."""
+SMALL_SHARE: Final = 0.99
+"""A source with less than this share of the requested pixels need not be scaled up."""
 
 Sources = Sequence[Film | None]
 """The videos that a session has staged. None stands for one that has been deleted or replaced since."""
@@ -40,7 +43,8 @@ class Requested:
         """Describes how a film differs from the request, or returns None."""
         if film.picture is None and self.has_size and not film.is_opaque:
             return "it has no video"
-        return self.duration_mismatch(film, sources) or self._size_mismatch(film.picture, sources)
+        differences = (self.duration_mismatch(film, sources), self._size_mismatch(film.picture, sources))
+        return ", and ".join(filter(None, differences)) or None
 
     def may_inherit(self, film: Film) -> bool:
         """Returns whether a source could explain a film's difference, so that it is worth probing the sources."""
@@ -102,7 +106,7 @@ class Requested:
 
     def _is_not_enlarged(self, picture: Picture, original: Picture) -> bool:
         """Returns whether a source is smaller than requested, and the picture has its size or the next smaller one."""
-        is_small = any(found < wanted for found, wanted in self._sides(original.shown))
+        is_small = math.prod(found / wanted for found, wanted in self._sides(original.shown)) < SMALL_SHARE
         return is_small and max(original.shown) / 2 < max(picture.shown) <= max(original.shown) + ROUNDING_PIXELS
 
     def _sides(self, size: tuple[int, int]) -> list[tuple[int, float]]:

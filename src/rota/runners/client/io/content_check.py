@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 
 from rota.errors import MediaError, VerificationFailed
+from rota.runners.client.order import LONE_SEGMENT
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.media.expectation import Media
 from rota.runners.media.file_types import FILE_TYPES, SIGNATURE_BYTES, WEBM_SEGMENT
@@ -21,7 +22,7 @@ async def check_content(tools: ToolRunner | None, path: Path, expect: Media | No
         start, is_segment = await asyncio.to_thread(_start_of, path)
         if is_segment and rules.kind != "image" and expect is None:
             if rules.on_film is not None:
-                await rules.on_film("it is a segment, and no playlist lists it")
+                await rules.on_film(LONE_SEGMENT)
             return
         if not FILE_TYPES[rules.extension].matches(start):
             raise VerificationFailed(f"The output is not a {rules.extension} file.")

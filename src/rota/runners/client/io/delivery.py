@@ -1,9 +1,13 @@
-"""Stores the outputs of one `async with` block, and withdraws its films if they do not contain what was ordered."""
+"""Stores the outputs of one `async with` block, and withdraws its films if they do not contain what was ordered.
+
+A step inside the block is skipped by the job's later tries. What it has published therefore counts in their verdicts
+too, and is withdrawn only by a block that has run to its end.
+"""
 
 import asyncio
 import posixpath
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -13,14 +17,13 @@ from rota.interfaces.suspension import is_suspension
 from rota.runners.client.io.channel import SessionChannel, Upload
 from rota.runners.client.io.downloads import temporary_folder
 from rota.runners.client.io.output_set import OutputSet
-from rota.runners.client.io.provisional import Provisional
+from rota.runners.client.io.provisional import Note, Provisional
 from rota.runners.client.io.published_playlists import PublishedPlaylists
 from rota.runners.client.io.staged_sources import StagedSources
-from rota.runners.client.order import Candidate, Order, spec_error
+from rota.runners.client.order import LONE_SEGMENT, Candidate, Order, spec_error
 from rota.runners.client.output_rules import MediaRules, OutputRules, names_playlist
 from rota.runners.client.output_sets import SetRequest, set_request
 from rota.runners.media.expectation import media_of
-from rota.runners.media.film import Film
 from rota.runners.media.requested import Sources
 
 
@@ -45,42 +48,42 @@ class Delivery:
         self, channel: SessionChannel, upload: Upload, *, to: str | None, expect: object, rules: MediaRules | None
     ) -> Published:
         """Verifies an upload and stores it at its final key."""
-        key, media, store = channel.final_key(upload, to), media_of(expect), channel.objects
+        key, media, step = channel.final_key(upload, to), media_of(expect), await self._inner_step(channel)
+        note = Note(key, (upload.claimed.sha256,), step=step)
         is_playlist, is_ordered = names_playlist(upload.name, key), self._order.requested is not None
         is_checked = is_playlist and (is_ordered or media is not None)
-        add = partial(self._provisional.add, store, key, upload.claimed.sha256)
-        if is_checked and (media is None or not self._is_in_step()):
-            await channel.with_keepalive(add(is_in_step=self._is_in_step()))
-        elif is_ordered and self.rules.is_segment(upload.name) and not self._is_in_step():
-            await channel.with_keepalive(add(is_segment=True))
+        if is_checked and (step is None or media is None):
+            await channel.with_keepalive(self._provisional.add(channel.objects, note))
+        elif is_ordered and self.rules.is_segment(upload.name) and step is None:
+            await channel.with_keepalive(self._provisional.add(channel.objects, replace(note, is_segment=True)))
         if rules is not None and self._order.is_open(rules.kind, key):
             candidate = partial(Candidate, key, rules.kind, expect=media)
-            rules = replace(rules, on_film=lambda film: self._admit(channel, upload, candidate(film)))
-        published = await channel.promote(upload, to=key, expect=None if is_playlist else media, rules=rules)
-        self._stored.append(key)
+            rules = replace(rules, on_film=lambda film: self._admit(channel, candidate(film), note))
+        with self._order.unless_failing([key]):
+            published = await channel.promote(upload, to=key, expect=None if is_playlist else media, rules=rules)
         self._playlists.note(posixpath.normpath(upload.name), key)
         if is_checked:
             self._playlists.expected[key] = media
+        await channel.with_keepalive(self._note_stored(channel, [key], step))
         return published
 
-    async def _admit(self, channel: SessionChannel, upload: Upload, candidate: Candidate) -> None:
-        """Records a measured file before it is stored. Unless the spec is met, it is stored provisionally."""
-        order, key = self._order, candidate.name
-        was_met = order.is_met(())
-        order.record(key, [candidate])
+    async def _admit(self, channel: SessionChannel, candidate: Candidate, note: Note) -> None:
+        """Records a measured file before it is stored. Unless the order is met, it is stored provisionally."""
+        order = self._order
+        was_met = order.is_met(self.sources.known)
+        order.record(note.key, [candidate])
         judge = partial(order.refusal, candidates=[candidate])
-        if judge(()) is None:
+        difference = judge(self.sources.known)
+        is_final = (was_met and not order.is_met(self.sources.known)) or (
+            candidate.expect is not None and candidate.expect.duration_s is not None
+        )
+        if difference is None or (note.step is not None and candidate.film == LONE_SEGMENT):
             return
-        if not isinstance(candidate.film, Film) and self._is_in_step():
-            order.record(key, [])
+        if (is_final or note.step is not None) and (difference := await self._difference(channel, judge)) is None:
             return
-        has_duration = candidate.expect is not None and candidate.expect.duration_s is not None
-        # A retry would skip both a finished step and the verdict.
-        if not (self._is_in_step() or has_duration or (was_met and not order.is_met(()))):
-            await self._provisional.add(channel.objects, key, upload.claimed.sha256)
-        elif difference := await self._difference(channel, judge):
-            order.record(key, [])
+        if is_final:
             raise spec_error(difference)
+        await self._provisional.add(channel.objects, replace(note, difference=order.difference(candidate, ())))
 
     # Sets
 
@@ -94,9 +97,10 @@ class Delivery:
     async def promote_set(
         self, channel: SessionChannel, request: SetRequest, uploads: Sequence[Upload]
     ) -> dict[str, Published]:
-        """Verifies uploads together and stores them. If no output matches the spec yet, `finish` stores them."""
+        """Verifies uploads together and stores them. If no output matches the order yet, `finish` stores them."""
         try:
-            return await channel.with_keepalive(self._promote_set(channel, request, uploads))
+            with self._order.unless_failing([request.folder + name for name in request.paths]):
+                return await channel.with_keepalive(self._promote_set(channel, request, uploads))
         except VerificationFailed as error:
             await channel.report_rejection(str(error))
             raise
@@ -105,6 +109,7 @@ class Delivery:
         self, channel: SessionChannel, request: SetRequest, uploads: Sequence[Upload]
     ) -> dict[str, Published]:
         cleanup = channel.outputs.cleanup
+        step = await self._inner_step(channel)
         async with AsyncExitStack() as stack:
             try:
                 outputs = OutputSet(channel, request, await stack.enter_async_context(temporary_folder()))
@@ -112,19 +117,21 @@ class Delivery:
             finally:
                 discarding = cleanup.start(cleanup.discard(*(channel.staging_key(one.n) for one in uploads)))
             films = await outputs.verify(self.rules, self._order, partial(self.sources.films, channel))
-            if await self._admit_set(channel, films):
+            if (difference := await self._admit_set(channel, films)) is None:
                 await outputs.store()
                 keys = [published.key for published in outputs.published().values()]
-                self._stored += keys
                 self._playlists.forget(keys)
+                await self._note_stored(channel, keys, step)
+            elif step is not None:
+                raise spec_error(difference)  # a later try would have nothing to store
             else:
                 self._held.append((outputs, len(self._stored)))
                 self._held_folders.push_async_callback(stack.pop_all().aclose)
         await asyncio.wait([discarding])
         return outputs.published()
 
-    async def _admit_set(self, channel: SessionChannel, films: Mapping[str, Sequence[Candidate]]) -> bool:
-        """Records the films of a set, and returns whether it may be stored at once."""
+    async def _admit_set(self, channel: SessionChannel, films: Mapping[str, Sequence[Candidate]]) -> str | None:
+        """Records the films of a set. Returns their difference from the order, unless an output matches it."""
         candidates = [candidate for found in films.values() for candidate in found]
         if self._order.uneven(candidates, ()) is not None:
             sources = await self.sources.films(channel) if self._order.may_inherit(candidates) else ()
@@ -132,12 +139,12 @@ class Delivery:
                 raise spec_error(difference)
         for key, found in films.items():
             self._order.record(key, found)
-        difference = await self._difference(channel, partial(self._order.refusal, candidates=candidates))
-        if difference is not None and self._is_in_step():
-            for key in films:
-                self._order.record(key, [])
-            raise spec_error(difference)
-        return difference is None
+        return await self._difference(channel, partial(self._order.refusal, candidates=candidates))
+
+    async def _note_stored(self, channel: SessionChannel, keys: Sequence[str], step: str | None) -> None:
+        self._stored += keys
+        if step is not None and self._order.is_met(self.sources.known):
+            await self._provisional.note_match(channel.objects, step)
 
     # The verdict
 
@@ -152,7 +159,7 @@ class Delivery:
         self._is_finished = True
         try:
             if isinstance(error, Exception | None):
-                await channel.with_keepalive(self._settle(channel))
+                await channel.with_keepalive(self._settle(channel, is_complete=error is None))
         except RotaError as failure:
             if error is None:
                 if isinstance(failure, VerificationFailed):
@@ -165,27 +172,39 @@ class Delivery:
                 # A handler that has been stopped must not wait.
                 channel.outputs.cleanup.start(self._abandon(channel, withdraws=withdraws))
 
-    async def _settle(self, channel: SessionChannel) -> None:
+    async def _settle(self, channel: SessionChannel, *, is_complete: bool) -> None:
         store = channel.objects
-        earlier = dict(await self._provisional.earlier(store))
         try:
-            for key, note in earlier.items():
-                if note.is_in_step and key not in self._stored:
-                    if note.refusal is not None:
-                        raise VerificationFailed(note.refusal)
-                    self._playlists.expected[key] = None
-            if difference := await self._difference(channel, self._order.refusal, is_complete=True):
+            await self._count_skipped_steps(channel)
+            await self._check_playlists(channel)
+            if difference := await self._with_sources(channel, self._order.refusal):
                 raise spec_error(difference)
         except RotaError as error:
-            await self._withdraw(channel, str(error) if isinstance(error, VerificationFailed) else None)
+            is_verdict = is_complete and isinstance(error, VerificationFailed)
+            await self._withdraw(channel, str(error) if is_verdict else None)
             raise
-        is_met = self._order.is_met(self.sources.known)
-        await self._provisional.keep(store, {*self._stored, *self._playlists.expected, *(earlier if is_met else ())})
+        # What an earlier try has left is a side file if the order is met, and a short film if not.
+        kept = None if self._order.is_met(self.sources.known) else {*self._stored, *self._playlists.expected}
+        await self._provisional.keep(store, kept, with_steps=is_complete)
         await self._withdraw(channel, None)
         for outputs, stored_before in self._held:
             await outputs.store(superseded=set(self._stored[stored_before:]))
         self._held.clear()
         await self._held_folders.aclose()
+
+    async def _count_skipped_steps(self, channel: SessionChannel) -> None:
+        """Adds the outputs of the steps that earlier tries have finished."""
+        for key, note in (await self._provisional.earlier(channel.objects)).items():
+            if note.step is None or key in self._stored:
+                continue
+            if note.refusal is not None:
+                raise VerificationFailed(f"{note.refusal} A finished step published it, so retry with --restart.")
+            if note.is_match:
+                self._order.assume_met()
+            elif note.difference is not None:
+                self._order.record(key, [Candidate(key, "video", note.difference)])
+            else:
+                self._playlists.expected[key] = None
 
     async def _abandon(self, channel: SessionChannel, *, withdraws: bool) -> None:
         """Ends a block that has reached no verdict."""
@@ -193,26 +212,36 @@ class Delivery:
         if withdraws and (self._playlists.expected or self._order.refusal(self.sources.known)):
             await self._withdraw(channel, None)
         elif withdraws:
-            await self._provisional.keep(channel.objects, self._stored)
+            await self._provisional.keep(channel.objects, self._stored, with_steps=False)
 
     async def _withdraw(self, channel: SessionChannel, refusal: str | None) -> None:
         await self._provisional.withdraw(channel.objects, refusal, with_segments=bool(self._playlists.expected))
 
-    async def _difference(
-        self, channel: SessionChannel, judge: Callable[[Sources], str | None], *, is_complete: bool = False
-    ) -> str | None:
-        """Calls `judge`, and again with the evidence that costs downloads for as long as it finds a difference."""
-        if is_complete or judge(()) is not None:
-            try:
-                sources = partial(self.sources.films, channel)
-                for key, found in (await self._playlists.check(channel, self._order.requested, sources)).items():
-                    self._order.record(key, found)
-            except VerificationFailed:
-                if is_complete:  # otherwise the segments may still follow
-                    raise
-        difference = judge(())
+    async def _difference(self, channel: SessionChannel, judge: Callable[[Sources], str | None]) -> str | None:
+        """Calls `judge` before the end of the block. The evidence that costs downloads is only a last resort."""
+        if judge(self.sources.known) is None:
+            return None
+        if any(note.is_match for note in (await self._provisional.earlier(channel.objects)).values()):
+            self._order.assume_met()
+        with suppress(VerificationFailed):  # the segments may still follow
+            await self._check_playlists(channel)
+        return await self._with_sources(channel, judge)
+
+    async def _with_sources(self, channel: SessionChannel, judge: Callable[[Sources], str | None]) -> str | None:
+        difference = judge(self.sources.known)
         return judge(await self.sources.films(channel)) if difference and self._order.may_inherit() else difference
 
-    def _is_in_step(self) -> bool:
-        """Returns whether the caller is in a step that has begun inside the block."""
-        return self._step_key() != self._own_step
+    async def _check_playlists(self, channel: SessionChannel) -> None:
+        if self._playlists.expected:
+            self._order.forget_segments()
+            sources = partial(self.sources.films, channel)
+            for key, found in (await self._playlists.check(channel, self._order.requested, sources)).items():
+                self._order.record(key, found)
+
+    async def _inner_step(self, channel: SessionChannel) -> str | None:
+        """Returns the key of the publishing caller's step, if that has begun inside a block that has an order."""
+        step = self._step_key()
+        if step is None or step == self._own_step or self._order.requested is None:
+            return None
+        await channel.with_keepalive(self._provisional.begin_step(channel.objects, step))
+        return step

@@ -116,13 +116,14 @@ class PlaylistCheck:
 
     async def _pieces(self, file: LocalFile, rendition: Rendition) -> list[tuple[Piece, ...]] | None:
         """Returns the local files of each part of a rendition, or None if some are on another server."""
-        files: dict[str, LocalFile | None] = {segment.uri: None for part in rendition.parts for segment in part}
+        segments = [segment for part in rendition.parts for segment in part]
+        files: dict[str, LocalFile | None] = {segment.uri: None for segment in segments}
 
         async def find(uri: str) -> None:
             files[uri] = await self._find(file.name, uri)
-            self.found_segments += files[uri] is not None
 
         await for_each(list(files), find)
+        self.found_segments += sum(files[one.uri] is not None for one in segments if not one.is_header)
 
         def piece_of(segment: Segment) -> Piece | None:
             if (found := files[segment.uri]) is None:

@@ -9,10 +9,11 @@ import asyncio
 import contextlib
 import hashlib
 from collections.abc import Collection
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 import msgspec
-from msgspec import Struct
 
 from rota.errors import ObjectError, ObjectNotFound, RotaError
 from rota.interfaces.sessions import SessionRequest
@@ -23,11 +24,14 @@ from rota.objects.store import ObjectStore
 from rota.runners.journal.io.objects import JSON, for_each, read_small
 
 _NOTE: Final = ".json"
+_MATCH: Final = ""
+"""The key of the note that a step has met the order."""
 
 log = get_logger("rota.engine")
 
 
-class Note(Struct, frozen=True, rename="camel"):
+@dataclass(frozen=True, slots=True)
+class Note:
     """An output that may have to be withdrawn.
 
     Attributes:
@@ -35,16 +39,20 @@ class Note(Struct, frozen=True, rename="camel"):
         digests: What was stored there provisionally. If the key holds anything else, it is left alone.
         has_backup: Whether it has replaced an object.
         is_segment: Whether it is a segment. Without its playlist it cannot be played, so its note is not stored.
-        is_in_step: Whether a step has recorded it as published, so that a later try does not publish it again.
-        refusal: Why such an output was withdrawn.
+        step: The key of the step inside the block that has published it, and that a later try skips.
+        difference: How it differs from the order. A playlist has none, because it is judged later.
+        refusal: Why the output of a step was withdrawn.
+        is_match: Whether this note only says that a step has met the order.
     """
 
     key: str
     digests: tuple[str, ...]
-    has_backup: bool
+    has_backup: bool = False
     is_segment: bool = False
-    is_in_step: bool = False
+    step: str | None = None
+    difference: str | None = None
     refusal: str | None = None
+    is_match: bool = False
 
 
 class Provisional:
@@ -72,29 +80,45 @@ class Provisional:
                             self._earlier[note.key] = note
             return self._earlier
 
-    async def add(
-        self, store: ObjectStore, key: str, sha256: str, *, is_segment: bool = False, is_in_step: bool = False
-    ) -> None:
+    async def add(self, store: ObjectStore, note: Note) -> None:
         """Prepares for withdrawing an output. Call this before it is stored."""
+        key = note.key
         before = self._notes.get(key) or (await self.earlier(store)).get(key)
         if before is not None and await _holds(store, before):
-            note = Note(key, (*before.digests, sha256), before.has_backup, is_segment, is_in_step)
-        else:
-            note = Note(key, (sha256,), await previous(store, key) is not None, is_segment, is_in_step)
-            if note.has_backup:
-                await store.copy(key, self._backup(key))
+            note = replace(note, digests=(*before.digests, *note.digests), has_backup=before.has_backup)
+        elif await previous(store, key) is not None:
+            await store.copy(key, self._backup(key))
+            note = replace(note, has_backup=True)
         self._notes[key] = note
-        if not is_segment:
+        if not note.is_segment:
             await self._save(store, note)
 
-    async def keep(self, store: ObjectStore, keys: Collection[str] | None = None) -> None:
-        """Makes the outputs at these keys final. By default, these are all that this block has added."""
+    async def note_match(self, store: ObjectStore, step: str) -> None:
+        """Tells later tries that a step has met the order."""
+        if _MATCH not in self._notes and _MATCH not in await self.earlier(store):
+            self._notes[_MATCH] = Note(_MATCH, (), step=step, is_match=True)
+            await self._save(store, self._notes[_MATCH])
+
+    async def begin_step(self, store: ObjectStore, step: str) -> None:
+        """Drops the verdicts on a step's earlier outputs. It publishes again, for example after `--restart`."""
+        earlier = await self.earlier(store)
+        stale = [key for key, note in earlier.items() if note.step == step and (note.is_match or note.refusal)]
+        await self.keep(store, stale, with_steps=True)
+
+    async def keep(self, store: ObjectStore, keys: Collection[str] | None, *, with_steps: bool) -> None:
+        """Makes outputs final.
+
+        Args:
+            store: The object store.
+            keys: Their keys, or None for all.
+            with_steps: Whether the block has run to its end. Otherwise later tries need the notes of its steps.
+        """
         notes = {**(self._earlier or {}), **self._notes}
-        kept = [notes[key] for key in (list(self._notes) if keys is None else keys) if key in notes]
+        kept = [notes[key] for key in notes.keys() & (notes if keys is None else keys)]
         for note in kept:
             self._notes.pop(note.key, None)
             (self._earlier or {}).pop(note.key, None)
-        await for_each(kept, lambda note: self._forget(store, note))
+        await for_each((note for note in kept if with_steps or note.step is None), partial(self._forget, store))
 
     async def withdraw(self, store: ObjectStore, refusal: str | None, *, with_segments: bool) -> None:
         """Restores what the remaining outputs have replaced.
@@ -107,13 +131,13 @@ class Provisional:
         notes, self._notes, self._earlier = {**(self._earlier or {}), **self._notes}, {}, {}
 
         async def withdraw(note: Note) -> None:
-            if note.is_in_step and refusal is None:
+            if note.is_match or (note.step is not None and refusal is None):
                 return
             try:
                 if (with_segments or not note.is_segment) and await _holds(store, note):
                     await self._restore(store, note)
-                if note.is_in_step:
-                    await self._save(store, msgspec.structs.replace(note, refusal=refusal))
+                if note.step is not None:
+                    await self._save(store, replace(note, refusal=refusal))
                     return
             except ObjectError as error:
                 log.warning("refused output was not withdrawn", output=note.key, error=str(error))

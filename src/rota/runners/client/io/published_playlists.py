@@ -50,8 +50,6 @@ class PublishedPlaylists:
         Raises:
             VerificationFailed: A playlist does not agree with its segments or with its expectation.
         """
-        if not self.expected:
-            return {}
         async with temporary_folder() as folder:
             fetched: dict[str, LocalFile | None] = {}
             fetch = partial(_fetch, channel, folder, fetched)

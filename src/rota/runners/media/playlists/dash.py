@@ -73,7 +73,8 @@ def _rendition_of(levels: Sequence[Element], period_s: float | None, limit: int)
         segments, stated_s = _from_template(templates, attributes, period_s, limit)
     elif lists:
         headers = [_listed(one, "sourceURL", "range") for found in lists for one in found.findall("{*}Initialization")]
-        segments = [*headers[-1:], *(_listed(one, "media", "mediaRange") for one in lists[-1].findall("{*}SegmentURL"))]
+        segments = [replace(header, is_header=True) for header in headers[-1:]]
+        segments += (_listed(one, "media", "mediaRange") for one in lists[-1].findall("{*}SegmentURL"))
     else:
         segments = [Segment("")]
     part = tuple(replace(segment, uri=_joined(base, segment.uri)) for segment in segments)
@@ -90,7 +91,7 @@ def _from_template(
     def uri(pattern: str, **more: int) -> str:
         return _FIELD.sub(lambda found: str({**fields, **more}[found[1]]).zfill(int(found[2] or 0)), pattern)
 
-    segments = [Segment(uri(template["initialization"]))] if "initialization" in template else []
+    segments = [Segment(uri(template["initialization"]), is_header=True)] if "initialization" in template else []
     if entries := [entry for found in templates for entry in found.findall("{*}SegmentTimeline/{*}S")]:
         times = list(islice(_timeline(entries, (period_s or 0) * scale), limit + 1))
         segments += (Segment(uri(template["media"], Number=first + n, Time=at)) for n, (at, _) in enumerate(times))

@@ -67,7 +67,7 @@ class _Reader:
                 self._span = _span_of(value, self._offset)
             case "#EXT-X-MAP":
                 span = _span_of(attributes["BYTERANGE"], 0) if "BYTERANGE" in attributes else None
-                header = Segment(attributes["URI"], span)
+                header = Segment(attributes["URI"], span, is_header=True)
                 self._starts_part |= header != self._header
                 self._header = header
             case "#EXT-X-DISCONTINUITY":

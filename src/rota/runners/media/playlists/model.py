@@ -25,11 +25,13 @@ class Segment:
         uri: As the playlist gives it.
         span: The first byte and the number of bytes, or None for the whole file.
         is_optional: Whether the playlist leaves open if the segment exists.
+        is_header: Whether it is an initialization segment, which holds no packets.
     """
 
     uri: str
     span: tuple[int, int] | None = None
     is_optional: bool = False
+    is_header: bool = False
 
 
 @dataclass(frozen=True, slots=True)
