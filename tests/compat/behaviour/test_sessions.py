@@ -175,7 +175,8 @@ def test_a_restart_is_judged_by_what_its_own_steps_publish(site):
                 raise ConnectionError
     """
     site.write(FILMS + source)
-    [(job,)] = site.sql("SELECT rota.enqueue('restarted', max_tries => 1)::text")
+    site.sql("SELECT rota.enqueue('restarted', max_tries => 1)")
+    [(job,)] = site.sql("SELECT id::text FROM rota.jobs")
     site.worker("--alone", **local_environ(site.folder))
     states = [site.outcomes()[0][0]]
     for _ in range(2):
