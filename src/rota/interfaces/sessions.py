@@ -127,7 +127,7 @@ class SessionRequest:
         log_wait: Logs for the calling job why no runner takes the session.
         prefix: See `SessionOptions`.
         spot_checks: See `SessionOptions`.
-        step_key: Returns the key of the durable step that the caller is in, if any.
+        step_name: Returns the name of the durable step that the caller is in, if any.
         journal_commands: See `WorkspaceOptions`.
     """
 
@@ -155,7 +155,7 @@ class SessionRequest:
     log_wait: Callable[[str], None] | None = None
     prefix: str | None = None
     spot_checks: int = 0
-    step_key: Callable[[], str | None] = _no_op
+    step_name: Callable[[], str | None] = _no_op
     journal_commands: bool = True
 
 

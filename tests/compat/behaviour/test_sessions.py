@@ -166,10 +166,12 @@ def test_a_later_try_withdraws_a_short_film_and_does_not_skip_its_verdict(site):
 @as_on()
 def test_a_restart_is_judged_by_what_its_own_steps_publish(site):
     source = r"""
+    runs = []
+
     @app.job
     async def restarted(ctx):
         async with ctx.session("video.compile", spec=SPEC) as session:
-            run = ctx.job.lease.epoch
+            runs.append(run := len(runs) + 1)
             await ctx.step("film", film, session, f"{run}.mp4", 1 if run == 2 else 4)
             if run == 1:
                 raise ConnectionError

@@ -33,7 +33,7 @@ class Delivery:
     def __init__(self, request: SessionRequest) -> None:
         self.rules = OutputRules(request)
         self.sources = StagedSources()
-        self._step_key, self._own_step = request.step_key, request.step_key()
+        self._step_name, self._own_step = request.step_name, request.step_name()
         self._order = Order(request)
         self._provisional = Provisional(request)
         self._playlists = PublishedPlaylists()
@@ -239,8 +239,8 @@ class Delivery:
                 self._order.record(key, found)
 
     async def _inner_step(self, channel: SessionChannel) -> str | None:
-        """Returns the key of the publishing caller's step, if that has begun inside a block that has an order."""
-        step = self._step_key()
+        """Returns the name of the publishing caller's step, if that has begun inside a block that has an order."""
+        step = self._step_name()
         if step is None or step == self._own_step or self._order.requested is None:
             return None
         await channel.with_keepalive(self._provisional.begin_step(channel.objects, step))

@@ -39,7 +39,7 @@ class Note:
         digests: What was stored there provisionally. If the key holds anything else, it is left alone.
         has_backup: Whether it has replaced an object.
         is_segment: Whether it is a segment. Without its playlist it cannot be played, so its note is not stored.
-        step: The key of the step inside the block that has published it, and that a later try skips.
+        step: The name of the step inside the block that has published it, and that a later try skips.
         difference: How it differs from the order. A playlist has none, because it is judged later.
         refusal: Why the output of a step was withdrawn.
         is_match: Whether this note only says that a step has met the order.
@@ -59,7 +59,7 @@ class Provisional:
     """The revocable outputs of one block, and of the same block in the job's earlier tries."""
 
     def __init__(self, request: SessionRequest) -> None:
-        block = (request.execution_id, request.work, request.step_key(), request.purpose)
+        block = (request.execution_id, request.step_name(), request.purpose)
         self._folder = f"{VERIFYING}/provisional/{_digest(repr(block))}/"
         self._notes: dict[str, Note] = {}
         self._earlier: dict[str, Note] | None = None

@@ -65,7 +65,7 @@ def _rendition_of(levels: Sequence[Element], period_s: float | None, limit: int)
     for level in levels:
         base = _joined(base, (level.findtext("{*}BaseURL") or "").strip())
     attributes = {name: value for level in levels[2:] for name, value in level.items()}
-    is_film = attributes.get("contentType", attributes.get("mimeType", "video"))[:5] in ("video", "audio")
+    is_film = _type_of(attributes) in ("video", "audio")
     templates = [found for level in levels if (found := level.find("{*}SegmentTemplate")) is not None]
     lists = [found for level in levels if (found := level.find("{*}SegmentList")) is not None]
     stated_s = None
@@ -96,12 +96,15 @@ def _from_template(
         times = list(islice(_timeline(entries, (period_s or 0) * scale), limit + 1))
         segments += (Segment(uri(template["media"], Number=first + n, Time=at)) for n, (at, _) in enumerate(times))
         return segments, sum(length for _, length in times) / scale
-    # The duration of the whole is rounded, and the sound may end a little before the picture.
     count = min(math.ceil((period_s or 0) * scale / int(template["duration"])), limit + 1)
-    segments += (
-        Segment(uri(template["media"], Number=first + n), is_optional=0 < n == count - 1) for n in range(count)
-    )
+    # The duration of the whole is rounded, and the sound may end before the picture.
+    needed = 1 if _type_of(representation) == "audio" else max(1, count - 1)
+    segments += (Segment(uri(template["media"], Number=first + n), is_optional=n >= needed) for n in range(count))
     return segments, None
+
+
+def _type_of(representation: Mapping[str, str]) -> str:
+    return representation.get("contentType", representation.get("mimeType", "video")).partition("/")[0]
 
 
 def _timeline(entries: Sequence[Element], period: float) -> Iterator[tuple[int, int]]:

@@ -532,7 +532,7 @@ class Context(StepCalls):
             defaults["deadline"] = datetime.now(UTC) + timedelta(seconds=host.timeout.left_s)
         if not hasattr(self, "_command_log"):  # Not in `__init__`, which runs for every job.
             self._command_log = CommandLog(host.store_log)
-        defaults["step_key"] = lambda: host.steps.current.key if host.steps and host.steps.current else None
+        defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None
         defaults["log_output"] = self._command_log.add
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
         return session_request(
