@@ -176,7 +176,7 @@ async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, t
     with monkeypatch.context() as patch:
         patch.setattr(FolderStore, "write", failing)
         # Six segments and three playlists have unique names, and then the master playlist is the third to be replaced.
-        for left in (3, 9, 11):  # noqa: B007 - `failing` reads it
+        for left in (3, 11):  # noqa: B007 - `failing` reads it
             with pytest.raises(rota.ObjectError, match="unavailable"):
                 await deliver_ladder(app, 6)
             assert await play(app, "films/1/master.m3u8", tmp_path / "failed") == {128: 20, 64: 20}

@@ -18,6 +18,9 @@ from rota.runners.media.playlists.model import (
     is_absolute,
 )
 
+URI_CHARACTERS_MAX: Final = 1024
+"""As for a key. A template or a base URL is repeated for each segment, so a longer one could fill the memory."""
+
 _DURATION: Final = re.compile(r"P(?:0+Y)?(?:0+M)?(?:(\d+)D)?(?:T(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?)?")
 _FIELD: Final = re.compile(r"\$(\w*)(?:%0(\d{1,2})d)?\$")
 _URI: Final = re.compile(r"""(\s(?:media|initialization|sourceURL)=["']|<BaseURL(?:\s[^<>]*)?>\s*)([^"'<\n]+)""")
@@ -89,7 +92,8 @@ def _from_template(
     fields = {"": "$", "RepresentationID": representation.get("id", ""), "Bandwidth": representation.get("bandwidth")}
 
     def uri(pattern: str, **more: int) -> str:
-        return _FIELD.sub(lambda found: str({**fields, **more}[found[1]]).zfill(int(found[2] or 0)), pattern)
+        values = {**fields, **more}
+        return _bounded(_FIELD.sub(lambda found: str(values[found[1]]).zfill(int(found[2] or 0)), _bounded(pattern)))
 
     segments = [Segment(uri(template["initialization"]), is_header=True)] if "initialization" in template else []
     if entries := [entry for found in templates for entry in found.findall("{*}SegmentTimeline/{*}S")]:
@@ -125,7 +129,15 @@ def _listed(element: Element, uri_name: str, range_name: str) -> Segment:
 
 
 def _joined(base: str, uri: str) -> str:
-    return uri if is_absolute(uri) else base[: base.rfind("/") + 1] + uri if uri else base
+    if not uri or is_absolute(uri):
+        return uri or base
+    return _bounded(base[: base.rfind("/") + 1] + uri)
+
+
+def _bounded(uri: str) -> str:
+    if len(uri) > URI_CHARACTERS_MAX:
+        raise InvalidPlaylist(f"has a URI of more than {URI_CHARACTERS_MAX:,} characters")
+    return uri
 
 
 def _seconds(text: str | None) -> float | None:

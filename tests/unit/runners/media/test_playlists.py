@@ -1,0 +1,82 @@
+"""Reading playlists of HLS and DASH, and renaming the files that they refer to."""
+
+import pytest
+
+from rota.runners.client.output_sets import version_of, versioned, versions_in
+from rota.runners.media.playlists.formats import read_playlist
+from rota.runners.media.playlists.model import InvalidPlaylist
+
+HLS = """#EXTM3U
+#EXT-X-KEY:METHOD=AES-128,URI="https://keys.invalid/a.key",IV=0x1
+#EXT-X-MAP:URI="init.mp4",BYTERANGE="700@0"
+#EXTINF:2.5,a title
+#EXT-X-BYTERANGE:100@700
+parts/my film.m4s
+#EXTINF:1.5,
+#EXT-X-BYTERANGE:50
+parts/my%20film.m4s?v=1/2
+#EXT-X-DISCONTINUITY
+#EXTINF:1,
+https://ads.invalid/spot.m4s
+#EXT-X-ENDLIST
+"""
+MPD = """<?xml version="1.0"?>
+<MPD xmlns="urn:mpeg:dash:schema:mpd:2011" mediaPresentationDuration="PT0H1M0.5S"><BaseURL>v/</BaseURL><Period>
+<AdaptationSet contentType="video">
+<SegmentTemplate timescale="10" initialization="$RepresentationID$/i.mp4" media="$RepresentationID$/$Time$-$Number%02d$">
+<SegmentTimeline><S t="5" d="200" r="{repeats}"/><S d="5"/></SegmentTimeline></SegmentTemplate>
+<Representation id="hd"/></AdaptationSet></Period></MPD>
+"""
+NAMES = {"a/init.mp4", "a/parts/my film.m4s", "a/a.key"}
+
+
+@pytest.mark.parametrize("saved", [HLS, "\ufeff" + HLS.replace("\n", "\r\n"), HLS.replace("\n", " \n\n").rstrip()])
+def test_an_hls_playlist_is_read_and_renamed_as_editors_save_it(saved):
+    [rendition] = read_playlist(saved.encode()).renditions
+    spans = [[segment.span for segment in part] for part in rendition.parts]
+    assert spans == [[(0, 700), (700, 100), (800, 50)], [(0, 700), None]]
+    assert (rendition.stated_s, rendition.is_opaque) == (5, True)
+
+    rewritten, listed = versioned("a/index.m3u8", saved.encode(), NAMES, "v-")
+    playlist = read_playlist(rewritten)
+    assert listed == NAMES - {"a/a.key"} and playlist.extras == ("https://keys.invalid/a.key",)
+    assert playlist.uris() == [
+        "v-init.mp4", "parts/v-my film.m4s", "parts/v-my%20film.m4s?v=1/2", "v-init.mp4", "https://ads.invalid/spot.m4s",
+    ]  # fmt: skip
+
+
+def test_an_mpd_is_expanded_and_renamed():
+    content = MPD.format(repeats=2).encode()
+    playlist = read_playlist(content)
+    assert playlist.uris() == ["v/hd/i.mp4", "v/hd/5-01", "v/hd/205-02", "v/hd/405-03", "v/hd/605-04"]
+    assert (playlist.ends_at_s, playlist.renditions[0].stated_s) == (60.5, 60.5)
+    rewritten, listed = versioned("a.mpd", content, playlist.uris(), "v-")
+    assert listed == set(playlist.uris()) and read_playlist(rewritten).uris()[:2] == ["v/hd/v-i.mp4", "v/hd/v-5-01"]
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("", "does not start with"),
+        ("#EXTM3U\n#EXT-X-ENDLIST", "lists no segments"),
+        ("#EXTM3U\n#EXTINF:nan,\na.ts", "invalid line '#EXTINF:nan,'"),
+        ("#EXTM3U\n#EXT-X-BYTERANGE:-1@0\na.ts", "invalid line"),
+        ("#EXTM3U\n#EXT-X-MAP:\na.ts", "invalid line"),
+        ("#EXTM3U\n" + "a\n" * 200_001, "more than 200,000 segments"),
+        ("<MPD", "not a valid MPD"),
+        ('<!DOCTYPE a [<!ENTITY b "c">]><MPD/>', "document type"),
+        (MPD.format(repeats=10**15), "more than 200,000 segments"),
+        (MPD.format(repeats="x"), "not a valid MPD"),
+        (MPD.format(repeats=1).replace('"10"', '"0"'), "not a valid MPD"),
+        (MPD.format(repeats=1).replace("$Time$", "$Time$" * 1000), "URI"),
+    ],
+    ids=range(12),
+)
+def test_a_malformed_or_oversized_playlist_is_refused_with_its_cause(text, reason):
+    with pytest.raises(InvalidPlaylist, match=reason):
+        read_playlist(text.encode())
+
+
+def test_only_the_versions_of_the_same_folder_are_recognized():
+    ours, theirs = version_of("films/1/", "0" * 12), version_of("films/1/720p/", "1" * 12)
+    assert versions_in(f"#EXTM3U\n720p/{ours}a.m3u8\n{theirs}b.ts".encode(), "films/1/") == {ours}
