@@ -63,6 +63,8 @@ def test_an_mpd_is_expanded_and_renamed():
         ("#EXTM3U\n#EXT-X-BYTERANGE:-1@0\na.ts", "invalid line"),
         ("#EXTM3U\n#EXT-X-MAP:\na.ts", "invalid line"),
         ("#EXTM3U\n" + "a\n" * 200_001, "more than 200,000 segments"),
+        ("#EXTM3U\n" + "".join(f"#EXT-X-STREAM-INF:\n{n}\n" for n in range(257)), "more than 256 renditions"),
+        (MPD.format(repeats=1).replace("<Representation", "<Representation/>" * 256 + "<Representation"), "256 rend"),
         ("<MPD", "not a valid MPD"),
         ('<!DOCTYPE a [<!ENTITY b "c">]><MPD/>', "document type"),
         (MPD.format(repeats=10**15), "more than 200,000 segments"),
@@ -70,7 +72,7 @@ def test_an_mpd_is_expanded_and_renamed():
         (MPD.format(repeats=1).replace('"10"', '"0"'), "not a valid MPD"),
         (MPD.format(repeats=1).replace("$Time$", "$Time$" * 1000), "URI"),
     ],
-    ids=range(12),
+    ids=range(14),
 )
 def test_a_malformed_or_oversized_playlist_is_refused_with_its_cause(text, reason):
     with pytest.raises(InvalidPlaylist, match=reason):

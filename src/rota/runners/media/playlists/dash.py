@@ -10,6 +10,7 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from rota.runners.media.playlists.model import (
+    RENDITIONS_MAX,
     SEGMENTS_MAX,
     InvalidPlaylist,
     Playlist,
@@ -47,6 +48,8 @@ def renamed(text: str, rename: Callable[[str], str]) -> str:
 def _playlist_of(root: Element) -> Playlist:
     total_s = _seconds(root.get("mediaPresentationDuration"))
     periods = root.findall("{*}Period")
+    if len(root.findall(".//{*}Representation")) > RENDITIONS_MAX:
+        raise InvalidPlaylist(f"has more than {RENDITIONS_MAX} renditions")
     renditions, left = [], SEGMENTS_MAX
     for period in periods:
         period_s = _seconds(period.get("duration")) or total_s
@@ -89,7 +92,8 @@ def _from_template(
 ) -> tuple[list[Segment], float | None]:
     template = {name: value for found in templates for name, value in found.items()}
     scale, first = int(template.get("timescale", 1)), int(template.get("startNumber", 1))
-    fields = {"": "$", "RepresentationID": representation.get("id", ""), "Bandwidth": representation.get("bandwidth")}
+    name, bandwidth = (_bounded(representation.get(attribute, "")) for attribute in ("id", "bandwidth"))
+    fields = {"": "$", "RepresentationID": name, "Bandwidth": bandwidth}
 
     def uri(pattern: str, **more: int) -> str:
         values = {**fields, **more}

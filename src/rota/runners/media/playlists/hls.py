@@ -6,7 +6,14 @@ from collections.abc import Callable
 from typing import Final
 
 from rota.runners.media.file_types import extension_of
-from rota.runners.media.playlists.model import SEGMENTS_MAX, InvalidPlaylist, Playlist, Rendition, Segment
+from rota.runners.media.playlists.model import (
+    RENDITIONS_MAX,
+    SEGMENTS_MAX,
+    InvalidPlaylist,
+    Playlist,
+    Rendition,
+    Segment,
+)
 
 _ATTRIBUTE: Final = re.compile(r'[:,] *([A-Z0-9-]+)=(?:"([^"]*)"|([^,]*))')
 _URI: Final = re.compile(r'^(?![#\ufeff]).*\S|(?<=[:,]URI=")[^"\n]+', re.MULTILINE)
@@ -29,7 +36,9 @@ def read(text: str) -> Playlist:
             raise InvalidPlaylist(f"has the invalid line {line[:60]!r}") from None
         if reader.count > SEGMENTS_MAX:
             raise InvalidPlaylist(f"has more than {SEGMENTS_MAX:,} segments")
-    return reader.playlist()
+    if len((playlist := reader.playlist()).playlists) > RENDITIONS_MAX:
+        raise InvalidPlaylist(f"has more than {RENDITIONS_MAX} renditions")
+    return playlist
 
 
 def renamed(text: str, rename: Callable[[str], str]) -> str:

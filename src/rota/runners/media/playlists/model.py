@@ -9,6 +9,7 @@ from urllib.parse import unquote
 PLAYLIST_BYTES_MAX: Final = 16 * 1024 * 1024
 SEGMENTS_MAX: Final = 200_000
 """The limit for one playlist. A day in segments of two seconds has 43,200 for each rendition."""
+RENDITIONS_MAX: Final = 256
 
 _ABSOLUTE: Final = re.compile(r"/|[A-Za-z][\w+.-]*://|data:")
 
