@@ -24,7 +24,7 @@ MPD = """<?xml version="1.0"?>
 <MPD xmlns="urn:mpeg:dash:schema:mpd:2011" mediaPresentationDuration="PT0H1M0.5S"><BaseURL>v/</BaseURL><Period>
 <AdaptationSet contentType="video">
 <SegmentTemplate timescale="10" initialization="$RepresentationID$/i.mp4"
-  media="$RepresentationID$/$Time$-$Number%02d$">
+ media="$RepresentationID$/$Time$-$Number%02d$">
 <SegmentTimeline><S t="5" d="200" r="{repeats}"/><S d="5"/></SegmentTimeline></SegmentTemplate>
 <Representation id="hd"/></AdaptationSet></Period></MPD>
 """
