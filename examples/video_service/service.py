@@ -31,7 +31,7 @@ async def transcode(upload: str) -> Video:
 
 
 async def inspect(upload: str) -> Source:
-    """Probes the upload on a runner, so that no worker opens a stranger's file."""
+    """Probes the upload on a runner."""
     async with rota.current().session("video.analyze.extract") as session:
         await session.stage("upload", source=upload)
         return await probe(session, "upload")

@@ -168,3 +168,10 @@ async def test_publishes_that_run_at_once_get_one_verdict(app):
     assert await keys_of(app) == []
     await deliver(1, SECONDS, 2)
     assert await keys_of(app) == ["1.mp4", "2.mp4", "8.mp4"]
+
+
+async def test_of_concurrent_publishes_to_one_key_the_last_call_is_stored(app):
+    async with session_of(app) as session:
+        await encode(session, f"{picture()} {FAST} film.mp4 {FAST} -t 1 short.mp4")
+        *_, last = await asyncio.gather(*(session.publish(name, to="a.mp4") for name in ("short.mp4", "film.mp4")))
+    assert (await app.objects.stat("a.mp4")).size_bytes == last.bytes

@@ -6,6 +6,7 @@ too, and is withdrawn only by a block that has run to its end.
 
 import asyncio
 import posixpath
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
@@ -23,7 +24,7 @@ from rota.runners.client.io.staged_sources import StagedSources
 from rota.runners.client.order import LONE_SEGMENT, Candidate, Order, spec_error
 from rota.runners.client.output_rules import MediaRules, OutputRules, names_playlist
 from rota.runners.client.output_sets import SetRequest, set_request
-from rota.runners.media.expectation import media_of
+from rota.runners.media.expectation import Media, media_of
 from rota.runners.media.requested import Sources
 
 
@@ -37,6 +38,7 @@ class Delivery:
         self._order = Order(request)
         self._provisional = Provisional(request)
         self._playlists = PublishedPlaylists()
+        self._key_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._stored: list[str] = []
         self._held: list[tuple[OutputSet, int]] = []
         self._held_folders = AsyncExitStack()
@@ -48,7 +50,15 @@ class Delivery:
         self, channel: SessionChannel, upload: Upload, *, to: str | None, expect: object, rules: MediaRules | None
     ) -> Published:
         """Verifies an upload and stores it at its final key."""
-        key, media, step = channel.final_key(upload, to), media_of(expect), await self._inner_step(channel)
+        key = channel.final_key(upload, to)
+        # The output that is recorded last for a key must be the one that is stored last.
+        async with self._key_locks[key]:
+            return await self._promote(channel, upload, key, media_of(expect), rules)
+
+    async def _promote(
+        self, channel: SessionChannel, upload: Upload, key: str, media: Media | None, rules: MediaRules | None
+    ) -> Published:
+        step = await self._inner_step(channel)
         note = Note(key, (upload.claimed.sha256,), step=step)
         is_playlist, is_ordered = names_playlist(upload.name, key), self._order.requested is not None
         is_checked = is_playlist and (is_ordered or media is not None)
