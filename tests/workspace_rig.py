@@ -7,7 +7,9 @@ import asyncio
 import contextlib
 import hashlib
 import itertools
+import os
 import shutil
+import stat
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from uuid import uuid4
@@ -123,6 +125,29 @@ def write_files(folder, files):
     for name, content in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_bytes(content)
+
+
+def shell(script, *, hangs=False):
+    """Returns a `Rig.command` that runs a script."""
+
+    async def command(folder, _):
+        status = await (await asyncio.create_subprocess_exec("sh", "-ec", script, cwd=folder)).wait()
+        return await asyncio.Event().wait() if hangs else status
+
+    return command
+
+
+def tree_of(folder, mask=0o777):
+    """Returns the type, mode, number of links and content of everything below a folder."""
+    found = {}
+    for path in folder.rglob("*"):
+        mode, content = path.lstat().st_mode, None
+        if stat.S_ISLNK(mode):
+            content = os.readlink(path)
+        elif stat.S_ISREG(mode) and mode & stat.S_IRUSR:
+            content = path.read_bytes()
+        found[path.relative_to(folder)] = (stat.S_IFMT(mode), mode & mask, path.lstat().st_nlink, content)
+    return found
 
 
 class _Container:

@@ -17,7 +17,19 @@ from bench.workspaces import memory, segments, workloads
 from bench.workspaces.deployment import Deployment, deployed
 from rota.errors import RotaError
 
-WORKLOADS: Final = ("open", "exec", "build", "render", "write", "hydrate", "segments", "kill", "lease", "memory")
+WORKLOADS: Final = (
+    "open",
+    "exec",
+    "build",
+    "render",
+    "write",
+    "hydrate",
+    "segments",
+    "rebuilt",
+    "kill",
+    "lease",
+    "memory",
+)
 FLAT: Final = 1.5
 """A cost counts as flat if it grows by less than this factor."""
 
@@ -42,6 +54,11 @@ def lines_of(options: argparse.Namespace) -> list[Line]:
         line("hydrate", f"open from a journal of {few:,} : downloading", ("few.restore", "few.bare")),
         line("hydrate", f"open from a journal of {many:,} : downloading", ("many.restore", "many.bare")),
         line("segments", f"a set of {options.segments} : upload and copy", ("segments.rota", "segments.bare"), 3),
+        *(
+            line("rebuilt", f"open after {workloads.BUILDS} builds : after one, {label}", keys, FLAT)
+            for name, label in (("large", "4 large files"), ("small", "2,000 small files"))
+            for keys in [(f"{name}.builds.rota", f"{name}.builds.bare")]
+        ),
         line("kill", "closed socket, between ops : the rebuild alone", ("idle.total", "idle.rebuild"), unit="s"),
         line("lease", "closed socket, during an op : the rebuild alone", ("busy.total", "busy.rebuild"), unit="s"),
         line("lease", "silent socket : the rebuild alone", ("silent.total", "silent.rebuild"), unit="s"),
@@ -62,6 +79,7 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     options = rounds.parse_args(parser, args, WORKLOADS, 3)
     options.times = 1 if options.quick else 10
     options.frames = 30 if options.quick else 1800
+    options.build_bytes = 2_000_000 if options.quick else 40_000_000
     options.files = (20, 100) if options.quick else (200, 2000)
     options.segments = 20 if options.quick else 400
     options.mib = (
@@ -82,6 +100,10 @@ def plan(deployment: Deployment, options: argparse.Namespace, *, first: bool) ->
             partial(workloads.hydrates, deployment, *size) for size in zip(("few", "many"), options.files, strict=True)
         ],
         "segments": [partial(segments.measure, deployment, options.segments, 1 if options.quick else 3)],
+        "rebuilt": [
+            partial(workloads.reopening, deployment, name, files, options.build_bytes)
+            for name, files in (("large", 4), ("small", 2000))
+        ],
         "kill": [partial(workloads.recovery, deployment, "idle")],
     }
     if first:

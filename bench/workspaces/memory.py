@@ -4,6 +4,7 @@ Run as a program, this module is that engine.
 """
 
 import asyncio
+import json
 import os
 import re
 import subprocess
@@ -27,7 +28,7 @@ OUTPUT: Final = "outputs/data.bin"
 
 
 async def measure(deployment: "Deployment", name: str, size_mib: int) -> list[Sample]:
-    """Stages, publishes and streams a file of this size."""
+    """Stages and publishes a file of this size, renames it with a command, and streams it from a later block."""
 
     async def content() -> AsyncIterator[bytes]:
         block = os.urandom(MIB)
@@ -54,10 +55,14 @@ def peak_mib(pid: int) -> float:
 
 
 async def _engine() -> None:
-    async with rota.App() as app, app.workspace() as workspace:
-        staged = await workspace.stage("data.bin", source=SOURCE)
-        await workspace.publish("data.bin", to=OUTPUT)
-        async with workspace.stream("data.bin") as chunks:
+    execution_id = f"memory-{os.getpid()}"
+    async with rota.App() as app:
+        async with app.workspace(execution_id=execution_id, keep_journal=True) as workspace:
+            staged = await workspace.stage("data.bin", source=SOURCE)
+            await workspace.publish("data.bin", to=OUTPUT)
+            await workspace.write("package.json", json.dumps({"scripts": {"build": "mv data.bin built.bin"}}))
+            await workspace.exec("npm run build", check=True)
+        async with app.workspace(execution_id=execution_id) as workspace, workspace.stream("built.bin") as chunks:
             assert sum([len(chunk) async for chunk in chunks]) == staged.bytes
     print(peak_mib(os.getpid()))
 

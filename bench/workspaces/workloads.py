@@ -8,6 +8,7 @@ import statistics
 import tempfile
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Any, Final, Literal
 from uuid import uuid4
@@ -25,6 +26,7 @@ CONTENT: Final = "export const value = 1;\n" * 85
 TRIVIAL_PACKAGE: Final = json.dumps({"name": "trivial", "scripts": {"lint": "true"}})
 BUILD_SCRIPT: Final = "mkdir -p dist; now=$(date +%N); for n in $(seq 200); do printf %2000s $now$n >dist/$n.js; done"
 COMPOSITION: Final = "src/compositions/Main.ts"
+BUILDS: Final = 12
 FILES_AT_A_KILL: Final = 20
 OP_SENT_S: Final = 0.5
 """Ample time for an op to reach a runner's socket."""
@@ -168,6 +170,36 @@ async def hydrates(deployment: Deployment, name: str, files: int) -> list[Sample
             await workspace.read(paths[-1])
             restore_ms = 1000 * (time.perf_counter() - started_at)
     return [*samples, Sample(f"{name}.per_file", samples[0].value / files), Sample(f"{name}.restore", restore_ms)]
+
+
+async def reopening(deployment: Deployment, name: str, files: int, size: int) -> list[Sample]:
+    """Measures the opening of a workspace after many edits and builds. The baseline has had one of each.
+
+    Each build has a block of its own, and replaces its output with other content under other names.
+    """
+    write = f"fs.writeFileSync('dist/' + Date.now() + '-' + n, require('crypto').randomBytes({size // files}))"
+    script = f'rm -rf dist; mkdir dist; node -e "for (let n = 0; n < {files}; n++) {write}"'
+    prefix = f"{name}-{uuid4()}"
+
+    def workspace(builds: int) -> AbstractAsyncContextManager[Workspace]:
+        return deployment.app.workspace(project=PROJECT, execution_id=f"{prefix}-{builds}", keep_journal=True)
+
+    async def opened(builds: int) -> float:
+        started_at = time.perf_counter()
+        async with workspace(builds) as restored:
+            elapsed_s = time.perf_counter() - started_at
+            if sum(entry.bytes for entry in await restored.list("dist")) != size:
+                raise NotMeasured("the build was not restored")
+        return elapsed_s
+
+    async with deployment.runner():
+        for builds in (1, BUILDS):
+            for edit in range(builds):
+                async with workspace(builds) as edited:
+                    await edited.write("package.json", json.dumps({"scripts": {"build": script}}))
+                    await edited.write("src/edit", str(edit))
+                    await edited.exec("npm run build", check=True)
+        return await compare(f"{name}.builds", 3, lambda: opened(BUILDS), lambda: opened(1))
 
 
 async def recovery(deployment: Deployment, name: Literal["idle", "busy", "silent"]) -> list[Sample]:

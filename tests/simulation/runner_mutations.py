@@ -132,7 +132,7 @@ MUTATIONS: Final = (
     Mutation("liveness", "a queued job wakes no runner", method(Assignment, "demand", _nothing)),
     Mutation("durability", "successes are not stored", around(Gateway, "handle", _without("Succeed"))),
     Mutation("liveness", "job timers are ignored", method(Termination, "due", _nothing)),
-    Mutation("journal", "a delete keeps the files beneath it", _value(folding, "_parents", lambda _path: ())),
+    Mutation("journal", "a delete keeps the files beneath it", _value(folding, "parents_of", lambda _path: ())),
     Mutation("journal", "deleted files of the template come back", _fold_without_deletes),
     Mutation("journal", "a new purpose gets the lost job", _value(records, "idempotency_key", lambda name, *_: name)),
     Mutation("exclusivity", "a rebuild does not wait for the old session", method(RunnerStore, "is_busy", _nothing)),

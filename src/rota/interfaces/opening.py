@@ -8,6 +8,7 @@ from urllib.parse import unquote
 
 from rota.durations import to_seconds, to_whole_seconds
 from rota.errors import SettingsError
+from rota.interfaces.command_owners import Owners
 from rota.interfaces.sessions import SessionRequest, Sessions, org_of
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest, Workspaces
 
@@ -36,6 +37,7 @@ def enter_workspace(
     template: str,
     template_version: str | None,
     keep_journal: bool,
+    owners: Owners | None = None,
 ) -> AbstractAsyncContextManager[Workspace]:
     """Returns the context manager of a workspace. The project defaults to that of the prefix, or to the tenant.
 
@@ -52,4 +54,6 @@ def enter_workspace(
     if project is None:
         named = re.fullmatch("projects/([^/]+)/?", session.prefix or "")
         project = unquote(named[1]) if named else session.tenant
-    return sessions.workspace(WorkspaceRequest(session, project, template, template_version, keep_journal))
+    return sessions.workspace(
+        WorkspaceRequest(session, project, template, template_version, keep_journal, owners=owners)
+    )

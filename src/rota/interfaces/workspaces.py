@@ -5,13 +5,14 @@
 
 import builtins
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, TypedDict, runtime_checkable
 
 from rota.durations import Duration
+from rota.interfaces.command_owners import Owners
 from rota.interfaces.sessions import READ_BYTES_MAX, CommandProgress, OpResult, Published, SessionRequest, Transferred
 
 WORKSPACE_JOB_TYPE: Final = "remotion.workspace-session"
@@ -23,7 +24,7 @@ class WorkspaceOptions(TypedDict, total=False):
     Attributes:
         on_progress: A plain function that receives a `CommandProgress` about once a second during `exec` and `render`.
         journal_commands: With `False`, a rebuild restores only writes, stages and deletes, and not what `exec` and
-            `render` changed. It then works on every runner, and whatever the size of those changes.
+            `render` changed. It then also works on runners that cannot report those changes.
     """
 
     on_progress: Callable[[CommandProgress], object] | None
@@ -51,7 +52,8 @@ class WorkspaceRequest:
         keep_journal: Whether the execution continues after the block, so that a later block can restore the files.
         queue: Given if the execution is a job. Returns the ID of the job's database and schema, whose workers and
             gateways delete the journal when the job has ended.
-        starts_over: Given if the execution is a job. Returns whether a new try repeats all work of the earlier ones.
+        owners: Given if the execution is a job. Tells whose work a command is, and whether that has failed.
+        repeated_steps: Given with `queue`. Returns the finished steps that retries have cleared, as `EPOCH:NAME`.
     """
 
     session: SessionRequest
@@ -60,7 +62,8 @@ class WorkspaceRequest:
     template_version: str | None = None
     keep_journal: bool = False
     queue: Callable[[], Awaitable[str]] | None = None
-    starts_over: Callable[[], Awaitable[bool]] | None = None
+    owners: Owners | None = None
+    repeated_steps: Callable[[], Awaitable[Collection[str]]] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,8 +140,8 @@ class Workspace(Protocol):
     """A copy of a project template in a container without network access. All paths are relative to its root.
 
     Changes, including those of commands, are recorded in a journal. If the runner is lost, the workspace is rebuilt
-    from the journal on another runner and the interrupted op is retried once. Ops run one at a time, and can raise the
-    errors listed at `Session`.
+    from the journal on another runner and the interrupted op is retried once. The changes of commands are undone if
+    their step or try fails. Ops run one at a time, and can raise the errors listed at `Session`.
     """
 
     @property

@@ -39,6 +39,11 @@ class Position:
         others = [(self._stored.get(one), after_turn) for one, after_turn in called.items() if one != name]
         return any(_may_hold_back(other, after_turn, step) for step in missing for other, after_turn in others)
 
+    def is_before(self, step: Step) -> bool:
+        """Returns whether the run has made only stored calls that came before this one."""
+        called = (self._stored.get(name) for name in self.called.copy())
+        return all(other is not None and 0 < _number(other) < _number(step) for other in called)
+
     def _not_before(self, received: Mapping[str, int], steps: Collection[Step]) -> list[Step]:
         """Returns the steps that are not known to have been called before one of these outcomes."""
         passed, unproven = self._with_predecessors(received), {step.name: step for step in steps}

@@ -1,5 +1,6 @@
 """Decides what follows a failed try of a step: another try after a backoff, or the step's failure."""
 
+from enum import Enum, auto
 from random import Random
 from typing import Final
 
@@ -15,6 +16,16 @@ from rota.queue.steps import POSTPONED, Step
 
 CANCELLED: Final = "rota.Cancelled"
 """The error class of a step that has asked to cancel its job."""
+
+
+class TryState(Enum):
+    """How far one try of a step has got."""
+
+    RUNNING = auto()
+    RETURNED = auto()
+    """Its function has returned. The result may or may not be recorded."""
+    DONE = auto()
+    FAILED = auto()
 
 
 class FailedTry(Struct, frozen=True):

@@ -11,6 +11,7 @@ import rota
 from rota.objects.credentials import Credentials
 from rota.objects.io.s3 import S3ObjectStore
 from rota.objects.io.s3_client import S3Settings
+from rota.runners.journal.folding import fold
 from rota.runners.journal.io.journal import Journal, measure
 from rota.runners.journal.keys import JournalKeys
 from tests.integration.objects.faulty_proxy import error, serving
@@ -63,11 +64,16 @@ async def journal(s3):
         await store.close()
 
 
+async def opened(journal):
+    await journal.open()
+    return fold(journal.entries)
+
+
 @pytest.mark.parametrize("listed", [None, {}], ids=["listed", "not listed yet"])
 async def test_a_journal_is_restored_continued_and_deleted(s3, journal, listed):
     s3.listed, before, writer = listed, dict(s3.objects), journal()
     s3.objects[f"{PREFIX}00000005.bin"] = b"an interrupted write"
-    (folded,) = await writer.open()
+    folded = await opened(writer)
     assert folded.deleted == ("a",)
     assert [(entry.path, entry.sha256) for entry in folded.files] == [
         ("ab", measure(b"").sha256), ("y", measure(b"44").sha256),
@@ -75,7 +81,7 @@ async def test_a_journal_is_restored_continued_and_deleted(s3, journal, listed):
     await writer.record_write("z", measure(b"5"), b"5")
     assert s3.objects.items() >= (before | {f"{PREFIX}00000005.bin": b"5"}).items()
     last = journal()
-    assert [entry.path for entry in (await last.open())[0].files] == ["ab", "y", "z"]
+    assert [entry.path for entry in (await opened(last)).files] == ["ab", "y", "z"]
     await last.store_blob(b"another interrupted write")
     await last.close(keep=False)
     assert s3.objects == NEIGHBOURS
@@ -85,12 +91,12 @@ async def test_a_deleted_journal_that_is_still_listed_starts_empty(s3, journal):
     s3.listed, first = dict(s3.objects), journal()
     await first.open()
     await first.close(keep=False)
-    assert (await journal().open())[0].files == ()
+    assert (await opened(journal())).files == ()
 
 
 async def test_stray_keys_are_harmless(s3, journal):
     s3.objects |= {PREFIX + name: b"?" for name in ("notes.txt", "7.json", "00000009.json.bak", "old/00000009.json")}
-    assert len((await journal().open())[0].files) == 2
+    assert len((await opened(journal())).files) == 2
 
 
 @pytest.mark.parametrize("lost", [[0], [2], [3, 4], [0, 1, 2, 3, 4]], ids=str)

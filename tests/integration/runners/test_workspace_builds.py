@@ -1,15 +1,22 @@
-"""Jobs that render what an earlier block or try has built, in local mode with real containers."""
+"""Jobs that find, or must not find, what an earlier block or try has built, with real containers."""
 
 import asyncio
+import contextlib
 import json
 
 import pytest
 
 import rota
+from rota.queue.admin.actions import Actor
+from rota.queue.admin.io.actions import JobActions
 from tests.integration.runners.local_apps import WAIT_S, local_app, runtime_settings
 from tests.workspace_image import environ_for
 
-TOO_MUCH = "truncate -s 257M large"
+TOO_MUCH = "truncate -s 1T sparse"
+DIGEST = (
+    """node -p 'b=fs.readFileSync("footage"); b.length+require("crypto").createHash("md5").update(b).digest("hex")'"""
+)
+SKIPPING = "[ -e film.txt ] || { printf 2 >film.txt; sleep $(cat pause); printf 0 >>film.txt; }"
 
 
 @pytest.fixture
@@ -19,61 +26,124 @@ async def app(tmp_path, migrated_dsn, monkeypatch):
         yield made
 
 
-async def build(ws, also):
-    scripts = {"build": f"sed -i s/red/blue/ colour; {also}", "render": "cp colour out/film.txt; true"}
-    await ws.write("package.json", json.dumps({"scripts": scripts}))
-    await ws.write("colour", "red")
-    await ws.exec("npm run build", check=True)
-
-
-async def render(ws):
-    await ws.render("Main", output="out/film.txt", to="film.txt")
-
-
-async def assert_outcome(app, handler, error):
-    app.job("film", max_tries=2, retry=rota.Fixed(0))(handler)
+@contextlib.asynccontextmanager
+async def working(app):
     worker = app.worker()
     task = asyncio.create_task(worker.run())
     try:
-        result = app.result(await app.enqueue("film", tenant="acme"), timeout_s=WAIT_S)
-        if error is None:
-            await result
-            assert await app.objects.read("film.txt") == b"blue"
-        else:
-            with pytest.raises(rota.JobFailed, match=error):
-                await result
-            assert "film.txt" not in [found.key for found in await app.objects.list()]
+        yield
     finally:
         worker.stop(now=True)
         await task
 
 
-@pytest.mark.parametrize(("also", "error"), [("true", None), (TOO_MUCH, "lacks what `npm run build` changed")])
-async def test_build_sleep_and_render_as_steps(app, also, error):
-    async def film(ctx: rota.Context) -> None:
-        async def first() -> None:
-            async with ctx.workspace() as ws:
-                await build(ws, also)
+async def result_of(app, handler, **options):
+    app.job("film", max_tries=2, retry=rota.Fixed(0), **options)(handler)
+    async with working(app):
+        return await app.result(await app.enqueue("film", tenant="acme"), timeout_s=WAIT_S)
 
-        async def second() -> None:
-            async with ctx.workspace() as ws:
-                await render(ws)
 
-        await ctx.step("build", first)
+async def run(ws, script, **options):
+    await ws.write("package.json", json.dumps({"scripts": {"build": script}}))
+    output = (await ws.exec("npm run build", check=True, **options)).stdout
+    return output.rpartition("\n\n")[2]  # npm starts with the script and an empty line
+
+
+async def in_block(script) -> str:
+    async with rota.current().workspace() as ws:
+        return await run(ws, script)
+
+
+@pytest.mark.parametrize("script", ["mkdir out", f"mkdir out; {TOO_MUCH}"], ids=["journalled", "not journalled"])
+async def test_a_retry_does_not_find_what_the_failed_try_has_built(app, script):
+    async def film(ctx: rota.Context) -> int:
+        await in_block(script)
+        if ctx.job.tries == 1:
+            raise ConnectionError
+        return ctx.job.tries
+
+    assert await result_of(app, film) == 2
+
+
+@pytest.mark.parametrize("place", ["the try", "a step", "a step inside the block"])
+async def test_a_build_that_skips_existing_files_starts_anew_after_a_timeout(app, place):
+    pauses = iter(["600", "0"])
+
+    async def build(ws) -> str:
+        await ws.write("pause", pause := next(pauses))
+        await run(ws, SKIPPING, timeout_s=3 if pause == "600" else 60)
+        return (await ws.read("film.txt")).decode()
+
+    async def block() -> str:
+        async with rota.current().workspace() as ws:
+            return await build(ws)
+
+    async def film(ctx: rota.Context) -> str:
+        if place == "a step inside the block":
+            async with ctx.workspace() as ws:
+                return await ctx.step("build", build, ws)
+        return await (block() if place == "the try" else ctx.step("build", block))
+
+    assert await result_of(app, film) == "20"
+
+
+async def test_270_mib_of_a_build_survive_a_sleep(app):
+    async def film(ctx: rota.Context) -> list[str]:
+        before = await ctx.step("build", in_block, f"head -c 270M /dev/urandom >footage; {DIGEST}")
         await ctx.sleep("pause", 0.1)
-        await ctx.step("render", second)
+        return [before, await ctx.step("check", in_block, DIGEST)]
 
-    await assert_outcome(app, film, error)
+    before, after = await result_of(app, film)
+    assert before == after
+    assert str(270 << 20) in after
 
 
-@pytest.mark.parametrize("error", [None, "Run that command again"])
-async def test_a_new_try_must_repeat_a_build_that_was_not_journalled(app, error):
+async def test_a_finished_step_whose_changes_are_unknown_stops_the_job(app):
     async def film(ctx: rota.Context) -> None:
-        async with ctx.workspace() as ws:
-            if ctx.job.tries == 1 or error is None:
-                await build(ws, TOO_MUCH)
-            if ctx.job.tries == 1:
-                raise RuntimeError("try again")
-            await render(ws)
+        await ctx.step("build", in_block, TOO_MUCH)
+        await ctx.step("check", in_block, "true")
 
-    await assert_outcome(app, film, error)
+    with pytest.raises(rota.JobFailed, match="lacks what `npm run build` changed"):
+        await result_of(app, film)
+
+
+async def test_a_restore_after_twelve_builds_has_one_to_move(app):
+    async def film(ctx: rota.Context) -> list[int]:
+        for n in range(12):
+            await ctx.step(f"build {n}", in_block, f"rm -rf out; mkdir out; head -c 1000000 /dev/urandom >out/{n}")
+        files = await ctx.step("list", in_block, "ls out")
+        return [int(files), sum(found.size_bytes for found in await app.objects.list("projects/"))]
+
+    last, stored_bytes = await result_of(app, film)
+    assert last == 11
+    assert stored_bytes < 1_100_000
+
+
+@pytest.mark.parametrize(
+    ("step", "second", "files"),
+    [
+        (None, "mkdir two", ["one", "second", "two"]),
+        ("second", "mkdir two", ["first", "one", "second", "two"]),
+        ("second", "echo >one/film", ["first", "one", "second"]),
+        (None, "echo >one/film", ["one", "second"]),
+    ],
+)
+async def test_a_manual_retry_undoes_the_commands_of_the_steps_that_it_clears(app, step, second, files):
+    retried = False
+
+    @app.job(max_tries=1)
+    async def film(ctx: rota.Context) -> list[str]:
+        await ctx.step("first", in_block, "mkdir one; touch one/film" + ("" if retried else " first"))
+        await ctx.step("second", in_block, f"{second}; touch second")
+        found = await in_block("ls -d first one second two 2>/dev/null; [ -e one/film ]")
+        if not retried:
+            raise ConnectionError
+        return found.split()
+
+    async with working(app):
+        job = await app.enqueue(film, tenant="acme")
+        with pytest.raises(rota.JobFailed, match="ConnectionError"):
+            await app.result(job, timeout_s=WAIT_S)
+        retried = True
+        await JobActions(await app.database()).retry_from(job.id, step, actor=Actor("ann", "acme"))
+        assert await app.result(job, timeout_s=WAIT_S) == files

@@ -7,25 +7,52 @@ import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from rota.errors import JournalCorrupt
+from rota.interfaces.command_owners import Owner
 from rota.runners.failures import OpFailure
 from rota.runners.journal.keys import JournalKeys
 from rota.runners.workspaces.paths import workspace_path
 
-ENTRY_BYTES_MAX: Final = 64 * 1024
-"""Far more than the longest path and key need."""
+ENTRY_BYTES_MAX: Final = 1024 * 1024
+"""Far more than the longest path and key need, and room for the numbers of 100,000 commands."""
 WHOLE_WORKSPACE: Final = "."
-"""The path of a command's entry. An engine that knows no such entry refuses it, instead of restoring too little."""
+"""The path of the entries about commands. An engine that does not know them refuses them, and restores nothing."""
 RENDER: Final = "render"
-"""The `command` of the `render` op."""
+"""The name of the `render` op among commands."""
 
 _DIGEST: Final = re.compile(r"[0-9a-fA-F]{64}")
+
+
+class Manifest(Struct, frozen=True, rename="camel", omit_defaults=True):
+    """What an entry says about the command whose changes its blob lists.
+
+    Attributes:
+        command: The command's first words.
+        owner: Whose work it is.
+        unknown: Why its changes are unknown, if they are. The blob is then empty.
+        unseen: The commands of the finished steps that a replay had not reached when it ran this one.
+        replaces: The command whose list this shorter one replaces. The fields above then keep their values.
+        superseded_by: The commands that have made the omitted changes needless.
+    """
+
+    command: str
+    owner: Owner | None = None
+    unknown: str | None = None
+    unseen: tuple[int, ...] = ()
+    replaces: int | None = None
+    superseded_by: tuple[int, ...] = ()
 
 
 class Entry(Struct, frozen=True, rename="camel", kw_only=True):
     """One change to a workspace. `path` is in canonical form. A `delete` has no digest and no blob.
 
-    A `write` with a `command` has the archive of that command's changes as its blob. If it also has `unknown`, the blob
-    is empty, and that text says why the changes are unknown.
+    A `write` of `WHOLE_WORKSPACE` has one of the further fields.
+
+    Attributes:
+        content: The blob holds one file or a pack of files, to which a later manifest refers.
+        manifest: The blob lists a command's changes.
+        drops: These commands no longer count. The blob is empty.
+        command: The blob is the archive of this command's changes. Only release 0.3.0 writes this.
+        unknown: With `command`, why the changes are unknown. The blob is empty.
     """
 
     sequence: int
@@ -35,8 +62,16 @@ class Entry(Struct, frozen=True, rename="camel", kw_only=True):
     bytes: Annotated[int, Meta(ge=0)] | None = None
     blob_key: str | None = None
     recorded_at: str
+    content: Literal["file", "pack"] | UnsetType = UNSET
+    manifest: Manifest | UnsetType = UNSET
+    drops: tuple[int, ...] | UnsetType = UNSET
     command: str | UnsetType = UNSET
     unknown: str | UnsetType = UNSET
+
+    @property
+    def is_one_file(self) -> bool:
+        """Whether the blob is the content of a file, and nothing else."""
+        return self.content == "file" or self.path != WHOLE_WORKSPACE
 
 
 def read_entry(keys: JournalKeys, sequence: int, data: bytes) -> Entry:
@@ -52,8 +87,9 @@ def read_entry(keys: JournalKeys, sequence: int, data: bytes) -> Entry:
         raise corrupt(key, f"is not a valid entry ({error})") from None
     if entry.sequence != sequence:
         raise corrupt(key, f"has the sequence number {entry.sequence}")
+    is_about_commands = entry.content or entry.manifest or entry.drops or entry.command
     try:
-        path = WHOLE_WORKSPACE if entry.command and entry.kind == "write" else workspace_path(entry.path)
+        path = WHOLE_WORKSPACE if is_about_commands and entry.kind == "write" else workspace_path(entry.path)
     except OpFailure as error:
         raise corrupt(key, f"has an invalid path ({str(error).rstrip('.')})") from None
     if entry.kind == "delete":
@@ -65,19 +101,11 @@ def read_entry(keys: JournalKeys, sequence: int, data: bytes) -> Entry:
     return msgspec.structs.replace(entry, path=path, sha256=entry.sha256.lower())
 
 
-def incomplete(entry: Entry) -> JournalCorrupt:
-    """Returns the error for a journal that lacks the changes of this entry's command."""
+def incomplete(command: str, reason: str) -> JournalCorrupt:
+    """Returns the error for a journal that lacks the changes of a command."""
     return JournalCorrupt(
-        f"The workspace cannot be rebuilt, because its journal lacks what `{entry.command}` changed. {entry.unknown} "
+        f"The workspace cannot be rebuilt, because its journal lacks what `{command}` changed. {reason} "
         "Retry the job with --restart, or use a new execution_id. Use such files in the block that creates them."
-    )
-
-
-def not_repeated(command: str) -> JournalCorrupt:
-    """Returns the error for an output of a workspace that lacks the changes of an earlier try's command."""
-    return JournalCorrupt(
-        f"This workspace was rebuilt without what `{command}` changed in an earlier try, which could not be "
-        "journalled. Run that command again before you render, publish or stream a file."
     )
 
 

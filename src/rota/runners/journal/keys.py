@@ -60,6 +60,10 @@ class JournalKeys:
         """Returns the key of the content of a write."""
         return f"{self.prefix}{sequence:08d}.bin"
 
+    def finished(self, owner_id: str) -> str:
+        """Returns the key of the empty object which shows that an owner of commands has succeeded."""
+        return f"{self.prefix}{_segment(owner_id)}.done"
+
     def sequence_of(self, key: str) -> int | None:
         """Returns the sequence number of one of this journal's entries or blobs, or `None` for any other key."""
         found = _NAME.fullmatch(key.removeprefix(self.prefix))

@@ -21,8 +21,8 @@ class Marker(Struct, frozen=True, rename="camel", kw_only=True):
         entries: How many entries the journal has at least. A listing cannot show that the last ones are missing.
         used_at: When the marker was written, in Unix time.
         ended: Whether the deletion of the journal has begun, so that what remains of it must not be restored.
-        restarted_at: The number of entries when a try last started over. Unknown changes before that are left out.
-        to_repeat: The commands that made those changes, and have not run again.
+        restarted_at: The number of entries when a try of release 0.3.0 last started over. Unknown changes before that
+            are left out.
     """
 
     writer: str
@@ -32,7 +32,6 @@ class Marker(Struct, frozen=True, rename="camel", kw_only=True):
     used_at: float
     ended: bool = False
     restarted_at: int = 0
-    to_repeat: frozenset[str] = frozenset()
 
 
 def read_marker(data: bytes) -> Marker | None:

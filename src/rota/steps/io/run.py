@@ -56,7 +56,7 @@ from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.result_notes import with_notes
 from rota.steps.results import Decode, decode_result, decoder_of, misfit, result_decoder, signature_of
-from rota.steps.tries import step_failed
+from rota.steps.tries import TryState, step_failed
 from rota.steps.turns import has_turn
 
 Advance = Callable[[Call, Replay], Awaitable[Step]]
@@ -172,8 +172,13 @@ class StepRun:
                 current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
                 call.tries = current.tries
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)
-                tried = await attempt.run(blocking=blocking)
+                try:
+                    tried = await attempt.run(blocking=blocking)
+                finally:
+                    if current._state is TryState.RUNNING:
+                        current._state = TryState.FAILED
                 step, error = tried.step, tried.error
+                current._state = TryState.DONE if step.state is StepState.DONE else TryState.FAILED
                 if step.state is WAITING or tried.suspends:
                     await branches.wait_for_event(call, step, tried.failed, ends_run=tried.suspends)
             return step
@@ -513,6 +518,10 @@ class StepRun:
             return False
         calls = self.branches.scheduler.calls.copy().values()
         return any(other is not call and other.type is StepType.RECEIVE for other in calls)
+
+    async def loaded(self) -> Replay:
+        """Returns the steps that earlier runs have stored."""
+        return self._replay or await self._load_once(blocking=False)
 
     async def _load(self, call: Call) -> Replay:
         """Loads the stored steps once, however many branches need them."""

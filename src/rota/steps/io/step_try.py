@@ -35,7 +35,7 @@ from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
 from rota.steps.result_origins import has_local_results
 from rota.steps.results import Signature, encode_result
-from rota.steps.tries import CANCELLED, FailedTry, retry_in_s
+from rota.steps.tries import CANCELLED, FailedTry, TryState, retry_in_s
 
 T = TypeVar("T")
 W = TypeVar("W", Succeeded, Failed)
@@ -57,7 +57,10 @@ class CurrentStep:
         tries: The number of this try (attempt) of the step, from 1. A try that a crash has ended is not counted.
     """
 
-    __slots__ = ("_delegated", "_generation", "_must_stop", "_services", "_stop_seen", "_threads", "name", "tries")
+    __slots__ = (
+        "_before_record", "_delegated", "_generation", "_must_stop", "_services", "_state", "_stop_seen", "_threads",
+        "name", "tries",
+    )  # fmt: skip
 
     _threads: StepThreads
     """Set by the try."""
@@ -68,6 +71,9 @@ class CurrentStep:
         self._services = services
         self._generation = generation
         self._must_stop = self._stop_seen = False
+        self._state = TryState.RUNNING
+        self._before_record: dict[str, Callable[[], Awaitable[object]]] | None = None
+        """What must be done between the function's return and the record of its result."""
         self._delegated: dict[Future[None], asyncio.Future[Any]] = {}
         """The unfinished calls of `asyncio.to_thread` in this try, each with the future that awaits it."""
 
@@ -215,7 +221,12 @@ class StepTry(Struct):
                 CURRENT_STEP.reset(outer)
             except ValueError:
                 pass
-        return self._succeeded(value, in_thread=in_thread)
+        write = self._succeeded(value, in_thread=in_thread)
+        if self.current._before_record is not None:
+            for action in self.current._before_record.values():
+                run_on_new_loop(action()) if blocking else await action()
+        self.current._state = TryState.RETURNED
+        return write
 
     async def _within_timeout(self, work: Awaitable[T]) -> T:
         try:

@@ -46,12 +46,16 @@ from rota.runners.client.results import content_of, entries_of
 from rota.runners.client.workspace_ops import INLINE_BYTES_MAX, canonical, checked
 from rota.runners.codes import OpCode
 from rota.runners.journal.entries import RENDER
+from rota.runners.journal.io.block_owner import BlockOwner
 from rota.runners.journal.io.journal import Journal
+from rota.runners.journal.io.state import WorkspaceState
 from rota.runners.journal.keys import JournalKeys
 from rota.runners.workspaces.paths import names_root
 
 CLOSE_JOURNAL_S: Final = 30.0
 """How long leaving a workspace waits for the object store. A sweep finishes an interrupted deletion."""
+COMPACT_S: Final = 30.0
+"""How long one compaction of the journal may take. The next one continues its work."""
 OUTPUT_TAIL_CHARACTERS: Final = 16_000
 """The length of `ProgramFailed.stderr_tail`, as for ffmpeg."""
 
@@ -77,17 +81,16 @@ async def open_workspace(
         template["version"] = request.template_version
     spec = {**session.spec, "executionId": session.execution_id, "template": template, "projectId": request.project}
     queue = None if request.queue is None else await request.queue()
-    journal = Journal(
-        objects,
-        keys,
-        iteration=session.iteration,
-        queue=queue,
-        starts_over=request.starts_over,
+    journal = Journal(objects, keys, iteration=session.iteration, queue=queue)
+    state = WorkspaceState(
+        journal,
+        request.owners or BlockOwner(),
+        repeated_steps=request.repeated_steps,
         has_commands=session.journal_commands,
     )
-    sessions = WorkspaceSessions(replace(session, job_type=WORKSPACE_JOB_TYPE, spec=spec), open_session, journal)
+    sessions = WorkspaceSessions(replace(session, job_type=WORKSPACE_JOB_TYPE, spec=spec), open_session, state)
     await sessions.open()
-    workspace = RunnerWorkspace(request, sessions, journal, objects)
+    workspace = RunnerWorkspace(request, sessions, state, objects)
     try:
         yield workspace
     except BaseException as error:
@@ -100,12 +103,13 @@ class RunnerWorkspace:
     """Implements `rota.interfaces.workspaces.Workspace`."""
 
     def __init__(
-        self, request: WorkspaceRequest, sessions: WorkspaceSessions, journal: Journal, objects: ObjectStore
+        self, request: WorkspaceRequest, sessions: WorkspaceSessions, state: WorkspaceState, objects: ObjectStore
     ) -> None:
         self._request = request
         self._delivery = Delivery(request.session)
         self._sessions = sessions
-        self._journal = journal
+        self._state = state
+        self._journal = state.journal
         self._cleanup = Cleanup(objects)
         self._op_queue = OpQueue()
 
@@ -242,10 +246,10 @@ class RunnerWorkspace:
     ) -> ExecDone:
         """See `Workspace.exec`."""
         limit_s = to_whole_seconds(timeout_s)
-        request = workspace_ops.exec_args(command, args, limit_s)
+        request, owner = workspace_ops.exec_args(command, args, limit_s), self._state.owners.current()
 
         async def run(channel: SessionChannel) -> ExecDone:
-            journalled = JournalledCommand(channel, self._journal, self._cleanup, _name_of(request))
+            journalled = JournalledCommand(channel, self._state, self._cleanup, _name_of(request), owner)
             reply = await journalled.run(lambda: channel.op("exec", request, ops.ExecResult, limit_s))
             return ExecDone(
                 reply.exit_code, reply.stdout, reply.stderr, reply.duration_ms / 1000, reply.stdout_truncated,
@@ -308,9 +312,10 @@ class RunnerWorkspace:
         checked("render", request)
         timeout_s = to_whole_seconds(timeout_s)
         limit_s = workspace_ops.timeout_of(self._request.session.timeout_s if timeout_s is None else timeout_s)
+        owner = self._state.owners.current()
 
         def render(channel: SessionChannel) -> Awaitable[Upload]:
-            journalled = JournalledCommand(channel, self._journal, self._cleanup, RENDER)
+            journalled = JournalledCommand(channel, self._state, self._cleanup, RENDER, owner)
             return journalled.run(lambda: workspace_files.render(channel, request, timeout_s=limit_s))
 
         return await self._deliver("render", name, render, to=to, expect=expect)
@@ -341,11 +346,10 @@ class RunnerWorkspace:
     async def _start(
         self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool = False
     ) -> T:
-        if op in ("render", "publish"):
-            self._journal.check_complete()
-
         async def run() -> T:
             with keepalive(self._request.session.moved):
+                if self._state.should_compact:
+                    await self._compact()
                 return await self._sessions.run(op, action, changes_files=changes_files)
 
         return await self._op_queue.run(run())
@@ -374,17 +378,37 @@ class RunnerWorkspace:
                 error = error or closed_error()
             if not must_hurry:
                 await self._op_queue.finished()
-                await self._close_journal()
-            await self._delivery.finish(self._sessions.channel, cause)
+            try:
+                await self._delivery.finish(self._sessions.channel, cause)
+                await self._finish_block(cause)
+            finally:
+                if not must_hurry:
+                    await self._close_journal()
         except BaseException as interruption:
             error = interruption
             raise
         finally:
             await self._sessions.release(error)
 
+    async def _finish_block(self, cause: BaseException | None) -> None:
+        """Outside a job, the commands of a block count for later blocks only if it has succeeded."""
+        owners = self._state.owners
+        if isinstance(owners, BlockOwner) and self._request.keep_journal and (cause is None or is_suspension(cause)):
+            await owners.finish()
+
+    async def _compact(self) -> None:
+        try:
+            async with timeouts.timeout(COMPACT_S):
+                await self._state.compact()
+        except (RotaError, TimeoutError) as error:
+            execution_id = self._request.session.execution_id
+            log.warning("journal was not compacted", execution_id=execution_id, error=str(error) or "timeout")
+
     async def _close_journal(self) -> None:
         try:
             with keepalive(self._request.session.moved):
+                if self._request.keep_journal:
+                    await self._compact()
                 async with timeouts.timeout(CLOSE_JOURNAL_S):
                     await self._cleanup.close()
                     await self._journal.close(keep=self._request.keep_journal)

@@ -1,12 +1,15 @@
 """Journals what a command changed, or that this is unknown, before the command's call returns."""
 
 import asyncio
-import contextlib
 from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
+from msgspec.structs import replace
+
 from rota.errors import GatewayRefused, OpFailed, SessionError
+from rota.interfaces.command_owners import Owner
 from rota.interfaces.sessions import Transferred
 from rota.io.logs.log import get_logger
 from rota.objects.io.cleanup import Cleanup
@@ -16,10 +19,18 @@ from rota.runners.client.io.channel import SessionChannel, Upload
 from rota.runners.client.io.workspace_files import read_upload
 from rota.runners.client.recovery import may_be_loss
 from rota.runners.client.results import invalid_result
-from rota.runners.client.workspace_ops import canonical
 from rota.runners.codes import OpCode
-from rota.runners.journal.changes import ARCHIVE_BYTES_MAX, HEADER_BYTES_MAX, read_header
-from rota.runners.journal.io.journal import Journal
+from rota.runners.journal.changes import (
+    ARCHIVE_BYTES_MAX,
+    PARTED_ARCHIVE_BYTES_MAX,
+    PARTED_HEADER_BYTES_MAX,
+    Stored,
+    link_groups,
+    located,
+    read_header,
+)
+from rota.runners.journal.io.packing import ContentWriter, Reader
+from rota.runners.journal.io.state import WorkspaceState
 
 NOT_STARTED: Final = (OpCode.EXEC_NOT_ALLOWED, OpCode.INVALID_ARGS, OpCode.UNSUPPORTED_OP)
 """The errors of a command that has not run."""
@@ -27,6 +38,8 @@ CANNOT_SAVE: Final = (OpCode.UNSUPPORTED_OP, OpCode.OUTPUT_TOO_LARGE, OpCode.INV
 """The errors of `saveChanges` that running the command again would not avoid."""
 UNSUPPORTED: Final = "The runner cannot report changes. Upgrade it, or pass journal_commands=False to do without them."
 
+_Part = tuple[int, ops.SaveChangesResult]
+"""The number of a staging key, and what the runner has uploaded there."""
 T = TypeVar("T", ops.ExecResult, Upload)
 log = get_logger("rota.engine")
 
@@ -36,19 +49,20 @@ class JournalledCommand:
     """One `exec` or `render`. If its outcome cannot be journalled, the next op undoes it with a rebuild."""
 
     channel: SessionChannel
-    journal: Journal
+    state: WorkspaceState
     cleanup: Cleanup
     name: str
+    owner: Owner
 
     async def run(self, send: Callable[[], Awaitable[T]]) -> T:
         """Calls `send`, which runs the command, and journals the changes whether it succeeds or fails."""
-        if not self.journal.has_commands:
+        if not self.state.has_commands:
             return await send()
-        self.journal.is_behind = True
+        self.state.is_behind = True
         try:
             result = await send()
         except GatewayRefused:
-            self.journal.is_behind = False
+            self.state.is_behind = False
             raise
         except OpFailed as error:
             await self._record_failed(error)
@@ -59,7 +73,7 @@ class JournalledCommand:
             await self._record_unknown(UNSUPPORTED)
         elif result.changed:
             await self._record()
-        await self.journal.end_command(self.name)
+        self.state.is_behind = False
         return result
 
     async def _record_failed(self, error: OpFailed) -> None:
@@ -73,15 +87,14 @@ class JournalledCommand:
                 if code == OpCode.DISK_FULL:
                     return  # the runner may end such a session, and would end the next one too
                 raise
-            await self.journal.end_command(self.name)
-        self.journal.is_behind = False
+        self.state.is_behind = False
 
     async def _record(self, output: Upload | None = None, *, was_refused: bool = False) -> None:
-        if self.journal.unknown:
+        if self.state.unknown:
             await self._record_unknown("It builds on changes that are unknown.")
             return
         try:
-            n, saved = await self.channel.to_staging(CONTENT_TYPE, lambda url: self._save(url, output))
+            first = await self._save(0, output)
         except OpFailed as error:
             if error.code not in CANNOT_SAVE:
                 raise
@@ -90,50 +103,93 @@ class JournalledCommand:
             elif not was_refused:
                 await self._record_unknown(UNSUPPORTED)
             return
+        n, saved = first
         if saved.archive is None:
             return
         try:
-            if output is not None and saved.omitted is not None and not await self._copy(output, saved.omitted):
+            rendered = None if output is None or saved.omitted is None else await self._copy(output, saved.omitted)
+            if output is not None and saved.omitted is not None and rendered is None:
                 await self._record()
             else:
-                claimed = Transferred(saved.archive.bytes, saved.archive.sha256.lower())
-                await self._copy_archive(Upload(n, f"the changes of {self.name}", ARCHIVE_BYTES_MAX, claimed))
+                await self.state.record(self.name, self.owner, await self._copy_archive(first, output, rendered))
         finally:
             await self.cleanup.discard(self.channel.staging_key(n))
 
-    async def _save(self, url: str, output: Upload | None) -> ops.SaveChangesResult:
-        args = ops.SaveChangesArgs(put_url=url, max_bytes=ARCHIVE_BYTES_MAX, omit_output=output is not None)
-        return await self.channel.transfer("saveChanges", args, ops.SaveChangesResult)
+    async def _save(self, offset: int, output: Upload | None) -> _Part:
+        """Has the runner upload the part of its archive that starts at `offset`."""
 
-    async def _copy(self, output: Upload, path: str) -> bool:
-        """Journals a render from its staging object. Returns false if that is invalid, which verification reports."""
+        async def save(url: str) -> ops.SaveChangesResult:
+            args = ops.SaveChangesArgs(
+                put_url=url, max_bytes=ARCHIVE_BYTES_MAX, omit_output=output is not None, offset=offset
+            )
+            return await self.channel.transfer("saveChanges", args, ops.SaveChangesResult)
+
+        return await self.channel.to_staging(CONTENT_TYPE, save)
+
+    async def _copy(self, output: Upload, path: str) -> Stored | None:
+        """Stores a render from its staging object. Returns None if that is invalid, which verification reports."""
+        journal = self.state.journal
         try:
-            name, size = canonical(path), output.claimed.bytes
-            blob = await self.journal.store_blob(lambda: read_upload(self.channel, output), size_hint=size)
+            blob = await journal.store_blob(lambda: read_upload(self.channel, output), size_hint=output.claimed.bytes)
         except OpFailed:
-            return False
-        await self.journal.record_write(name, blob)
-        return True
+            return None
+        return Stored(path.encode(), "file", size=blob.bytes, blob=await journal.record_content("file", blob))
 
-    async def _copy_archive(self, archive: Upload) -> None:
-        start = bytearray()
+    async def _copy_archive(self, first: _Part, output: Upload | None, rendered: Stored | None) -> list[Stored]:
+        """Stores the content of the runner's archive, and returns its changes."""
+        writer, size = ContentWriter(self.state.journal), _archive_bytes(first[1])
+        if size > PARTED_ARCHIVE_BYTES_MAX:
+            raise self._invalid(f"it has {size:,} bytes")
+        async with aclosing(self._read_archive(first, output)) as chunks:
+            reader = Reader(chunks)
+            header = await reader.line(PARTED_HEADER_BYTES_MAX)
+            try:
+                groups = await asyncio.to_thread(lambda: link_groups(located(read_header(header, size), 0, 0)))
+            except ValueError as error:
+                raise self._invalid(f"{error!s:.300}") from None
+            for group in groups:
+                if (one := group[0]).kind != "attributes":
+                    await writer.add(group, reader)
+                elif rendered is not None and one.path == rendered.path:
+                    await writer.add([replace(rendered, mode=one.mode, mtime_ns=one.mtime_ns)])
+                else:
+                    raise self._invalid(f"it omits the content of {one.path[:200]!r}")
+            await reader.finish()
+        await writer.flush()
+        return writer.stored
 
-        async def read() -> AsyncGenerator[bytes, None]:
-            start.clear()
-            async with contextlib.aclosing(read_upload(self.channel, archive)) as chunks:
-                async for chunk in chunks:
-                    start.extend(chunk[: HEADER_BYTES_MAX - len(start)])
-                    yield chunk
+    async def _read_archive(self, first: _Part, output: Upload | None) -> AsyncGenerator[bytes, None]:
+        """Yields the whole archive. The runner uploads each further part when the previous one has been read."""
+        size, offset = _archive_bytes(first[1]), 0
+        while offset < size:
+            n, saved = await self._save(offset, output) if offset else first
+            try:
+                if (
+                    saved.archive is None
+                    or _archive_bytes(saved) != size
+                    or not 0 < saved.archive.bytes <= size - offset
+                ):
+                    raise self._invalid("its parts do not add up")
+                claimed = Transferred(saved.archive.bytes, saved.archive.sha256.lower())
+                part = Upload(n, f"the changes of {self.name}", ARCHIVE_BYTES_MAX, claimed)
+                async with aclosing(read_upload(self.channel, part)) as chunks:
+                    async for chunk in chunks:
+                        yield chunk
+            finally:
+                if offset:
+                    await self.cleanup.discard(self.channel.staging_key(n))
+            offset += claimed.bytes
 
-        blob = await self.journal.store_blob(read, size_hint=min(archive.claimed.bytes, ARCHIVE_BYTES_MAX))
-        try:
-            await asyncio.to_thread(read_header, bytes(start), blob.bytes)
-        except ValueError as error:
-            raise invalid_result(f"The runner's archive of {archive.name} is invalid: {error!s:.300}.") from None
-        await self.journal.record_command(self.name, blob)
+    def _invalid(self, problem: str) -> OpFailed:
+        return invalid_result(f"The runner's archive of the changes of {self.name} is invalid: {problem}.")
 
     async def _record_unknown(self, reason: str) -> None:
-        if any(entry.command == self.name for entry in self.journal.unknown):
+        if any((command.name, command.owner) == (self.name, self.owner) for command in self.state.unknown):
             return
-        await self.journal.record_unknown(self.name, reason)
+        await self.state.record(self.name, self.owner, (), unknown=reason)
         log.warning("workspace cannot be rebuilt", command=self.name, reason=reason, runner_job_id=self.channel.job_id)
+
+
+def _archive_bytes(saved: ops.SaveChangesResult) -> int:
+    """Returns the size of the whole archive. A runner of release 0.3.0 uploads it in one piece."""
+    return saved.total_bytes or (0 if saved.archive is None else saved.archive.bytes)

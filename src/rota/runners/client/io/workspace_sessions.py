@@ -19,7 +19,8 @@ from rota.runners.client.io.keepalive import keepalive
 from rota.runners.client.io.session import RunnerSession
 from rota.runners.client.io.workspace_restore import restore
 from rota.runners.client.recovery import may_be_loss, may_retry, needs_rebuild
-from rota.runners.journal.io.journal import Journal
+from rota.runners.journal.entries import RENDER
+from rota.runners.journal.io.state import WorkspaceState
 from rota.runners.journal.marker import REPLACED
 
 OPEN_TRIES: Final = 3
@@ -38,7 +39,7 @@ class WorkspaceSessions:
     Args:
         request: The first session. Its `timeout_s` is the lifetime of all sessions together.
         open_session: Opens a session, for which it selects the target.
-        journal: The workspace's journal.
+        state: The state that the workspace must have.
 
     Attributes:
         channel: The current session, or the last one if a rebuild has failed.
@@ -47,10 +48,10 @@ class WorkspaceSessions:
 
     channel: SessionChannel
 
-    def __init__(self, request: SessionRequest, open_session: OpenSession, journal: Journal) -> None:
+    def __init__(self, request: SessionRequest, open_session: OpenSession, state: WorkspaceState) -> None:
         self._request = request
         self._open_session = open_session
-        self._journal = journal
+        self._state = state
         self._block: AbstractAsyncContextManager[Session] | None = None
         self._ends_at: float | None = None
         self._loss: SessionLost | None = None
@@ -64,7 +65,7 @@ class WorkspaceSessions:
             await self._enter()
             try:
                 with keepalive(self._request.moved):
-                    return await restore(self.channel, self._journal)
+                    return await restore(self.channel, self._state)
             except BaseException as error:
                 try:
                     if tries == OPEN_TRIES or not await self._allows_another_try(error):
@@ -110,18 +111,21 @@ class WorkspaceSessions:
         """Calls `action` with a session whose files match the journal, and once more if that session is lost."""
         if self._loss is None and self.channel.closed:
             self._loss = _loss_of("an output failed verification", "runner")
-        if self._loss is None and self._journal.is_behind:
+        if self._loss is None and self._state.is_behind:
             loss = _loss_of("the changes of an earlier command were not journalled")
             if not await self._was_lost(loss):
                 raise loss
             self._loss = loss
+        if (reason := await self._state.outdated(for_command=op in ("exec", RENDER))) and self._loss is None:
+            self._loss = _loss_of(reason)
+            await self.release(None)
         since = lease_clock()
         retry = True
         while True:
             if self._loss is not None:
                 await self._rebuild(op, self._loss, since=since)
             try:
-                await self._journal.flush()
+                await self._state.journal.flush()
                 return await action(self.channel)
             except Exception as error:
                 since = lease_clock()

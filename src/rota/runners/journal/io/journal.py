@@ -8,18 +8,19 @@ names, so a writer that has lost the execution cannot overwrite its successor's 
 import hashlib
 import secrets
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
+from typing import Any, Literal
 
 import msgspec
 
 from rota.errors import ObjectExists, ObjectNotFound, SessionLost
+from rota.interfaces.command_owners import Owner
 from rota.interfaces.sessions import Transferred
-from rota.objects.io.visibility import sha256_of
 from rota.objects.store import CONTENT_TYPE, ObjectStore
-from rota.runners.journal.entries import RENDER, WHOLE_WORKSPACE, Entry, corrupt, incomplete, not_repeated, read_entry
-from rota.runners.journal.folding import Folded, stages
+from rota.runners.journal.commands import Command, apply_entry
+from rota.runners.journal.entries import WHOLE_WORKSPACE, Entry, Manifest, corrupt, read_entry
 from rota.runners.journal.io.objects import JSON, delete_journal, for_each, load_marker, read_small, save_marker
 from rota.runners.journal.keys import JournalKeys
 from rota.runners.journal.marker import REPLACED, Marker, is_later_try
@@ -37,34 +38,25 @@ class Journal:
         keys: The journal's keys.
         iteration: See `Marker`.
         queue: See `Marker`.
-        starts_over: See `WorkspaceRequest`.
-        has_commands: Whether a rebuild needs the changes of commands.
 
     Attributes:
-        is_behind: Whether a command may have made changes that the journal does not account for.
+        commands: The commands that have not been dropped, by their sequence numbers.
+        restarted_at: See `Marker`.
     """
 
     def __init__(
-        self,
-        store: ObjectStore,
-        keys: JournalKeys,
-        *,
-        iteration: str = "0",
-        queue: str | None = None,
-        starts_over: Callable[[], Awaitable[bool]] | None = None,
-        has_commands: bool = True,
+        self, store: ObjectStore, keys: JournalKeys, *, iteration: str = "0", queue: str | None = None
     ) -> None:
-        self.has_commands = has_commands
-        self.is_behind = False
+        self.keys = keys
+        self.commands: dict[int, Command] = {}
+        self.restarted_at = 0
         self._store = store
-        self._keys = keys
         self._iteration = iteration
         self._queue = queue
-        self._starts_over = starts_over
-        self._restarted_at = 0
-        self._to_repeat = frozenset[str]()
         self._writer = secrets.token_hex(8)
         self._entries: list[Entry] = []
+        self._sizes: dict[str, int] = {}
+        """The objects that were listed or have been written since."""
         self._is_read = False
         self._unsaved: tuple[Entry, bytes | None] | None = None
 
@@ -74,79 +66,49 @@ class Journal:
         return self._entries
 
     @property
-    def unknown(self) -> list[Entry]:
-        """The commands whose changes are unknown, so that the workspace cannot be rebuilt."""
-        return [entry for entry in self._entries[self._restarted_at :] if entry.unknown]
-
-    @property
     def next_blob_key(self) -> str:
         """The key of the next write's content."""
-        return self._keys.blob(len(self._entries))
+        return self.keys.blob(len(self._entries))
 
-    async def open(self) -> list[Folded]:
-        """Becomes the journal's writer and returns its outcome. The caller must hold the execution's open session.
+    async def open(self) -> None:
+        """Becomes the journal's writer and reads its entries. The caller must hold the execution's open session.
 
         Raises:
-            JournalCorrupt: An entry is missing or invalid, a blob is missing or has the wrong size, or the changes of
-                a command are unknown.
+            JournalCorrupt: An entry is missing or invalid.
             SessionLost: A later try of the job has opened the journal.
         """
         with suppress(SessionLost):
             await self.flush()
-        marker = await load_marker(self._store, self._keys)
+        marker = await load_marker(self._store, self.keys)
         if marker is not None and marker.ended:
-            await delete_journal(self._store, self._keys, marker)
+            await delete_journal(self._store, self.keys, marker)
             marker = None
         if marker is not None and is_later_try(marker, queue=self._queue, iteration=self._iteration):
             raise _replaced()
         count = max(len(self._entries), 0 if marker is None else marker.entries)
         if marker is None or marker.writer != self._writer:
-            self._is_read = False
-            self._restarted_at, self._to_repeat = (
-                (marker.restarted_at, marker.to_repeat) if marker else (0, frozenset())
-            )
-        await save_marker(self._store, self._keys, self._marker(count))
-        sizes = {info.key: info.size_bytes async for info in self._store.scan(self._keys.prefix)}
+            self._is_read, self.restarted_at = False, marker.restarted_at if marker else 0
+        await save_marker(self._store, self.keys, self._marker(count))
+        self._sizes = sizes = {info.key: info.size_bytes async for info in self._store.scan(self.keys.prefix)}
         if self._is_read:
-            known = (self._keys.entry(entry.sequence) for entry in self._entries)
+            known = (self.keys.entry(entry.sequence) for entry in self._entries)
             await self._require((key, None) for key in known if key not in sizes)
-        else:
-            self._entries, self._is_read = await self._read(count, sizes), True
-        if self.unknown and self.has_commands:
-            await self._start_over(is_new_try=marker is not None and marker.iteration != self._iteration)
-        self.is_behind = False
-        folded = stages(self._entries)
-        needed = (entry for stage in folded for entry in (*stage.files, stage.command) if entry is not None)
-        blobs = ((self._keys.blob(entry.sequence), entry.bytes) for entry in needed)
-        await self._require((key, size) for key, size in blobs if sizes.get(key) != size)
-        return folded
+            return
+        self._entries, self._is_read, self.commands = await self._read(count, sizes), True, {}
+        for entry in self._entries:
+            apply_entry(self.commands, entry)
 
-    async def _start_over(self, *, is_new_try: bool) -> None:
-        """Leaves out the unknown changes if the handler is about to make them again, and raises otherwise."""
-        if not (is_new_try and self._starts_over is not None and await self._starts_over()):
-            raise incomplete(self.unknown[0])
-        self._to_repeat |= {str(entry.command) for entry in self.unknown} - {RENDER}
-        self._restarted_at = len(self._entries)
-        await self.close(keep=True)
-
-    async def end_command(self, command: str) -> None:
-        """Notes that the entries account for a command that has run."""
-        self.is_behind = False
-        if command in self._to_repeat:
-            self._to_repeat -= {command}
-            await self.close(keep=True)
-
-    def check_complete(self) -> None:
-        """Raises `JournalCorrupt` if a command whose changes were left out has not run again."""
-        if self._to_repeat and self.has_commands:
-            raise not_repeated(min(self._to_repeat))
+    async def require(self, entries: Iterable[Entry]) -> None:
+        """Raises `JournalCorrupt` if the blob of one of these entries is missing or has the wrong size."""
+        blobs = ((self.keys.blob(entry.sequence), entry.bytes) for entry in entries)
+        await self._require((key, size) for key, size in blobs if self._sizes.get(key) != size)
 
     async def _read(self, count: int, listed: Collection[str]) -> list[Entry]:
         """Reads all entries, of which there must be at least `count`.
 
         `listed` is only a hint, because the listing of some stores lacks new objects and includes deleted ones.
         """
-        keys = self._keys
+        keys = self.keys
         found: dict[int, Entry] = {}
 
         async def read(sequence: int) -> bool:
@@ -183,59 +145,82 @@ class Journal:
 
         await for_each(objects, check)
 
-    async def verify(self, files: Iterable[Entry]) -> None:
-        """Reads the content of these writes. Raises `JournalCorrupt` if any is missing or has changed."""
+    async def read_blob(self, entry: Entry) -> AsyncGenerator[bytes, None]:
+        """Yields an entry's blob. Raises `JournalCorrupt` instead of ending if it is missing or has changed."""
+        key, digest = self.keys.blob(entry.sequence), hashlib.sha256()
+        try:
+            async with aclosing(self._store.read(key)) as chunks:
+                async for chunk in chunks:
+                    digest.update(chunk)
+                    yield chunk
+        except ObjectNotFound:
+            raise corrupt(key, "is missing") from None
+        if digest.hexdigest() != entry.sha256:
+            raise corrupt(key, f"does not have the content that was written to {entry.path!r}")
+
+    async def verify(self, entries: Iterable[Entry]) -> None:
+        """Reads the blobs of these entries. Raises `JournalCorrupt` if any is missing or has changed."""
 
         async def check(entry: Entry) -> None:
-            key = self._keys.blob(entry.sequence)
-            try:
-                if await sha256_of(self._store, key) != entry.sha256:
-                    raise corrupt(key, f"does not have the content that was written to {entry.path!r}")
-            except ObjectNotFound:
-                raise corrupt(key, "is missing") from None
+            async with aclosing(self.read_blob(entry)) as chunks:
+                async for _ in chunks:
+                    pass
 
-        await for_each(files, check)
+        await for_each(entries, check)
 
     async def store_blob(self, content: Content, *, size_hint: int | None = None) -> Transferred:
         """Stores the next write's content ahead of its op, and returns its size and digest."""
-        if isinstance(content, bytes):
-            await self._put(self.next_blob_key, content, size_hint=len(content))
-            return measure(content)
-        digest, size = hashlib.sha256(), 0
+        if not isinstance(content, bytes):
+            return await self.store_stream(content(), size_hint=size_hint)
+        await self._put(self.next_blob_key, content)
+        return measure(content)
+
+    async def store_stream(self, chunks: AsyncGenerator[bytes, None], *, size_hint: int | None) -> Transferred:
+        """Like `store_blob`, for content that can be read only once."""
+        key, digest, size = self.next_blob_key, hashlib.sha256(), 0
 
         async def measured() -> AsyncGenerator[bytes, None]:
-            nonlocal digest, size
-            digest, size = hashlib.sha256(), 0
-            async with aclosing(content()) as chunks:
-                async for chunk in chunks:
-                    digest.update(chunk)
-                    size += len(chunk)
-                    yield chunk
+            nonlocal size
+            async for chunk in chunks:
+                digest.update(chunk)
+                size += len(chunk)
+                yield chunk
 
-        await self._put(self.next_blob_key, measured, size_hint=size_hint)
+        async with aclosing(chunks):
+            if exists := await self._store.head(key) is not None:
+                await self.check_writer()
+            try:
+                await self._store.write(key, measured(), size_hint=size_hint, replace=exists)
+            except ObjectExists:
+                await self.check_writer()
+                raise
+        self._sizes[key] = size
         return Transferred(size, digest.hexdigest())
 
     async def record_write(self, path: str, written: Transferred, content: bytes | None = None) -> None:
         """Appends a write that the runner has confirmed. Without `content`, `store_blob` must have stored it."""
         await self._append(path, written, content)
 
-    async def record_command(self, command: str, archive: Transferred) -> None:
-        """Appends the changes of a command, whose archive `store_blob` has stored."""
-        await self._append(WHOLE_WORKSPACE, archive, None, command=command[:200])
+    async def record_content(self, kind: Literal["file", "pack"], blob: Transferred) -> int:
+        """Appends a blob that `store_blob` has stored, for a manifest to refer to, and returns its number."""
+        return await self._append(WHOLE_WORKSPACE, blob, None, content=kind)
 
-    async def record_unknown(self, command: str, reason: str) -> None:
-        """Appends a command whose changes are unknown."""
-        await self._append(WHOLE_WORKSPACE, measure(b""), b"", command=command[:200], unknown=reason[:500])
+    async def record_manifest(self, manifest: Manifest, changes: bytes) -> int:
+        """Appends a command with the list of its changes, and returns the entry's number."""
+        return await self._append(WHOLE_WORKSPACE, measure(changes), changes, manifest=manifest)
 
-    async def _append(self, path: str, blob: Transferred, content: bytes | None, **more: str) -> None:
+    async def record_drop(self, commands: Iterable[int]) -> None:
+        """Appends that these commands no longer count."""
+        await self._append(WHOLE_WORKSPACE, measure(b""), b"", drops=tuple(sorted(commands)))
+
+    async def _append(self, path: str, blob: Transferred, data: bytes | None, **more: Any) -> int:
         entry = Entry(
             sequence=len(self._entries), path=path, kind="write", sha256=blob.sha256, bytes=blob.bytes,
             blob_key=self.next_blob_key, recorded_at=stamp(time.time()), **more,
         )  # fmt: skip
-        self._unsaved = (entry, content)
-        if entry.command:
-            self.is_behind = False
+        self._unsaved = (entry, data)
         await self.flush()
+        return entry.sequence
 
     async def record_delete(self, path: str) -> None:
         """Appends a delete that the runner has confirmed."""
@@ -257,38 +242,60 @@ class Journal:
         try:
             if content is not None:
                 await self._put(self.next_blob_key, content)
-            await self._put(self._keys.entry(entry.sequence), msgspec.json.encode(entry), content_type=JSON)
+            await self._put(self.keys.entry(entry.sequence), msgspec.json.encode(entry), content_type=JSON)
         except SessionLost:
             self._unsaved = None
             raise
         self._entries.append(entry)
+        apply_entry(self.commands, entry)
         self._unsaved = None
 
     async def close(self, *, keep: bool) -> None:
         """Records the number of entries, or deletes the journal. Does nothing if another workspace has opened it."""
-        marker = await load_marker(self._store, self._keys)
+        marker = await load_marker(self._store, self.keys)
         if marker is not None and (marker.writer != self._writer or marker.ended):
             return
         count = max(len(self._entries), 0 if marker is None else marker.entries)
-        await (save_marker if keep else delete_journal)(self._store, self._keys, self._marker(count))
+        await (save_marker if keep else delete_journal)(self._store, self.keys, self._marker(count))
 
-    async def _put(
-        self, key: str, content: Content, *, content_type: str = CONTENT_TYPE, size_hint: int | None = None
-    ) -> None:
-        write = partial(self._store.write, key, content_type=content_type, size_hint=size_hint)
+    async def mark_finished(self, owner: Owner) -> None:
+        """Notes that an owner has succeeded. This needs no session, because another step may hold the journal."""
+        await self._store.write(self.keys.finished(owner.id), b"")
+
+    async def has_finished(self, owner: Owner) -> bool:
+        """Returns whether `mark_finished` has been called for an owner."""
+        key = self.keys.finished(owner.id)
+        return key in self._sizes or await self._store.head(key) is not None
+
+    async def delete_blobs(self, sequences: Iterable[int]) -> None:
+        """Deletes the blobs with these numbers. Raises `SessionLost` if another workspace has opened the journal."""
+        if not (keys := [key for n in sequences if (key := self.keys.blob(n)) in self._sizes]):
+            return
+        await self.check_writer()
+        await for_each(keys, self._store.delete)
+        for key in keys:
+            del self._sizes[key]
+
+    async def _put(self, key: str, content: bytes, *, content_type: str = CONTENT_TYPE) -> None:
+        write = partial(self._store.write, key, content, content_type=content_type, size_hint=len(content))
         try:
-            await write(content if isinstance(content, bytes) else content(), replace=False)
+            await write(replace=False)
         except ObjectExists:
             # Either an interrupted change has left this object, or another workspace has continued the journal.
-            marker = await load_marker(self._store, self._keys)
-            if marker is None or marker.writer != self._writer:
-                raise _replaced() from None
-            await write(content if isinstance(content, bytes) else content())
+            await self.check_writer()
+            await write()
+        self._sizes[key] = len(content)
+
+    async def check_writer(self) -> None:
+        """Raises `SessionLost` if another workspace has opened the journal."""
+        marker = await load_marker(self._store, self.keys)
+        if marker is None or marker.writer != self._writer:
+            raise _replaced() from None
 
     def _marker(self, entries: int) -> Marker:
         return Marker(
             writer=self._writer, iteration=self._iteration, queue=self._queue, entries=entries, used_at=time.time(),
-            restarted_at=self._restarted_at, to_repeat=self._to_repeat,
+            restarted_at=self.restarted_at,
         )  # fmt: skip
 
 

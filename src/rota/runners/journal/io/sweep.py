@@ -47,10 +47,10 @@ async def open_jobs(database: Database, executions: Collection[str]) -> OpenJobs
     return OpenJobs("/".join(filter(None, parts)), holders)
 
 
-async def starts_over(database: Database, execution: str) -> bool:
-    """Returns whether a try of this job runs its whole handler, because it has no finished step."""
-    (row,) = await Statements(database, "rota.runners.journal.io.sql").fetch("finished_step.sql", _ids([execution]))
-    return not row["found"]
+async def repeated_steps(database: Database, execution: str) -> set[str]:
+    """Returns the finished steps of a job that manual retries have cleared, each as `EPOCH:NAME`."""
+    rows = await Statements(database, "rota.runners.journal.io.sql").fetch("repeated_steps.sql", _ids([execution]))
+    return {row["step"] for row in rows}
 
 
 async def _unfinished(database: Database, executions: Collection[str]) -> set[str]:

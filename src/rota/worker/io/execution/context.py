@@ -29,6 +29,7 @@ from rota.queue.new_job import (
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.round_trip import PayloadType
+from rota.steps.io.command_owners import RunOwners
 from rota.steps.io.step_try import step_should_stop
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.batch_results import BatchResults
@@ -83,7 +84,7 @@ class Context(StepCalls):
         payload: The decoded payload, which is also the handler's second argument.
     """
 
-    __slots__ = ("_command_log", "payload")
+    __slots__ = ("_command_log", "_owners", "payload")
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         # `host` is not keyword-only: calling a class with a keyword builds a dict, and this runs for every job.
@@ -500,8 +501,9 @@ class Context(StepCalls):
         """Opens the job's workspace, a project in a container on a runner: `async with ctx.workspace() as ws`.
 
         Changes by the handler and its commands are journaled until the job ends. They are restored if the runner is
-        lost, and in a later block or try of the same job. A workspace counts as the job's one open session, and
-        entering the block raises the errors of `session`. For async handlers.
+        lost, and in later blocks. A later run finds the handler's own changes, and those of the commands of finished
+        steps. A workspace counts as the job's one open session, and entering the block raises the errors of `session`.
+        For async handlers.
 
         Args:
             project: The project that stores the journal. It defaults to that of `prefix`, or else to the tenant.
@@ -516,9 +518,11 @@ class Context(StepCalls):
             A context manager that provides the workspace, with methods such as `write`, `exec` and `render`.
         """
         request = self._session_request(WORKSPACE_JOB_TYPE, target, tenant, options)
+        if not hasattr(self, "_owners"):
+            self._owners = RunOwners(self.job.lease.epoch, lambda: self._host.steps, self._start_steps)
         return enter_workspace(
             self._host.sessions(), request, project=project, template=template, template_version=template_version,
-            keep_journal=True,
+            keep_journal=True, owners=self._owners,
         )  # fmt: skip
 
     def _session_request(

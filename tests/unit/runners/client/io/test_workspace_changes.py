@@ -1,10 +1,7 @@
 """A rebuilt workspace equals the lost one, whatever its commands did, or the rebuild raises."""
 
-import asyncio
 import base64
 import hashlib
-import os
-import stat
 
 import pytest
 
@@ -15,7 +12,7 @@ from rota.runners.failures import OpFailure
 from rota.runners.journal.changes import Change, header_of
 from rota.runners.messages import OpError
 from tests import workspace_rig
-from tests.workspace_rig import PREFIX, TEMPLATE, URL, rig_in
+from tests.workspace_rig import PREFIX, TEMPLATE, URL, rig_in, shell, tree_of
 
 PLAIN = [
     "echo blue >colour; mkdir -p new/empty; touch new/nothing",
@@ -23,11 +20,13 @@ PLAIN = [
     "rm -r a colour",
     "mv a moved; mv ab a; mkdir ab; mv colour ab",
     "mv ab t; mv a/b ab; mv t a/b",
+    "seq 900000 >large; seq 90000 >a/packed",
 ]
 SPECIAL = [
     "chmod 755 colour; chmod 0 ab; chmod 711 a",
     "mv a real; ln -s real a; ln -s /workspace/none dangling",
     "ln colour a/twin; mkfifo pipe",
+    "seq 900000 >large; ln large a/twin; cp large \"$(printf 'x\\377')\"",
     "touch 12:30.log \"$(printf 'x\\377')\" e\u0301 \u00e9",
 ]
 
@@ -38,24 +37,8 @@ async def rig(tmp_path):
         yield made
 
 
-def shell(script, *, hangs=False):
-    async def command(folder, _):
-        status = await (await asyncio.create_subprocess_exec("sh", "-ec", script, cwd=folder)).wait()
-        return await asyncio.Event().wait() if hangs else status
-
-    return command
-
-
 def tree(rig, mask=0o777):
-    found = {}
-    for path in rig.job.folder.rglob("*"):
-        mode, content = path.lstat().st_mode, None
-        if stat.S_ISLNK(mode):
-            content = os.readlink(path)
-        elif stat.S_ISREG(mode) and mode & stat.S_IRUSR:
-            content = path.read_bytes()
-        found[path.relative_to(rig.job.folder)] = (stat.S_IFMT(mode), mode & mask, path.lstat().st_nlink, content)
-    return found
+    return tree_of(rig.job.folder, mask)
 
 
 async def assert_rebuilt_equal(rig, ws, mask=0o777):
@@ -64,6 +47,18 @@ async def assert_rebuilt_equal(rig, ws, mask=0o777):
     await ws.status()
     assert ws.job_id != job
     assert tree(rig, mask) == lost
+
+
+@pytest.mark.parametrize("script", ["chmod +x ab", "ln ab twin", "rm ab; mkdir ab", "chmod 555 a"])
+async def test_a_write_after_a_command_is_restored(rig, script):
+    rig.command = shell(script)
+    async with rig.process().workspace() as ws:
+        await ws.exec("npm run build", check=True)
+        await ws.write("ab/x" if "mkdir" in script else "ab", "written")
+        lost = tree(rig)
+    for _ in range(2):
+        async with rig.process().workspace():
+            assert tree(rig) == lost
 
 
 async def basic_runner(step):
@@ -112,11 +107,12 @@ async def test_the_changes_of_a_failed_command_are_restored(rig, op, hangs):
         await assert_rebuilt_equal(rig, ws)
 
 
-async def test_a_render_is_restored_whatever_its_size(rig, monkeypatch):
+async def test_a_render_is_uploaded_once_and_restored(rig, monkeypatch):
     monkeypatch.setattr(workspace_changes, "ARCHIVE_BYTES_MAX", 1000)
     rig.command = shell("seq 1000 >out/frames.txt; echo log >ab")
     async with rig.process().workspace() as ws:
         await ws.render("Main", output="out/frames.txt")
+        assert len(rig.sent("saveChanges")) == 1
         await assert_rebuilt_equal(rig, ws)
 
 
@@ -219,10 +215,11 @@ async def test_a_workspace_that_does_without_the_changes_of_commands_is_rebuilt_
         assert rig.files() == TEMPLATE | {"colour": b"red"}
 
 
-def reporting(rig, archive):
+def reporting(rig, archive, **more):
     def answer():
         rig.data[rig.sent("saveChanges")[-1]["putUrl"].removeprefix(URL)] = archive
-        return OpAnswer(True, {"archive": {"bytes": len(archive), "sha256": hashlib.sha256(archive).hexdigest()}})
+        sent = {"bytes": len(archive), "sha256": hashlib.sha256(archive).hexdigest()}
+        return OpAnswer(True, {"archive": sent, **more})
 
     return answer
 
@@ -244,15 +241,30 @@ async def test_an_invalid_archive_is_refused_and_its_command_undone(rig, change)
         assert rig.files() == TEMPLATE
 
 
-async def test_an_archive_cannot_write_through_its_own_link(rig):
+async def test_an_archive_cannot_write_through_a_link(rig):
     process, rig.command = rig.process(), shell("touch x")
-    archive = header_of([Change(b"up", "symlink", target=b".."), Change(b"up/x", "file")])
+    link, file = Change(b"up", "symlink", target=b".."), Change(b"up/x", "file")
     async with process.workspace() as ws:
-        process.once("after saveChanges", reporting(rig, archive))
-        await ws.exec("npm run build")
+        process.once("after saveChanges", reporting(rig, header_of([link, file])))
         with pytest.raises(rota.OpFailed, match="symbolic link"):
-            await assert_rebuilt_equal(rig, ws)
+            await ws.exec("npm run build")
+        for change in (link, file):
+            process.once("after saveChanges", reporting(rig, header_of([change])))
+            rig.command = shell("mktemp -p .")
+            await ws.exec("npm run build")
+        rig.kill_runner()
+        await ws.status()
+        assert rig.files() == TEMPLATE | {"up/x": b""}
     assert not (rig.folder / "x").exists()
+
+
+@pytest.mark.parametrize("total", [1, 10**6, 2**41])
+async def test_parts_that_do_not_add_up_are_refused(rig, total):
+    process, rig.command = rig.process(), shell("touch x")
+    async with process.workspace() as ws:
+        process.once("after saveChanges", reporting(rig, header_of([Change(b"x", "file")]), totalBytes=total))
+        with pytest.raises(rota.OpFailed, match=r"archive .* is invalid"):
+            await ws.exec("npm run build")
 
 
 async def test_a_damaged_archive_is_named(rig):

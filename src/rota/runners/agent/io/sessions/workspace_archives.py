@@ -5,7 +5,7 @@ import os
 import stat
 import tempfile
 from functools import partial
-from typing import BinaryIO
+from typing import BinaryIO, Final
 
 from rota.objects.store import CONTENT_TYPE
 from rota.runners import ops
@@ -18,27 +18,47 @@ from rota.runners.agent.io.sessions.workspace_changes import CommandChanges, rea
 from rota.runners.agent.io.sessions.workspace_files import WorkspaceFiles
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.journal.changes import ARCHIVE_BYTES_MAX, HEADER_BYTES_MAX, Change, read_header
+from rota.runners.journal.changes import (
+    ARCHIVE_BYTES_MAX,
+    HEADER_BYTES_MAX,
+    PARTED_HEADER_BYTES_MAX,
+    Change,
+    read_header,
+)
+
+PART_BYTES: Final = 64 * 1024 * 1024
+"""The most that one `saveChanges` with an `offset` copies to the disk and uploads."""
 
 
 async def save_changes(
     args: ops.SaveChangesArgs, changes: CommandChanges, files: WorkspaceFiles, transfers: Transfers, on_bytes: OnBytes
 ) -> ops.SaveChangesResult:
     """Uploads what the latest command changed. Raises `OpFailure`."""
-    omit, bytes_max = changes.output if args.omit_output else None, min(args.max_bytes, ARCHIVE_BYTES_MAX)
-    with tempfile.TemporaryFile(dir=files.folder) as archive:
-        size = await in_thread(partial(changes.pack, archive, bytes_max=bytes_max, omit=omit))
-        if size == 0:
-            return ops.SaveChangesResult()
-        sent = await transfers.put(args.put_url, archive, size=size, content_type=CONTENT_TYPE, on_bytes=on_bytes)
-    return ops.SaveChangesResult(archive=sent, omitted=omit)
+    omit, is_parted = changes.output if args.omit_output else None, args.offset is not None
+    header_bytes_max = PARTED_HEADER_BYTES_MAX if is_parted else HEADER_BYTES_MAX
+    size = await in_thread(partial(changes.archive_bytes, omit=omit, header_bytes_max=header_bytes_max))
+    if size == 0:
+        return ops.SaveChangesResult()
+    # Only sparse files can exceed the quota, and no runner could restore them.
+    bytes_max = files.quota.bytes_max if is_parted else min(args.max_bytes, ARCHIVE_BYTES_MAX)
+    if size > bytes_max:
+        raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The changes have {size:,} bytes, more than {bytes_max:,}.")
+    start = args.offset or 0
+    end = min(size, start + min(args.max_bytes, PART_BYTES)) if is_parted else size
+    if end <= start:
+        raise OpFailure(OpCode.INVALID_ARGS, f"The archive has {size:,} bytes, so offset and maxBytes select none.")
+    with tempfile.TemporaryFile(dir=files.folder) as part:
+        await in_thread(partial(changes.pack, part, start=start, end=end))
+        sent = await transfers.put(args.put_url, part, size=end - start, content_type=CONTENT_TYPE, on_bytes=on_bytes)
+    return ops.SaveChangesResult(archive=sent, omitted=omit, total_bytes=size if is_parted else None)
 
 
 async def apply_changes(
     args: ops.ApplyChangesArgs, files: WorkspaceFiles, transfers: Transfers, on_bytes: OnBytes
 ) -> ops.ApplyChangesResult:
     """Downloads an archive and repeats its changes. Raises `OpFailure`."""
-    too_large = OpFailure(OpCode.FILE_TOO_LARGE, f"The archive has more than {ARCHIVE_BYTES_MAX:,} bytes.")
+    bytes_max = max(ARCHIVE_BYTES_MAX, files.quota.bytes_max)
+    too_large = OpFailure(OpCode.FILE_TOO_LARGE, f"The archive has more than {bytes_max:,} bytes.")
     with tempfile.TemporaryFile(dir=files.folder) as archive:
 
         def write(chunk: bytes) -> None:
@@ -47,7 +67,7 @@ async def apply_changes(
             except OSError as error:
                 raise failure_for(".", error) from None
 
-        got = await transfers.get(args.url, write, bytes_max=ARCHIVE_BYTES_MAX, too_large=too_large, on_bytes=on_bytes)
+        got = await transfers.get(args.url, write, bytes_max=bytes_max, too_large=too_large, on_bytes=on_bytes)
         check_digest(got, args.sha256)
         return ops.ApplyChangesResult(restored=await in_thread(partial(_unpack, archive, got.bytes, files)))
 
@@ -68,10 +88,12 @@ def _unpack(archive: BinaryIO, size: int, files: WorkspaceFiles, checkpoint: Che
             files.delete(name, checkpoint)
             if written is not None:
                 files.written[name] = written
-    for change in changes:
+    # Folders come last, because the mode of one may forbid creating its files.
+    folders = [change for change in reversed(changes) if change.kind == "dir"]
+    for change in [*(change for change in changes if change.kind != "dir"), *folders]:
         checkpoint()
         if change.kind != "delete":
-            files.quota.reserve(NAME_BYTES + change.size)
+            files.quota.reserve(0 if change.kind == "attributes" else NAME_BYTES + change.size)
             try:
                 _create(change, archive, files, checkpoint)
             except OSError as error:

@@ -20,10 +20,10 @@ from rota.runners.agent.io.sessions.dispatch import Checkpoint
 from rota.runners.agent.io.sessions.files import failure_for, parent_of
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.journal.changes import HEADER_BYTES_MAX, PATH_BYTES_MAX, Change, Kind, header_of
+from rota.runners.journal.changes import PATH_BYTES_MAX, Change, Kind, header_of
 
 CACHES: Final = (b"node_modules/.cache/", b"node_modules/.vite/", b"node_modules/.vite-temp/")
-"""Build tools fill these again, and they can be larger than the limit of an archive."""
+"""Build tools fill these again, and they are often larger than all other files."""
 SCAN_BYTES_MAX: Final = 128 * 1024 * 1024
 """The memory for one scan, in which a path takes its length and `VERSION_BYTES`."""
 VERSION_BYTES: Final = 320
@@ -43,6 +43,12 @@ class _Version(NamedTuple):
     ctime_ns: int = 0
 
 
+class _Archive(NamedTuple):
+    omit: str | None
+    header: bytes
+    changes: list[Change]
+
+
 class CommandChanges:
     """Compares a workspace with its state before the latest command.
 
@@ -54,13 +60,14 @@ class CommandChanges:
         self.output: str | None = None
         self._folder = folder
         self._before: dict[bytes, _Version] | OpFailure | None = None
+        self._archive: _Archive | None = None
 
     def forget(self) -> None:
         """Drops the latest command, when another op starts."""
-        self._before = self.output = None
+        self._before = self._archive = self.output = None
 
     def begin(self, checkpoint: Checkpoint) -> None:
-        """Records the state before a command. If that is impossible, the command may still run, and `pack` fails."""
+        """Records the state before a command. If that is impossible, the command may still run, and saving fails."""
         try:
             self._before = self._scan(checkpoint)
             self._await_tick({version.ctime_ns for version in self._before.values()}, checkpoint)
@@ -76,30 +83,35 @@ class CommandChanges:
         except OpFailure:
             return True
 
-    def pack(self, archive: BinaryIO, checkpoint: Checkpoint, *, bytes_max: int, omit: str | None) -> int:
-        """Writes the archive without the content of `omit`, and returns its size, which is 0 if nothing has changed.
+    def archive_bytes(self, checkpoint: Checkpoint, *, omit: str | None, header_bytes_max: int) -> int:
+        """Returns the size of the archive without the content of `omit`, which is 0 if nothing has changed.
 
         Raises:
-            OpFailure: The changes are too large (`output_too_large`, `disk_full`) or unreadable (`invalid_path`).
+            OpFailure: The changes are too many (`output_too_large`) or unreadable (`invalid_path`).
         """
+        if self._archive is None or self._archive.omit != omit:
+            with _reported():
+                changes = sorted(self._changes(omit, checkpoint), key=lambda change: change.path)
+            self._archive = _Archive(omit, header_of(changes) if changes else b"", changes)
+        _, header, changes = self._archive
+        if len(header) > header_bytes_max:
+            raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The command changed too many paths ({len(changes):,}).")
+        return len(header) + sum(change.size for change in changes)
+
+    def pack(self, part: BinaryIO, checkpoint: Checkpoint, *, start: int, end: int) -> None:
+        """Writes a range of the archive that `archive_bytes` has measured. Raises `OpFailure`."""
+        assert self._archive is not None, "the archive has been measured"
+        _, header, changes = self._archive
         with _reported():
-            changes = sorted(self._changes(omit, checkpoint), key=lambda change: change.path)
-            if not changes:
-                return 0
-            header = header_of(changes)
-            size = len(header) + sum(change.size for change in changes)
-            if len(header) > HEADER_BYTES_MAX:
-                raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The command changed too many paths ({len(changes):,}).")
-            if size > bytes_max:
-                raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The changes have {size:,} bytes, more than {bytes_max:,}.")
-            archive.write(header)
+            part.write(header[start:end])
+            at = len(header)
             for change in changes:
-                if change.size:
+                if (size := min(end, at + change.size) - max(start, at)) > 0:
                     with self._open(change) as file:
-                        for chunk in read_exactly(file, change.size, checkpoint):
-                            archive.write(chunk)
-            archive.flush()
-        return size
+                        file.seek(max(0, start - at))
+                        part.writelines(read_exactly(file, size, checkpoint))
+                at += change.size
+            part.flush()
 
     def _scan(self, checkpoint: Checkpoint) -> dict[bytes, _Version]:
         found, room = {}, SCAN_BYTES_MAX
@@ -155,8 +167,10 @@ class CommandChanges:
                     raise OpFailure(OpCode.INVALID_PATH, f"{path[:200]!r} has a hard link outside the workspace.")
                 if version.links > 1 and first_names.setdefault(version.inode, path) != path:
                     change = replace(change, kind="hardlink", target=first_names[version.inode])
+                elif name == omit and version.links == 1:
+                    change = replace(change, kind="attributes")
                 else:
-                    change = replace(change, kind="attributes") if name == omit else replace(change, size=version.size)
+                    change = replace(change, size=version.size)
             yield change
 
     def _count_names(self, checkpoint: Checkpoint) -> dict[int, int]:
