@@ -349,10 +349,16 @@ CREATE TRIGGER receive_cleared AFTER DELETE ON rota.steps FOR EACH ROW WHEN (old
 CREATE OR REPLACE FUNCTION rota.repeat_steps(of_job uuid, from_number integer)
     RETURNS void LANGUAGE plpgsql
 AS $function$
+DECLARE
+    finished text[] := ARRAY(
+        SELECT s.epoch || ':' || s.name FROM rota.steps AS s
+        WHERE s.job_id = of_job AND s.number >= from_number AND s.type = 'step' AND s.state = 'done');
 BEGIN
     UPDATE rota.steps AS s SET turn = NULL
     WHERE s.job_id = of_job AND s.number >= from_number AND s.message_number IS NOT NULL;
     PERFORM rota.clear_steps(of_job, from_number);
+    UPDATE rota.step_generations AS g SET repeated = g.repeated || finished
+    WHERE g.job_id = of_job AND cardinality(finished) > 0;
 END
 $function$;
 

@@ -40,6 +40,7 @@ CREATE INDEX steps_receiving ON rota.steps (job_id) WHERE type = 'receive'::text
 CREATE TABLE rota.step_generations (
     job_id uuid NOT NULL,
     generation integer NOT NULL,
+    repeated text[],
     CONSTRAINT step_generations_pkey PRIMARY KEY (job_id)
 );
 

@@ -11,11 +11,13 @@ import pytest
 
 import rota
 from rota.runners.agent.io.sessions import workspace_archives
+from rota.runners.client.io import workspace_restore
 from rota.runners.journal import plan
 from rota.runners.journal.io import packing, state
 from rota.testing import in_memory
 from tests.workspace_rig import TEMPLATE, rig_in, shell, tree_of, write_files
 
+FIRST_SEED = int(os.environ.get("ROTA_DEV_SEED", "0"))
 SCRIPTS = (
     "mkdir out{n}; seq {n} 300 >out{n}/film",
     "echo {n} >>log",
@@ -27,6 +29,7 @@ SCRIPTS = (
     "rm -rf ab; ln -s dist ab",
     "rm -rf ab; mkdir ab; cat log >ab/copy || true",
     "rm -f twin one; seq {n} 300 >one; ln one twin",
+    "rm -rf a ab log",
     "rm -f one; [ ! -e dist ] || mv dist old{n}",
 )
 SPOIL = "; echo partial >>log; echo partial >>kept; mkdir -p dist; touch dist/partial; rm -f twin package.json"
@@ -79,11 +82,12 @@ def small_limits(monkeypatch):
     monkeypatch.setattr(packing, "LARGE_BYTES", 1000)
     monkeypatch.setattr(packing, "PACK_BYTES", 400)
     monkeypatch.setattr(plan, "WHOLE_BYTES_MIN", 500)
+    monkeypatch.setattr(workspace_restore, "REMOVALS_MAX", 1)
     monkeypatch.setattr(state, "COMPACT_AFTER_COMMANDS", 3)
     monkeypatch.setattr(workspace_archives, "PART_BYTES", 700)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("TESTS_SEEDS", "16"))))
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 24))
 @pytest.mark.parametrize("encloses", [False, True], ids=["a block in each part", "one block"])
 async def test_failed_work_leaves_nothing_and_finished_work_loses_nothing(tmp_path, seed, encloses):
     random = Random(seed)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from rota.interfaces.command_owners import Owner
-from rota.runners.journal.changes import Stored
+from rota.runners.journal.changes import Stored, parents_of
 from rota.runners.journal.entries import Entry
 from rota.runners.journal.folding import Layer, fold
 
@@ -110,3 +110,25 @@ def needed(
             result.changes[layer.sequence] = folded.changes.get(layer.sequence, [])
             result.superseded_by[layer.sequence] = folded.superseded_by.get(layer.sequence, set())
     return result
+
+
+def without_idle_deletes(
+    changes: Mapping[int, Sequence[Stored]], entries: Sequence[Entry], template: Collection[str]
+) -> dict[int, Sequence[Stored]]:
+    """Leaves out the deletes of paths that come from neither the template, a write nor an earlier command."""
+    if outside_steps(entries):
+        return dict(changes)  # a replay creates its files again
+    made = {path for entry in entries if entry.kind == "write" for path in _with_parents(entry.path.encode())}
+    result: dict[int, Sequence[Stored]] = {}
+    for sequence in sorted(changes):
+        result[sequence] = [
+            one
+            for one in changes[sequence]
+            if one.kind != "delete" or one.path in made or one.path.decode(errors="replace") in template
+        ]
+        made.update(path for one in changes[sequence] if one.kind != "delete" for path in _with_parents(one.path))
+    return result
+
+
+def _with_parents(path: bytes) -> list[bytes]:
+    return [path, *parents_of(path)]

@@ -16,7 +16,6 @@ from rota.runners.codes import OpCode
 from rota.runners.journal.changes import Stored, header_of
 from rota.runners.journal.entries import Entry
 from rota.runners.journal.folding import obstacles
-from rota.runners.journal.io.journal import Journal
 from rota.runners.journal.io.packing import Group, Packer
 from rota.runners.journal.io.state import WorkspaceState
 from rota.runners.journal.plan import Plan
@@ -34,13 +33,13 @@ async def restore(channel: SessionChannel, state: WorkspaceState) -> int:
         OpFailed: The runner could not restore a file.
     """
     plan = await state.open()
-    await _Restore(channel, state.journal, plan).run()
+    await _Restore(channel, state, plan).run()
     return plan.file_count
 
 
 class _Restore:
-    def __init__(self, channel: SessionChannel, journal: Journal, plan: Plan) -> None:
-        self._channel, self._journal, self._plan = channel, journal, plan
+    def __init__(self, channel: SessionChannel, state: WorkspaceState, plan: Plan) -> None:
+        self._channel, self._state, self._journal, self._plan = channel, state, state.journal, plan
         self._packer = Packer(self._apply_pack, self._apply_large)
 
     async def run(self) -> None:
@@ -61,6 +60,7 @@ class _Restore:
         """Removes what commands have deleted, and creates their folders. Returns those that lack their mode."""
         plan, removed = self._plan, self._plan.removed
         if len(removed) > REMOVALS_MAX and (kinds := await self._kinds()) is not None:
+            self._state.template = kinds.keys()
             removed = [change for change in removed if change.path.decode(errors="replace") in kinds]
         gone = {change.path for change in removed}
         folders = [replace(one, mode=one.mode | OWNER_MODE) for one in plan.folders if one.path not in gone]

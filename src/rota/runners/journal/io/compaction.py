@@ -1,12 +1,12 @@
 """Deletes the content that no future of a workspace needs. It leaves a valid journal wherever it stops."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from rota.interfaces.command_owners import Owner
 from rota.runners.journal.changes import Stored, link_groups
-from rota.runners.journal.commands import needed
+from rota.runners.journal.commands import needed, without_idle_deletes
 from rota.runners.journal.entries import WHOLE_WORKSPACE, Entry, Manifest
 from rota.runners.journal.folding import Layer
 from rota.runners.journal.io.journal import Journal
@@ -17,15 +17,28 @@ WRITE_BYTES_MIN: Final = 64 * 1024
 """The content of a smaller write is not worth a request to delete it."""
 
 
-async def compact(journal: Journal, manifests: Manifests, running: Mapping[int, Owner], *, replayed_from: int) -> None:
-    """Shortens the manifests, and deletes the blobs without a use. For the arguments, see `needed`."""
+async def compact(
+    journal: Journal,
+    manifests: Manifests,
+    running: Mapping[int, Owner],
+    *,
+    replayed_from: int,
+    template: Collection[str] | None,
+) -> None:
+    """Shortens the manifests, and deletes the blobs without a use.
+
+    `template` has the template's paths, if they are known. For the other arguments, see `needed`.
+    """
     if journal.commands and not any(entry.manifest or entry.drops for entry in journal.entries):
         return  # release 0.3.0 has written this journal, and can still open it
     layers = await manifests.layers(journal.commands.values())
     need = await asyncio.to_thread(needed, journal.entries, layers, running, replayed_from=replayed_from)
+    kept = need.changes
+    if template is not None:
+        kept = await asyncio.to_thread(without_idle_deletes, kept, journal.entries, template)
     await _delete_unused(journal, layers, need.writes)
     for layer in layers:
-        command, changes = journal.commands[layer.sequence], need.changes[layer.sequence]
+        command, changes = journal.commands[layer.sequence], kept[layer.sequence]
         if changes != layer.changes or command.entry.command:
             await journal.check_writer()  # no op has just proved that
             superseded_by = tuple(sorted({*command.superseded_by, *need.superseded_by[layer.sequence]}))

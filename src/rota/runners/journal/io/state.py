@@ -35,6 +35,7 @@ class WorkspaceState:
 
     Attributes:
         is_behind: Whether a command may have made changes that the journal does not account for.
+        template: The paths of the template, if a restore has listed them.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class WorkspaceState:
         self.owners = owners
         self.has_commands = has_commands
         self.is_behind = False
+        self.template: Collection[str] | None = None
         self._repeated_steps = repeated_steps
         self._manifests = Manifests(journal)
         self._running: set[Owner] = set()
@@ -158,4 +160,4 @@ class WorkspaceState:
         running = {
             n: one.owner for n, one in commands if one.owner and fates.get(one.owner) not in (None, Fate.FINISHED)
         }
-        await compact(self.journal, self._manifests, running, replayed_from=self._replayed_from)
+        await compact(self.journal, self._manifests, running, replayed_from=self._replayed_from, template=self.template)

@@ -189,6 +189,18 @@ async def test_twelve_builds_are_stored_and_restored_as_one(rig, downloads, scri
     assert sum(downloads) < 1.1 * BUILD_BYTES
 
 
+async def test_the_names_of_old_builds_are_forgotten_but_the_template_stays_deleted(rig):
+    sizes = []
+    for n in range(8):
+        async with rig.process().workspace() as ws:
+            assert ("ab" in rig.files(), "written" in rig.files()) == (n == 0, False)
+            if n == 0:
+                await ws.write("written", "1")
+            await build(rig, f"rm -rf ab written dist; mkdir dist; cd dist; touch $(seq -f {n}-%g 300)", ws)
+        sizes.append(sum(len(data) for key, data in rig.data.items() if key.endswith(".bin")))
+    assert max(sizes) < 2 * sizes[0]
+
+
 async def test_the_builds_of_twelve_steps_are_stored_as_two_at_most(rig):
     async def handler(ctx):
         for n in range(12):
