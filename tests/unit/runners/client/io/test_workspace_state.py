@@ -100,6 +100,57 @@ async def test_a_step_that_catches_the_failure_of_its_block_keeps_its_files(rig)
     assert await outcome(rig, handler) == {"log": "why"}
 
 
+async def test_a_block_goes_on_without_the_commands_of_a_step_that_has_failed_in_it(rig):
+    async def handler(ctx):
+        async with ctx.workspace() as ws:
+            await build(rig, "printf 1 >outside", ws)
+            outcomes = await asyncio.gather(
+                ctx.step("good", build, rig, "printf 2 >good", ws),
+                ctx.step("bad", failing, ws, max_tries=1),
+                return_exceptions=True,
+            )
+            assert isinstance(outcomes[1], rota.StepFailed)
+            await ctx.step("fallback", build, rig, "mkdir out; printf 20 >out/film", ws)
+            assert [recovery.reason for recovery in ws.recoveries] == ["the commands of the step 'bad' are undone"]
+
+    async def failing(ws) -> None:
+        await ws.status()
+        await build(rig, "mkdir out; printf 2 >out/half", ws)
+        raise ConnectionError
+
+    assert await outcome(rig, handler) == {"outside": "1", "good": "2", "out/film": "20"}
+
+
+async def test_a_replayed_command_finds_its_place_and_undoes_no_finished_step(rig):
+    async def handler(ctx):
+        await build(rig, "mkdir out; printf a >out/log; touch scratch")
+        await ctx.step("first", build, rig, "printf b >>out/log; rm scratch")
+        await build(rig, "[ $(cat out/log) = ab ]; printf c >>out/log")
+        await ctx.step("second", build, rig, "printf d >>out/log")
+        await ctx.step("third", build, rig, "true")
+        await ctx.sleep("pause", 3600)
+
+    assert await outcome(rig, handler) == {"out/log": "abcd"}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "files"),
+    [
+        ("ln -s a dist", "rm dist; mkdir dist; printf 1 >dist/b", {"dist/b": "1"}),
+        ("mkdir dist; touch dist/old", "rm -r dist; ln -s a dist; printf 1 >dist/new", {"a/new": "1"}),
+        ("printf 1 >db; printf 1 >db-wal", "printf 2 >db; rm db-wal", {"db": "2"}),
+    ],
+    ids=["a link becomes a folder", "a folder becomes a link", "a stale file"],
+)
+async def test_a_later_step_replaces_the_output_of_an_earlier_one(rig, first, second, files):
+    async def handler(ctx):
+        await ctx.step("first", build, rig, first)
+        await ctx.step("second", build, rig, second)
+        await ctx.sleep("pause", 3600)
+
+    assert await outcome(rig, handler) == files
+
+
 async def test_again_keeps_the_finished_steps_and_drops_the_failed_ones(rig):
     rounds = []
 
