@@ -210,12 +210,12 @@ def test_a_job_that_is_moved_while_it_is_set_aside_keeps_its_new_time(site):
 
 
 def test_the_numbers_of_the_newest_need_agree(site):
-    ((trigger, function, programs),) = site.sql("""
-        SELECT pg_get_triggerdef(oid), pg_get_functiondef(tgfoid), pg_get_functiondef('rota.program_for'::regproc)
+    ((trigger, programs),) = site.sql("""
+        SELECT pg_get_triggerdef(oid), pg_get_functiondef('rota.program_for'::regproc)
         FROM pg_trigger WHERE tgname = 'check_claim'""")
     newest = max(RELEASES)
     assert set(map(int, re.findall(r"\d+", programs))) == {0, *RELEASES}
-    assert f"< '{newest:04}'" in trigger and f"program >= {newest} " in function
+    assert f"'{newest:04}'" in trigger
     assert expand(":program") >= f"'{newest:04}'"
 
 

@@ -9,6 +9,7 @@ from rota.demo.balancers import free_port
 from tests.compat.deployment import Deployment
 from tests.compat.releases import CURRENT
 from tests.integration.programs import ROTA, run
+from tests.integration.runners.local_apps import local_environ
 from tests.workspace_image import environ_for
 
 ENGINE = """
@@ -72,3 +73,47 @@ def test_each_engine_restores_a_journal_whole_or_refuses_it(open_workspace):
 def test_a_runner_that_cannot_report_changes_runs_commands(open_workspace):
     assert open_workspace(CURRENT, "new", *BUILDS) == BUILT
     assert open_workspace(CURRENT, "new") == "refused"
+
+
+STUDIO = """
+    import json
+
+    @app.task(fleet_limit=10)
+    async def review(script: str):
+        ctx = rota.current()
+
+        async def build() -> None:
+            async with ctx.workspace() as ws:
+                await ws.write("package.json", json.dumps({"scripts": {"build": script}}))
+                if script:
+                    await ws.exec("npm run build", check=True)
+
+        await ctx.step("build", build)
+        await ctx.wait("approval")
+        async with ctx.workspace() as ws:
+            return [os.environ["RELEASE"], "built" in [entry.path for entry in await ws.list(depth=1)]]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("old", ["0.2.0", "0.3.0"])
+def test_an_old_worker_leaves_the_job_whose_journal_it_cannot_read(site, environ_of, old):
+    def start(release):
+        environ = local_environ(site.folder) | environ_for("bubblewrap") | environ_of(release)
+        return site.worker(RELEASE=release, ROTA_POLL_S="0.2", **environ)
+
+    site.write(STUDIO)
+    site.run("review.enqueue('touch built'); review.enqueue('')")
+    new = start(CURRENT)
+    site.wait_until("count(*) = 2 FROM rota.open_jobs WHERE state = 'queued' AND lease_epoch > 0 AND run_after > now()")
+    new.signal(signal.SIGTERM)
+    new.status()
+    built, written = (str(job) for (job,) in site.sql("SELECT id FROM rota.jobs ORDER BY id"))
+    for job in (built, written):
+        site.run(f"app.sync.signal({job!r}, 'approval')")
+
+    start(old)
+    assert site.outcomes(f"id = '{written}'") == [("done", [old, False])]
+    assert "needs a worker of Rota 0.4.0 or later for its workspace" in site.rota("jobs", "why", built).out
+    start(CURRENT)
+    assert site.outcomes(f"id = '{built}'") == [("done", [CURRENT, True])]

@@ -54,6 +54,7 @@ class WorkspaceRequest:
             gateways delete the journal when the job has ended.
         owners: Given if the execution is a job. Tells whose work a command is, and whether that has failed.
         repeated_steps: Given with `queue`. Returns the finished steps that retries have cleared, as `EPOCH:NAME`.
+        before_manifests: Given with `queue`. Called before the journal gets an entry that older workers cannot read.
     """
 
     session: SessionRequest
@@ -64,6 +65,7 @@ class WorkspaceRequest:
     queue: Callable[[], Awaitable[str]] | None = None
     owners: Owners | None = None
     repeated_steps: Callable[[], Awaitable[Collection[str]]] | None = None
+    before_manifests: Callable[[], Awaitable[object]] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@
 -- The last migration that has added something which jobs need from a worker, in four digits. See older_workers.sql in
 -- docs/schema.
 :program =
-    '0051'
+    '0068'
 
 -- The program of the worker s, a row of servers, as in the function live_programs.
 :program_of(s) =

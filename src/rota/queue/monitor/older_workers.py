@@ -6,7 +6,7 @@ from typing import Final
 from rota.queue.monitor.facts import UnmetNeed
 from rota.queue.monitor.health import Check, Level
 
-RELEASES: Final = {50: "0.3.0"}
+RELEASES: Final = {50: "0.3.0", 68: "0.4.0"}
 """The release of each result of the SQL function `program_for`."""
 _REMOVALS: Final = {
     "rota limit": "remove the limits with rota limit --reset",

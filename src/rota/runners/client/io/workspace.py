@@ -81,7 +81,9 @@ async def open_workspace(
         template["version"] = request.template_version
     spec = {**session.spec, "executionId": session.execution_id, "template": template, "projectId": request.project}
     queue = None if request.queue is None else await request.queue()
-    journal = Journal(objects, keys, iteration=session.iteration, queue=queue)
+    journal = Journal(
+        objects, keys, iteration=session.iteration, queue=queue, before_manifests=request.before_manifests
+    )
     state = WorkspaceState(
         journal,
         request.owners or BlockOwner(),

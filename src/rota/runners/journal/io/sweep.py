@@ -53,6 +53,11 @@ async def repeated_steps(database: Database, execution: str) -> set[str]:
     return {row["step"] for row in rows}
 
 
+async def require_manifests(database: Database, execution: str) -> None:
+    """Keeps a job from the workers of releases that cannot read a manifest."""
+    await Statements(database, "rota.runners.journal.io.sql").fetch("require_manifests.sql", _ids([execution]))
+
+
 async def _unfinished(database: Database, executions: Collection[str]) -> set[str]:
     """Returns the executions that are jobs which still need their journals."""
     rows = await Statements(database, "rota.runners.journal.io.sql").fetch("unfinished_jobs.sql", _ids(executions))

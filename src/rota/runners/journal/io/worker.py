@@ -21,7 +21,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.objects.store import ObjectStore
-from rota.runners.journal.io.sweep import JournalSweeper, open_jobs, repeated_steps
+from rota.runners.journal.io.sweep import JournalSweeper, open_jobs, repeated_steps, require_manifests
 from rota.runners.journal.keys import JournalKeys
 
 POLL_S: Final = 1.0
@@ -132,6 +132,7 @@ class _JobSessions:
             request,
             queue=lambda: self.adopt(request),
             repeated_steps=lambda: repeated_steps(self.database, request.session.execution_id),
+            before_manifests=lambda: require_manifests(self.database, request.session.execution_id),
         )
         return self.workspaces.workspace(adopted)
 
