@@ -22,11 +22,11 @@ AS $function$
                ELSE queue = 'all' OR string_to_array(s.role, ', ') && ARRAY[queue, 'all'] END
 $function$;
 
--- The oldest program that supports a feature of job_needs or line_needs. All of them are from release 0.3.0.
+-- The oldest program that supports a feature of job_needs or line_needs.
 CREATE OR REPLACE FUNCTION rota.program_for(feature text)
     RETURNS integer LANGUAGE sql IMMUTABLE
 AS $function$
-    SELECT CASE WHEN feature IS NULL THEN 0 ELSE 50 END
+    SELECT CASE WHEN feature IS NULL THEN 0 WHEN feature = 'its workspace' THEN 68 ELSE 50 END
 $function$;
 
 -- The newest feature that a job itself needs from a worker, or null.
@@ -77,7 +77,7 @@ END
 $function$;
 
 -- Leaves a job out of a claim whose worker is too old for it. A claim states its program in the setting rota.program,
--- and the trigger skips the programs that support everything.
+-- and the trigger skips the programs that support everything. Release 0.3.0 lacks only what the column needs can name.
 CREATE OR REPLACE FUNCTION rota.check_claim()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
@@ -90,7 +90,8 @@ BEGIN
         program := set_config('rota.program', CASE WHEN current_query() LIKE ANY ('{%j.key_stage%,%job.is_probe%}')
                                                    THEN '0050' ELSE '0026' END, true);
     END IF;
-    IF program >= 50 OR OLD.state <> 'queued' OR NEW.state <> 'leased' OR OLD.place <> 'worker' THEN
+    IF program >= greatest(50, rota.program_for(OLD.needs))
+       OR OLD.state <> 'queued' OR NEW.state <> 'leased' OR OLD.place <> 'worker' THEN
         RETURN NEW;
     ELSIF rota.program_for(rota.line_needs(OLD)) > program THEN
         RETURN NULL;
@@ -105,8 +106,8 @@ BEGIN
 END
 $function$;
 CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON rota.open_jobs FOR EACH ROW WHEN
-    ((COALESCE(current_setting('rota.program'::text, true), ''::text) COLLATE "C") < '0050'::text) EXECUTE FUNCTION
-    rota.check_claim();
+    ((COALESCE(current_setting('rota.program'::text, true), ''::text) COLLATE "C") < CASE WHEN old.needs IS NULL THEN
+    '0050'::text ELSE '0068'::text END) EXECUTE FUNCTION rota.check_claim();
 
 -- An older worker would find the same refused jobs with every claim. If other jobs may be behind them, this makes them
 -- due in the year 9999. It runs at the commit, because a trigger must not change the other rows of its statement.
