@@ -3,7 +3,7 @@
 A command's changes last as long as the code that ran it will not run again. See docs/guide/workspaces.md.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Protocol
@@ -58,4 +58,20 @@ class Owners(Protocol):
 
     def starts_over(self) -> Awaitable[bool]:
         """Returns whether this run repeats all the work of the earlier ones."""
+        ...
+
+
+class JobRecords(Protocol):
+    """What the database keeps about the job that has a workspace."""
+
+    def repeated_steps(self) -> Awaitable[Collection[str]]:
+        """Returns the finished steps that manual retries have cleared, each as `EPOCH:NAME`."""
+        ...
+
+    def interrupted_runs(self) -> Awaitable[Collection[int]]:
+        """Returns the epochs of the recent runs that ended in another way than by `Snooze`, `Yield` or `Again`."""
+        ...
+
+    def require_manifests(self) -> Awaitable[None]:
+        """Keeps the job from the workers of releases that cannot read a manifest in its journal."""
         ...

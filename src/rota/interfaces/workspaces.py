@@ -5,14 +5,14 @@
 
 import builtins
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, TypedDict, runtime_checkable
 
 from rota.durations import Duration
-from rota.interfaces.command_owners import Owners
+from rota.interfaces.command_owners import JobRecords, Owners
 from rota.interfaces.sessions import READ_BYTES_MAX, CommandProgress, OpResult, Published, SessionRequest, Transferred
 
 WORKSPACE_JOB_TYPE: Final = "remotion.workspace-session"
@@ -53,8 +53,7 @@ class WorkspaceRequest:
         queue: Given if the execution is a job. Returns the ID of the job's database and schema, whose workers and
             gateways delete the journal when the job has ended.
         owners: Given if the execution is a job. Tells whose work a command is, and whether that has failed.
-        repeated_steps: Given with `queue`. Returns the finished steps that retries have cleared, as `EPOCH:NAME`.
-        before_manifests: Given with `queue`. Called before the journal gets an entry that older workers cannot read.
+        records: Given with `queue`. What the database keeps about the job.
     """
 
     session: SessionRequest
@@ -64,8 +63,7 @@ class WorkspaceRequest:
     keep_journal: bool = False
     queue: Callable[[], Awaitable[str]] | None = None
     owners: Owners | None = None
-    repeated_steps: Callable[[], Awaitable[Collection[str]]] | None = None
-    before_manifests: Callable[[], Awaitable[object]] | None = None
+    records: JobRecords | None = None
 
 
 @dataclass(frozen=True, slots=True)

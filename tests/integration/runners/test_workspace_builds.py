@@ -147,3 +147,19 @@ async def test_a_manual_retry_undoes_the_commands_of_the_steps_that_it_clears(ap
         retried = True
         await JobActions(await app.database()).retry_from(job.id, step, actor=Actor("ann", "acme"))
         assert await app.result(job, timeout_s=WAIT_S) == files
+
+
+@pytest.mark.parametrize("outcome", [rota.Snooze(0.01), rota.Yield(), rota.Again()], ids=lambda one: type(one).__name__)
+async def test_a_run_that_is_continued_keeps_its_files_until_its_command_is_repeated(app, outcome):
+    found = []
+
+    async def film(ctx: rota.Context):
+        async with ctx.workspace() as ws:
+            found.append([entry.path for entry in await ws.list() if entry.path.startswith("out/")])
+            if len(found) in (1, 4):
+                await run(ws, f"mkdir out && touch out/{len(found)}")
+        if len(found) == 2:
+            raise ConnectionError
+        return outcome if len(found) < 5 else found
+
+    assert await result_of(app, film) == [[], ["out/1"], ["out/1"], ["out/1"], ["out/4"]]

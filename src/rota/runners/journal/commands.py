@@ -79,6 +79,15 @@ def left_out(commands: Mapping[int, Command], unwanted: Collection[int]) -> set[
     return out
 
 
+def repeated_by(name: str, commands: Iterable[Command], runs: Collection[Owner]) -> set[int]:
+    """Returns the first command of this name in each of these runs, and that run's later commands, which built on it."""
+    found: dict[Owner | None, set[int]] = {}
+    for command in sorted(commands, key=lambda one: one.sequence):
+        if command.owner in found or (command.owner in runs and command.name == name):
+            found.setdefault(command.owner, set()).add(command.sequence)
+    return set[int]().union(*found.values())
+
+
 def outside_steps(entries: Iterable[Entry]) -> list[int]:
     """Returns the places at which a job has run commands outside its steps, and so may run them again on a replay."""
     first_runs = (

@@ -81,14 +81,11 @@ async def open_workspace(
         template["version"] = request.template_version
     spec = {**session.spec, "executionId": session.execution_id, "template": template, "projectId": request.project}
     queue = None if request.queue is None else await request.queue()
-    journal = Journal(
-        objects, keys, iteration=session.iteration, queue=queue, before_manifests=request.before_manifests
-    )
+    records = request.records
+    before_manifests = None if records is None else records.require_manifests
+    journal = Journal(objects, keys, iteration=session.iteration, queue=queue, before_manifests=before_manifests)
     state = WorkspaceState(
-        journal,
-        request.owners or BlockOwner(),
-        repeated_steps=request.repeated_steps,
-        has_commands=session.journal_commands,
+        journal, request.owners or BlockOwner(), records=records, has_commands=session.journal_commands
     )
     sessions = WorkspaceSessions(replace(session, job_type=WORKSPACE_JOB_TYPE, spec=spec), open_session, state)
     await sessions.open()
@@ -258,7 +255,9 @@ class RunnerWorkspace:
                 reply.stderr_truncated, reply.limit,
             )  # fmt: skip
 
-        done = marked(await self._run("exec", run), self.from_runner)
+        async with self._op_queue.take():
+            self._state.note_command(_name_of(request), owner)
+            done = marked(await self._start("exec", run), self.from_runner)
         if check and done.exit_code != 0:
             error = _command_failed(request, done)
             if done.limit is not None:

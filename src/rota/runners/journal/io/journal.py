@@ -38,7 +38,7 @@ class Journal:
         keys: The journal's keys.
         iteration: See `Marker`.
         queue: See `Marker`.
-        before_manifests: See `WorkspaceRequest`.
+        before_manifests: Called once, before the first entry that older releases cannot read is stored.
 
     Attributes:
         commands: The commands that have not been dropped, by their sequence numbers.

@@ -5,13 +5,13 @@ See docs/adr/0020-workspace-journal.md.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Final
 
-from rota.interfaces.command_owners import Fate, Owner, Owners
+from rota.interfaces.command_owners import Fate, JobRecords, Owner, Owners
 from rota.runners.journal.changes import Stored
-from rota.runners.journal.commands import Command, left_out, outside_steps
+from rota.runners.journal.commands import Command, left_out, outside_steps, repeated_by
 from rota.runners.journal.entries import Manifest, incomplete
 from rota.runners.journal.folding import fold
 from rota.runners.journal.io.compaction import compact
@@ -30,7 +30,7 @@ class WorkspaceState:
     Args:
         journal: The journal.
         owners: The owners of its commands.
-        repeated_steps: See `WorkspaceRequest`.
+        records: See `WorkspaceRequest`.
         has_commands: Whether a rebuild needs the changes of commands.
 
     Attributes:
@@ -43,7 +43,7 @@ class WorkspaceState:
         journal: Journal,
         owners: Owners,
         *,
-        repeated_steps: Callable[[], Awaitable[Collection[str]]] | None = None,
+        records: JobRecords | None = None,
         has_commands: bool = True,
     ) -> None:
         self.journal = journal
@@ -51,10 +51,14 @@ class WorkspaceState:
         self.has_commands = has_commands
         self.is_behind = False
         self.template: Collection[str] | None = None
-        self._repeated_steps = repeated_steps
+        self._records = records
         self._manifests = Manifests(journal)
         self._running: set[Owner] = set()
         self._ahead: set[Owner] = set()
+        self._continued: set[Owner] = set()
+        """The earlier runs that did not fail. Their commands outside steps count until this run repeats them."""
+        self._repeated: set[int] = set()
+        self._is_repeating = False
         self._hidden: set[int] = set()
         """The commands that the workspace lacks, because a replay repeats commands that came before them."""
         self._hides = True
@@ -94,18 +98,36 @@ class WorkspaceState:
         self._ahead = {owner for owner, fate in fates.items() if fate is Fate.AHEAD}
         failed = {owner for owner, fate in fates.items() if fate is Fate.FAILED}
         if unrecorded := {owner for owner, fate in fates.items() if fate is Fate.UNRECORDED}:
-            repeated = () if self._repeated_steps is None else await self._repeated_steps()
+            repeated = () if self._records is None else await self._records.repeated_steps()
             for owner in unrecorded:
                 if f"{owner.run}:{owner.step}" in repeated or not await self.journal.has_finished(owner):
                     failed.add(owner)
         cleared = (command.sequence for command in commands if command.owner in unrecorded)
         self._replayed_from = max(cleared, default=0)
-        unwanted = {command.sequence for command in commands if command.owner in failed}
+        self._continued, self._is_repeating = await self._continued_among(failed), False
+        failed -= self._continued
+        unwanted = {one.sequence for one in commands if one.owner in failed or one.sequence in self._repeated}
         for command in self.unknown:
             is_repeated = command.sequence < self.journal.restarted_at
             if command.owner is None and (is_repeated or await self.owners.starts_over()):
                 unwanted.add(command.sequence)
         return unwanted
+
+    async def _continued_among(self, ended: Collection[Owner]) -> set[Owner]:
+        """Returns the runs whose handler has asked to be continued, if their changes are known."""
+        runs = {owner for owner in ended if owner.run is not None and owner.step is None}
+        runs -= {command.owner for command in self.unknown}
+        if not runs or self._records is None:
+            return set()
+        interrupted = await self._records.interrupted_runs()
+        return {owner for owner in runs if owner.run not in interrupted}
+
+    def note_command(self, name: str, owner: Owner) -> None:
+        """Notes a command that is about to run. If it repeats one of an earlier run, it must not find its changes."""
+        if owner.step is None:
+            repeated = repeated_by(name[:200], self.journal.commands.values(), self._continued) - self._repeated
+            self._repeated |= repeated
+            self._is_repeating |= bool(repeated)
 
     async def _to_hide(self) -> set[int]:
         """Returns the commands of the finished steps that followed a command which the replay may repeat."""
@@ -119,6 +141,8 @@ class WorkspaceState:
 
     async def outdated(self, *, for_command: bool) -> str | None:
         """Returns why the workspace must be restored before the caller's next op, if it must."""
+        if self._is_repeating:
+            return "a command of an earlier run is repeated"
         for owner in list(self._running):
             fate = await self.owners.fate(owner)
             if fate is Fate.FAILED:
@@ -160,4 +184,5 @@ class WorkspaceState:
         running = {
             n: one.owner for n, one in commands if one.owner and fates.get(one.owner) not in (None, Fate.FINISHED)
         }
+        running |= {n: one.owner for n, one in commands if one.owner is not None and one.owner in self._continued}
         await compact(self.journal, self._manifests, running, replayed_from=self._replayed_from, template=self.template)

@@ -47,17 +47,6 @@ async def open_jobs(database: Database, executions: Collection[str]) -> OpenJobs
     return OpenJobs("/".join(filter(None, parts)), holders)
 
 
-async def repeated_steps(database: Database, execution: str) -> set[str]:
-    """Returns the finished steps of a job that manual retries have cleared, each as `EPOCH:NAME`."""
-    rows = await Statements(database, "rota.runners.journal.io.sql").fetch("repeated_steps.sql", _ids([execution]))
-    return {row["step"] for row in rows}
-
-
-async def require_manifests(database: Database, execution: str) -> None:
-    """Keeps a job from the workers of releases that cannot read a manifest."""
-    await Statements(database, "rota.runners.journal.io.sql").fetch("require_manifests.sql", _ids([execution]))
-
-
 async def _unfinished(database: Database, executions: Collection[str]) -> set[str]:
     """Returns the executions that are jobs which still need their journals."""
     rows = await Statements(database, "rota.runners.journal.io.sql").fetch("unfinished_jobs.sql", _ids(executions))

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace
 from typing import Final
+from uuid import UUID
 
 from rota.errors import ObjectError, RotaError, SettingsError
 from rota.interfaces.sessions import Session, SessionRequest, Sessions
@@ -21,7 +22,8 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.objects.store import ObjectStore
-from rota.runners.journal.io.sweep import JournalSweeper, open_jobs, repeated_steps, require_manifests
+from rota.runners.journal.io.job_records import StoredJobRecords
+from rota.runners.journal.io.sweep import JournalSweeper, open_jobs
 from rota.runners.journal.keys import JournalKeys
 
 POLL_S: Final = 1.0
@@ -128,12 +130,8 @@ class _JobSessions:
         return self.sessions.session(ask)
 
     def workspace(self, request: WorkspaceRequest) -> AbstractAsyncContextManager[Workspace]:
-        adopted = replace(
-            request,
-            queue=lambda: self.adopt(request),
-            repeated_steps=lambda: repeated_steps(self.database, request.session.execution_id),
-            before_manifests=lambda: require_manifests(self.database, request.session.execution_id),
-        )
+        records = StoredJobRecords(self.database, UUID(request.session.execution_id))
+        adopted = replace(request, queue=lambda: self.adopt(request), records=records)
         return self.workspaces.workspace(adopted)
 
     def stop(self) -> Awaitable[None]:
