@@ -80,7 +80,7 @@ def left_out(commands: Mapping[int, Command], unwanted: Collection[int]) -> set[
 
 
 def repeated_by(name: str, commands: Iterable[Command], runs: Collection[Owner]) -> set[int]:
-    """Returns the first command of this name in each of these runs, and that run's later commands, which built on it."""
+    """Returns the first command of this name in each of these runs, and the commands that followed it."""
     found: dict[Owner | None, set[int]] = {}
     for command in sorted(commands, key=lambda one: one.sequence):
         if command.owner in found or (command.owner in runs and command.name == name):
