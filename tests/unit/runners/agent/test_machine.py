@@ -180,7 +180,7 @@ def test_only_the_last_256_results_are_cached() -> None:
 
 @pytest.mark.parametrize(
     ("op", "args", "code"),
-    [("teleport", {}, "unsupported_op"), ("writeFile", {}, "unsupported_op"), ("stat", {"path": 7}, "invalid_args")],
+    [("teleport", {}, "unsupported_op"), ("deletePath", {}, "unsupported_op"), ("stat", {"path": 7}, "invalid_args")],
 )
 def test_invalid_ops_are_not_executed(op: str, args: Any, code: str) -> None:
     commands = with_job().request_op(op=op, args=args)
