@@ -9,7 +9,7 @@ import stat
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, TypeAlias
+from typing import IO, BinaryIO, Literal, TypeAlias
 
 from rota.errors import ObjectError
 from rota.objects.io.chunks import chunks_of
@@ -27,6 +27,23 @@ class OpenSource:
     size_bytes: int | None = None
 
 
+async def open_in_thread(path: Path, mode: Literal["rb", "xb"]) -> BinaryIO:
+    """Opens a file. If the caller is cancelled meanwhile, it is closed again, and deleted if it is new."""
+
+    def undo(done: "asyncio.Future[BinaryIO]") -> None:
+        if not done.cancelled() and done.exception() is None:
+            done.result().close()
+            if mode == "xb":
+                path.unlink(missing_ok=True)
+
+    opening: asyncio.Future[BinaryIO] = asyncio.get_running_loop().run_in_executor(None, lambda: path.open(mode))
+    try:
+        return await asyncio.shield(opening)
+    except asyncio.CancelledError:
+        opening.add_done_callback(undo)
+        raise
+
+
 @contextlib.asynccontextmanager
 async def open_source(source: Source) -> AsyncIterator[OpenSource]:
     """Opens a source. A file that the caller opened is read from its position, and stays open.
@@ -40,7 +57,7 @@ async def open_source(source: Source) -> AsyncIterator[OpenSource]:
         yield OpenSource(chunks_of(content), len(content))
     elif isinstance(source, str | os.PathLike):
         with _as_object_error("read", source):
-            file = await asyncio.to_thread(Path(source).open, "rb")
+            file = await open_in_thread(Path(source), "rb")
         with file:
             yield _file_source(file, source)
     elif isinstance(source, AsyncIterable):

@@ -18,7 +18,7 @@ import mimetypes
 import os
 import secrets
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
@@ -26,6 +26,7 @@ from urllib.parse import quote, unquote
 
 from rota.errors import ObjectError, ObjectExists, ObjectNotFound, SettingsError
 from rota.objects.io.chunks import chunks_of
+from rota.objects.io.files import open_in_thread
 from rota.objects.keys import STAGING, VERIFYING, check_key
 from rota.objects.signing import Grant, signed_url
 from rota.objects.store import (
@@ -138,15 +139,11 @@ class FolderStore:
         Raises:
             ObjectNotFound: The object does not exist.
         """
-        path = self._path(key)
-
-        def open_file() -> BinaryIO:
+        with _as_object_error():
             try:
-                return path.open("rb")
+                return await open_in_thread(self._path(key), "rb")
             except (FileNotFoundError, NotADirectoryError):
                 raise ObjectNotFound(f"There is no object {key!r}.") from None
-
-        return await _in_thread(open_file)
 
     async def write(
         self,
@@ -162,7 +159,8 @@ class FolderStore:
         check_content_type(content_type)
         path, partial, written = self._path(key), self._temporary_path(), 0
         try:
-            file = await _in_thread(lambda: partial.open("xb"))
+            with _as_object_error():
+                file = await open_in_thread(partial, "xb")
             try:
                 async for chunk in chunks_of(content):
                     written += await _in_thread(functools.partial(file.write, chunk))
@@ -237,8 +235,14 @@ def _encode_segment(segment: str) -> list[str]:
 
 
 async def _in_thread(work: Callable[[], T]) -> T:
-    try:
+    with _as_object_error():
         return await asyncio.to_thread(work)
+
+
+@contextlib.contextmanager
+def _as_object_error() -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise ObjectError(f"The object store's folder cannot be used: {error.strerror}.") from None
 
