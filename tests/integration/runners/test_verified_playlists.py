@@ -7,6 +7,7 @@ import pytest
 
 import rota
 from rota.objects.io.folder import FolderStore
+from rota.runners.client.io.promotion import Promotion
 from tests.integration.runners.films import (
     FAST,
     HLS,
@@ -183,13 +184,44 @@ async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, t
     second = await deliver_ladder(app, 6)
     assert await play(app, "films/1/master.m3u8", tmp_path) == {128: 30, 64: 30}
     keys = await keys_of(app)
-    assert len(keys) == len(second) + 3 and {one.key for one in second.values()} < set(keys)
-    assert first["0/index0.ts"].key not in keys
+    assert {one.key for one in second.values()} < set(keys)
+    version = first["0/index0.ts"].key.removeprefix("films/1/0/").removesuffix("index0.ts")
+    assert [key for key in keys if version in key] == []
 
 
-async def test_sets_that_are_published_at_once_do_not_mix(app, tmp_path):
-    await asyncio.gather(deliver_ladder(app, 4), deliver_ladder(app, 6))
-    assert await play(app, "films/1/master.m3u8", tmp_path) in ({128: 20, 64: 20}, {128: 30, 64: 30})
+async def test_a_set_that_overtakes_another_does_not_delete_its_segments(app, tmp_path, monkeypatch):
+    async def overtake():
+        async with local_app(tmp_path, runner_scratch=str(tmp_path / "other")) as other:
+            await deliver_ladder(other, overtaking.pop())
+
+    write, overtaking = FolderStore.write, [4]
+
+    async def slow(self, key, *args, **options):
+        if key == "films/1/master.m3u8" and overtaking:
+            await overtake()
+        return await write(self, key, *args, **options)
+
+    monkeypatch.setattr(FolderStore, "write", slow)
+    await deliver_ladder(app, 6)
+    assert await play(app, "films/1/master.m3u8", tmp_path) == {128: 30, 64: 30}
+    assert await play(app, "films/1/1/index.m3u8", tmp_path) == {64: 20}
+
+
+async def test_a_worker_without_ffprobe_believes_files_and_the_durations_of_playlists(app, monkeypatch):
+    def missing(_):
+        raise rota.MediaError("ffprobe is not installed.")
+
+    async def deliver(*others):
+        async with session_of(app) as session:
+            await encode(session, f"{picture()} {FAST} film.mp4 {FAST} -t 3 {HLS} out/preview.m3u8")
+            await session.publish_set("out", to="previews")
+            for name in others:
+                await session.publish(name, to=name)
+
+    monkeypatch.setattr(Promotion, "_find_tools", missing)
+    assert "it lasts 3 s, not 8 s" in await refusal_of(deliver())
+    await deliver("film.mp4")
+    assert {"film.mp4", "previews/preview.m3u8"} < set(await keys_of(app))
 
 
 async def test_a_rendition_that_is_published_again_leaves_the_rest_of_its_set_playable(app, tmp_path):

@@ -19,6 +19,8 @@ from rota.runners.media.requested import Requested, Sources, requested_of
 
 LONE_SEGMENT: Final = "it is a segment without a playlist"
 """The `film` of a file that has the name of a whole one, but cannot be played alone."""
+UNMEASURED: Final = "the worker has no ffprobe"
+"""The `film` of a file that could not be measured. It counts as a match."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +103,7 @@ class Order:
     def difference(self, candidate: Candidate, sources: Sources) -> str | None:
         """Describes how a candidate differs from the spec, in what its own expectation leaves open."""
         if isinstance(candidate.film, str):
-            return candidate.film
+            return None if candidate.film == UNMEASURED else candidate.film
         return self._terms(candidate.film, candidate.expect).mismatch(candidate.film, sources)
 
     def uneven(self, candidates: Iterable[Candidate], sources: Sources) -> str | None:
@@ -139,10 +141,8 @@ class Order:
         if self.requested is None or self._was_met:
             return self._was_met
         return any(
-            candidate.kind in (kind, "video")
-            and isinstance(candidate.film, Film)
-            and self.requested.mismatch(candidate.film, sources) is None
-            for candidate in self._all()
+            film == UNMEASURED if isinstance(film, str) else self.requested.mismatch(film, sources) is None
+            for film in (candidate.film for candidate in self._all() if candidate.kind in (kind, "video"))
         )
 
     def _all(self) -> list[Candidate]:

@@ -4,7 +4,7 @@ import asyncio
 from pathlib import Path
 
 from rota.errors import MediaError, VerificationFailed
-from rota.runners.client.order import LONE_SEGMENT
+from rota.runners.client.order import LONE_SEGMENT, UNMEASURED
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.media.expectation import Media
 from rota.runners.media.file_types import FILE_TYPES, SIGNATURE_BYTES, WEBM_SEGMENT
@@ -28,6 +28,8 @@ async def check_content(tools: ToolRunner | None, path: Path, expect: Media | No
             raise VerificationFailed(f"The output is not a {rules.extension} file.")
     if tools is None:
         assert expect is None, "an expectation needs ffprobe"
+        if rules is not None and rules.on_film is not None:
+            await rules.on_film(UNMEASURED)
     elif rules is None:
         _reject_if(await find_mismatch(tools, path, expect or Media()))
     else:

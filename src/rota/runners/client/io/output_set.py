@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from rota.errors import ObjectError, ObjectNotFound, VerificationFailed
 from rota.interfaces.sessions import Published, Transferred, marked
@@ -32,6 +33,9 @@ from rota.runners.media.film import Film
 from rota.runners.media.playlists.formats import is_playlist, read_playlist
 from rota.runners.media.playlists.model import InvalidPlaylist, names_of, with_prefix
 from rota.runners.media.requested import Sources
+
+_COMPLETE: Final = ".complete"
+"""The name of an empty object which shows that all playlists of a set have been stored."""
 
 log = get_logger("rota.engine")
 
@@ -184,11 +188,18 @@ class OutputSet:
             raise
         for name in playlists:
             await self._write(name)
-        for version in set[str]().union(*replaced) - {self._version}:
-            try:
+        if playlists:
+            await self._retire(set[str]().union(*replaced) - {self._version})
+
+    async def _retire(self, versions: Collection[str]) -> None:
+        """Marks this set as complete, and deletes what is left of the ones that it has replaced."""
+        store, folder = self._channel.objects, self._request.folder
+        try:
+            await store.write(folder + self._version + _COMPLETE, b"")
+            for version in versions:
                 await self._channel.outputs.cleanup.discard(*await _obsolete(store, folder, version))
-            except ObjectError as error:
-                log.warning("replaced segments were not deleted", folder=folder, error=str(error))
+        except ObjectError as error:
+            log.warning("replaced segments were not deleted", folder=folder, error=str(error))
 
     def _is_segment(self, name: str) -> bool:
         return name in self._listed and name not in self._playlists
@@ -205,8 +216,10 @@ class OutputSet:
 
 
 async def _obsolete(store: ObjectStore, folder: str, version: str) -> list[str]:
-    """Returns the keys of a set's unique files, unless a playlist of that set is still in place."""
+    """Returns the keys of a set's unique files, unless a playlist of that set is in place or may still be stored."""
     keys = [key async for key in store.keys(folder) if posixpath.basename(key).startswith(version)]
+    if folder + version + _COMPLETE not in keys:
+        return []
     for key in filter(is_playlist, keys):
         start, _, name = key.rpartition("/")
         if version in versions_in(await _read(store, f"{start}/{name.removeprefix(version)}"), folder):
