@@ -7,6 +7,7 @@ import subprocess
 import rota
 from rota.runners.media.io.tools import find_tools
 from tests.integration.runners.local_apps import COMPILE
+from tests.postgres_servers import unavailable
 
 SECONDS = 8
 FAST = "-c:v libx264 -preset ultrafast -pix_fmt yuv420p -force_key_frames expr:gte(t,n_forced*2) -c:a aac"
@@ -64,6 +65,10 @@ def held_upright(film):
 
 async def play(app, key, folder):
     """Decodes a delivered playlist as a player would. Returns the number of frames of each picture, by its width."""
+    if key.endswith(".mpd"):
+        demuxers = await asyncio.to_thread(subprocess.check_output, [find_tools().ffprobe, "-v", "error", "-demuxers"])
+        if b" dash " not in demuxers:
+            unavailable("ffmpeg", "this ffprobe cannot play DASH")
     for found in await app.objects.list(key.rpartition("/")[0] + "/"):
         (folder / found.key).parent.mkdir(parents=True, exist_ok=True)
         (folder / found.key).write_bytes(await app.objects.read(found.key))

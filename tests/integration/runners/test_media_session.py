@@ -155,6 +155,7 @@ async def test_ffmpeg_works_in_each_sandbox(
         for argv in (
             ["-f", "concat", "-safe", "0", "-i", "list.txt", "-c", "copy", "out/twice.mp4"],
             ["-i", "in/film.mp4", "-c", "copy", "-f", "segment", "-segment_time", "1", "parts/%03d.mp4"],
+            ["-i", "in/film.mp4", "-map", "0:v", "-c", "copy", "-var_stream_map", "v:0", "hls/%v/index.m3u8"],
             [*two_pass, "1", "-f", "null", "-"],
             [*two_pass, "2", "out/two.mp4"],
             ["-i", "out/twice.mp4", "-vf", "fps=1,scale=40:-2,tile=3x2", "-frames:v", "1", "out/grid.jpg"],

@@ -73,11 +73,11 @@ async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace
 
     await deliver(SECONDS)
     delivered = {key: await app.objects.read(key) for key in await keys_of(app)}
-    if name not in UNPLAYABLE_HERE:
-        assert await play(app, "films/1/" + FORMATS[name].rpartition("/")[2], tmp_path) == {128: 5 * SECONDS}
     assert f"not {SECONDS} s" in await refusal_of(deliver(3))
     assert {key: await app.objects.read(key) for key in await keys_of(app)} == delivered
     assert all(key.startswith("films/1/") for key in delivered)
+    if name not in UNPLAYABLE_HERE:
+        assert await play(app, "films/1/" + FORMATS[name].rpartition("/")[2], tmp_path) == {128: 5 * SECONDS}
 
 
 @BOTH_WAYS

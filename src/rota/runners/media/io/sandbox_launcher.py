@@ -25,7 +25,7 @@ _PR_SET_NO_NEW_PRIVS, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER = 38, 22, 2
 _LANDLOCK_CREATE, _LANDLOCK_ADD, _LANDLOCK_RESTRICT = 444, 445, 446  # The same on every architecture.
 _RULE_PATH_BENEATH = 1
 _EXECUTE, _WRITE, _READ, _LIST, _TRUNCATE = 1, 1 << 1, 1 << 2, 1 << 3, 1 << 14
-_REMOVE, _MAKE, _RENAME = 1 << 5, 1 << 8, 1 << 13
+_REMOVE, _MAKE_FOLDER, _MAKE, _RENAME = 1 << 5, 1 << 7, 1 << 8, 1 << 13
 _RIGHTS_BY_ABI = {1: (1 << 13) - 1, 2: (1 << 14) - 1, 3: (1 << 15) - 1, 4: (1 << 15) - 1}
 _ALL_RIGHTS = (1 << 16) - 1
 # For each machine type: its audit architecture, the forbidden system calls, and the numbers of clone and clone3.
@@ -134,7 +134,8 @@ def _landlock(options: "dict[str, list[str]]") -> None:
     granted = {
         "read": _READ | _LIST,
         "execute": _READ | _EXECUTE,
-        "write": _READ | _LIST | _WRITE | _TRUNCATE | _REMOVE | _MAKE | _RENAME,
+        # The muxer hls creates a folder for each variant.
+        "write": _READ | _LIST | _WRITE | _TRUNCATE | _REMOVE | _MAKE | _MAKE_FOLDER | _RENAME,
     }
     for kind, paths in options.items():
         for path in paths:
