@@ -14,9 +14,12 @@ from uuid import uuid4
 
 from rota.durations import Duration
 from rota.errors import SettingsError
+from rota.lazy_types import lazy_type
 
 if TYPE_CHECKING:
     from rota.interfaces.workspaces import WorkspaceEntry
+else:
+    WorkspaceEntry = lazy_type("rota.interfaces.workspaces", "WorkspaceEntry")
 
 Target = Literal["CloudPool", "OrgRunner"]
 CompileMode = Literal["Reencode", "StreamCopy"]
@@ -378,9 +381,7 @@ class Session(Protocol):
         """
         ...
 
-    def list(
-        self, path: str = ".", *, depth: int | None = None
-    ) -> Coroutine[Any, Any, builtins.list["WorkspaceEntry"]]:
+    def list(self, path: str = ".", *, depth: int | None = None) -> Coroutine[Any, Any, builtins.list[WorkspaceEntry]]:
         """Returns the entries below a folder, sorted by path. Their paths are relative to the session's folder.
 
         Args:
