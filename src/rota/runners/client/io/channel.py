@@ -29,7 +29,7 @@ from rota.objects.keys import staging_key
 from rota.objects.store import CONTENT_TYPE, ObjectStore
 from rota.runners import ops
 from rota.runners.client.boundary import check_inside, prefix_of
-from rota.runners.client.content_types import has_playlist, streaming_type
+from rota.runners.client.content_types import streaming_type
 from rota.runners.client.ended_jobs import explained
 from rota.runners.client.io.batch_upload import BatchFile, BatchUpload
 from rota.runners.client.io.command_watch import WATCHED_OPS, CommandWatch
@@ -41,7 +41,7 @@ from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
 from rota.runners.client.responses import ChecksumRequired, JobView, result_or_raise
-from rota.runners.codes import JobType, OpCode
+from rota.runners.codes import OpCode
 from rota.runners.media.file_types import formats_differ
 from rota.runners.messages import Part
 
@@ -234,10 +234,9 @@ class SessionChannel:
             paths: The files. The result has the same order, and each object the content type of its name.
             bytes_max: The size limit of each file.
         """
-        may_be_source = self.request.job_type == JobType.REMOTION and not has_playlist(paths)
         files = []
         for path in paths:
-            content_type = content_type_of(path, may_be_source=may_be_source)
+            content_type = content_type_of(path)
             files.append(BatchFile(path, content_type, self._limit_of(path, content_type, bytes_max)))
         async with self.turns.take():
             await self.with_keepalive(BatchUpload(self, files, tries_max=TRANSFER_TRIES).run())
