@@ -291,3 +291,13 @@ async def test_a_workspace_delivers_segments_that_no_ffmpeg_op_has_written(tmp_p
         await deliver(app, SECONDS)
         assert "not 8 s" in await refusal_of(deliver(app, 3))
         assert await play(app, "films/1/film.m3u8", tmp_path) == {128: 40}
+
+
+@pytest.mark.parametrize(("others", "warns"), [([], True), (["out/film.m3u8"], False)])
+async def test_segments_without_their_playlist_are_delivered_with_a_warning(app, caplog, others, warns):
+    async with session_of(app) as session:
+        await encode(session, f"{picture()} {FAST} {FORMATS['ts']}")
+        for path in (*(f"out/film{n}.ts" for n in range(4)), *others):
+            await session.publish(path, to=path)
+    assert len(await keys_of(app)) == 4 + len(others)
+    assert ("segments were not compared with the spec" in caplog.text) == warns

@@ -15,6 +15,7 @@ from functools import partial
 from rota.errors import RotaError, VerificationFailed
 from rota.interfaces.sessions import Published, SessionRequest
 from rota.interfaces.suspension import is_suspension
+from rota.io.logs.log import get_logger
 from rota.runners.client.io.channel import SessionChannel, Upload
 from rota.runners.client.io.downloads import temporary_folder
 from rota.runners.client.io.output_set import OutputSet
@@ -26,6 +27,8 @@ from rota.runners.client.output_rules import MediaRules, OutputRules, names_play
 from rota.runners.client.output_sets import SetRequest, set_request
 from rota.runners.media.expectation import Media, media_of
 from rota.runners.media.requested import Sources
+
+log = get_logger("rota.engine")
 
 
 class Delivery:
@@ -42,6 +45,7 @@ class Delivery:
         self._stored: list[str] = []
         self._held: list[tuple[OutputSet, int]] = []
         self._held_folders = AsyncExitStack()
+        self._has_segments = False
         self._is_finished = False
 
     # Single files
@@ -62,9 +66,11 @@ class Delivery:
         note = Note(key, (upload.claimed.sha256,), step=step)
         is_playlist, is_ordered = names_playlist(upload.name, key), self._order.requested is not None
         is_checked = is_playlist and (is_ordered or media is not None)
+        is_segment = is_ordered and self.rules.is_segment(upload.name)
+        self._has_segments |= is_segment
         if is_checked and (step is None or media is None):
             await channel.with_keepalive(self._provisional.add(channel.objects, note))
-        elif is_ordered and self.rules.is_segment(upload.name) and step is None:
+        elif is_segment and step is None:
             await channel.with_keepalive(self._provisional.add(channel.objects, replace(note, is_segment=True)))
         if rules is not None and self._order.is_open(rules.kind, key):
             candidate = partial(Candidate, key, rules.kind, expect=media)
@@ -193,8 +199,12 @@ class Delivery:
             is_verdict = is_complete and isinstance(error, VerificationFailed)
             await self._withdraw(channel, str(error) if is_verdict else None)
             raise
+        is_met = self._order.is_met(self.sources.known)
+        if is_complete and self._has_segments and not (is_met or self._playlists.expected):
+            # A program may write the playlist itself, or publish it in another block.
+            log.warning("segments were not compared with the spec", runner_job_id=channel.job_id)
         # What an earlier try has left is a side file if the order is met, and a short film if not.
-        kept = None if self._order.is_met(self.sources.known) else {*self._stored, *self._playlists.expected}
+        kept = None if is_met else {*self._stored, *self._playlists.expected}
         await self._provisional.keep(store, kept, with_steps=is_complete)
         await self._withdraw(channel, None)
         for outputs, stored_before in self._held:
