@@ -423,7 +423,10 @@ class SessionLost(SessionError):
 
 
 class OpInFlight(SessionError):
-    """Another op is still running. A session runs one op at a time: await each before you start the next."""
+    """A call cannot wait for the session's running op.
+
+    It was made inside the loop over a running `ffmpeg`, or another process runs an op in the same named session.
+    """
 
     code = "op_in_flight"
 

@@ -168,6 +168,6 @@ def playlist_error(name: str, problem: InvalidPlaylist | str) -> VerificationFai
 def spec_error(difference: str) -> VerificationFailed:
     """Returns the error for a delivery that does not contain what the spec requests."""
     return VerificationFailed(
-        f"The output does not match the spec: {difference}. If it is a side file, such as a preview, publish it with "
-        "expect=rota.Media()."
+        f"The output does not match the spec: {difference}. The session's spec['requested'] gives the duration and "
+        "size. If this output is meant to differ, as a preview is, publish it with expect=rota.Media()."
     )
