@@ -41,7 +41,7 @@ from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
 from rota.runners.client.responses import ChecksumRequired, JobView, result_or_raise
-from rota.runners.codes import OpCode
+from rota.runners.codes import JobType, OpCode
 from rota.runners.media.file_types import formats_differ
 from rota.runners.messages import Part
 
