@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from rota.errors import PayloadError
 from rota.queue.monitor.search import PayloadMatch
+from rota.queue.payloads.codec import SEALED
 
 _STRING: Final = r'"(?:[^"\\]++|\\.?)*+"?'
 """A string, which the end of the text may have cut off."""
@@ -27,10 +28,10 @@ class _Field(NamedTuple):
 
 
 class HiddenFields:
-    """The names of the fields to hide. They match at any depth and in any letter case."""
+    """The names of the fields to hide, besides the sealed one. They match at any depth and in any letter case."""
 
-    def __init__(self, names: Iterable[str] | None = None) -> None:
-        self._names = frozenset(name.casefold() for name in names or ())
+    def __init__(self, names: Iterable[str] | None = None, *, sealed: bool = True) -> None:
+        self._names = frozenset(name.casefold() for name in (*(names or ()), *[SEALED] * sealed))
 
     def __contains__(self, name: str) -> bool:
         return name.casefold() in self._names
@@ -44,8 +45,9 @@ class HiddenFields:
 
         Raises:
             PayloadError: A mask stands for nothing, or was moved to a field of another name, which could reveal it.
+                Or the sealed field has a new value.
         """
-        if not self._names:
+        if self._names <= {SEALED} and not any(self._find(text)):
             return text
         values = {
             (field.name, _mask(number)): original[field.start : field.end]
@@ -58,6 +60,9 @@ class HiddenFields:
                 f"The mask {stray[0]} stands for no hidden value here. Type the value, or leave the mask in its field "
                 "of a job of the same kind and tenant."
             )
+        sealed = {value for (name, _), value in values.items() if name == SEALED}
+        if any(one.name == SEALED and (value or text[one.start : one.end]) not in sealed for one, value in found):
+            raise PayloadError(f"Only the application can set the field {SEALED}. Leave it as it was, or remove it.")
         return _replaced(text, known)
 
     def is_tested_by(self, match: PayloadMatch) -> bool:
@@ -69,7 +74,9 @@ class HiddenFields:
         if not self._names:
             return
         folded = text.casefold()
-        if "\\" not in text and not any(name in folded for name in self._names):
+        # The sealed field's name has no character with a short escape.
+        escape = "\\u00" if self._names == {SEALED} else "\\"
+        if escape not in text and not any(name in folded for name in self._names):
             return
         position = 0
         while token := _STRING_OR_KEY.search(text, position):
@@ -79,7 +86,7 @@ class HiddenFields:
                 yield _Field(name, token.end(), position)
 
 
-NOTHING_HIDDEN: Final = HiddenFields()
+NOTHING_HIDDEN: Final = HiddenFields(sealed=False)
 
 
 def _mask(number: int) -> str:

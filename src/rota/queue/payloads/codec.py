@@ -34,6 +34,9 @@ STORED_BYTES_MAX: Final = 32 * 1024 * 1024
 TEXT_BYTES_MAX: Final = 8 * 1024
 """Error and progress texts are truncated to this many bytes."""
 
+SEALED: Final = "__sealed__"
+"""The field of a payload that only programs may write, such as a pickle. The console neither shows nor accepts it."""
+
 DEPTH_MAX: Final = 500
 """The deepest nesting allowed in a payload, result or progress value."""
 

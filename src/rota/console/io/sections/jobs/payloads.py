@@ -9,6 +9,7 @@ from rota.errors import PayloadError, SettingsError
 from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.admin.manual import payload_text
 from rota.queue.job import JobRow
+from rota.queue.payloads.codec import SEALED
 
 
 def payload_types(call: Call) -> dict[str, Any]:
@@ -23,7 +24,7 @@ def payload_types(call: Call) -> dict[str, Any]:
 async def payload_to_store(call: Call, kind: str, data: bytes, *, original: JobRow | None) -> str:
     """Returns the text to store for a payload. Its masks stand for the hidden values of the job `original`."""
     stored = None
-    if original is not None and call.app.settings.console_hidden_fields:
+    if original is not None and (call.app.settings.console_hidden_fields or SEALED.encode() in data):
         unmasked = JobInspector(call.database, call.user.viewer, payloads=call.user.payloads)
         stored = await unmasked.whole(original, "payload")
     return checked_payload(call, kind, data, stored=stored)
