@@ -68,6 +68,20 @@ async def test_a_job_that_has_started_at_most_once_is_never_requeued(queue: Queu
     assert [one.error_class for one in await queue.tries(job_id)] == ["Interrupted"]
 
 
+@pytest.mark.parametrize("once", [True, False])
+async def test_a_redelivery_adds_a_try_and_allows_one_more_start(queue: Queue, once: bool) -> None:
+    job_id = await queue.add(max_tries=1)
+    for number in (1, 2):
+        lease = await queue.claim_one(job_id)
+        assert await queue.call("record_start", lease, once=once)
+        assert await queue.finish_one(lease, Outcome.RETRY, payload=f"[{number}]") is State.QUEUED
+    assert await queue.call("record_start", await queue.claim_one(job_id), once=once)
+    await crash(queue)
+    row = await queue.row(job_id)
+    assert (row.state, row.tries, row.max_tries, row.payload) == (State.FAILED, 3, 3, "[2]")
+    assert (row.last_error == NOT_REPEATED) is once
+
+
 async def test_a_start_can_be_withdrawn_and_is_fenced(queue: Queue) -> None:
     job_id = await queue.add()
     first = await queue.claim_one(job_id)

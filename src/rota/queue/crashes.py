@@ -34,6 +34,7 @@ class CrashRecord:
     solo_crashes: int = 0
     solo_epoch: int | None = None
     once_epoch: int | None = None
+    redeliveries: int = 0
 
     def count_crash(self, epoch: int) -> None:
         """Records that the lease of this epoch was lost."""

@@ -236,9 +236,10 @@ class NewJob(Struct, frozen=True, gc=False):
     after: tuple[JobId, ...] = ()
     runs_after_failure: bool = False
     conditions: Conditions | None = None
-    # The columns needs and tenant_from, which docs/schema/jobs.sql describes.
+    # The columns needs, tenant_from and execution_id, which docs/schema/jobs.sql describes.
     _needs: str | None = None
     _tenant_from: JobId | None = None
+    _execution_id: str | None = None
 
 
 if TYPE_CHECKING:
@@ -405,7 +406,7 @@ class Finish(Struct, frozen=True, gc=False):
         first_try_wait_s: Set if the try was interrupted. If it has finished a step, it counts as the job's first try,
             and is retried after this delay even if `outcome` is `FAILED`.
         queue: For `RETRY`, the queue to which the job moves.
-        payload: For `AGAIN`, the JSON text that replaces the job's payload.
+        payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`worker/reported.py`).
     """
 
     lease: Lease

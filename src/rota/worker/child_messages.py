@@ -245,6 +245,8 @@ class RunEnded(Struct, frozen=True, tag=True):
     traceback: str | None = None
     timed_out: bool = False
     suspension: Suspension | None = None
+    reported: bool = False
+    """The handler has raised `Reported`, whose text is in `result`."""
 
 
 Message = (

@@ -33,6 +33,8 @@ IS_TASK = "__rota_is_task__"
 """The function attribute that marks the handler of a task, which is not expected to report progress."""
 CANNOT_REPORT = "__rota_cannot_report__"
 """The function attribute that marks a task whose framework has no way to report progress."""
+NO_GRACE = "__rota_no_grace__"
+"""The function attribute that marks a task whose framework kills it at once when it times out or is cancelled."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,7 @@ from rota.steps.joins import final_error
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker import raised
 from rota.worker.child_messages import RunEnded, outcome_message, outcome_of
+from rota.worker.reported import Reported
 from rota.worker.tracebacks import failure_of, format_traceback, place_of
 
 Write = Finish | Release
@@ -71,6 +72,9 @@ def report_of(error: BaseException) -> RunEnded:
     """Describes what a handler raised, in a form that a child process can send. `error` is set only for a failure."""
     if isinstance(error, Suspended):
         return RunEnded(suspension=error.suspension)
+    if isinstance(error, Reported):
+        failure = None if error.__cause__ is None else failure_of(error.__cause__)
+        return structs.replace(outcome_message(error.outcome), result=error.text, failure=failure, reported=True)
     outcome = raised.raised_outcome(error) or raised.postponement(error)
     if outcome is None:
         # The same call would fail again.
@@ -168,6 +172,8 @@ def _settle_outcome(
 
 def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
     """Returns the completion of a job, given a child process's final message or the result of `report_of`."""
+    if ended.reported:
+        return _settle_reported(job, ended, kind=kind, random=random)
     if kind.at_most_once and (requeue := unstarted_outcome(ended)) is not None:
         return structs.replace(
             give_back_unstarted(job, kind=kind), wait_s=requeue.after_s, reason=_cut_optional(requeue.reason)
@@ -186,6 +192,14 @@ def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random
     if ended.outcome is not None:
         return _settle_outcome(job, outcome_of(ended), ended.result, kind=kind, trace=ended.traceback, random=random)
     return Finish(job.lease, Outcome.DONE, result=ended.result)
+
+
+def _settle_reported(job: ClaimedJob, ended: RunEnded, *, kind: Kind, random: Random) -> Write:
+    """Returns the completion of a job whose adapter has raised `Reported`."""
+    outcome, with_a_try_left = outcome_of(ended), structs.replace(job, max_tries=job.tries + 1)
+    write = _settle_outcome(with_a_try_left, outcome, None, kind=kind, trace=None, random=random)
+    text = {"payload" if isinstance(outcome, outcomes.Retry) else "result": ended.result}
+    return structs.replace(write, failure=ended.failure or write.failure, **text)
 
 
 def unstarted_outcome(ended: RunEnded) -> outcomes.GiveBack | None:

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 from uuid import UUID
 
@@ -28,8 +29,13 @@ async def for_list(database: Database, ids: Sequence[JobId]) -> dict[JobId, str]
 
 
 async def find(store: Store, text: str) -> JobRow:
-    """Returns the one job whose id is, or begins with, `text`."""
-    rows = await store.show(*id_range(text), limit=2)
+    """Returns the one job whose id is, or begins with, `text`. Failing that, `text` may be its execution ID."""
+    rows = []
+    with suppress(SettingsError):
+        rows = await store.show(*id_range(text), limit=2)
+    if not rows:
+        job_id = await store.by_execution(text.strip().strip("\"'"))
+        rows = await store.show(*id_range(str(job_id or text)), limit=2)
     if not rows:
         raise _not_found(text)
     if len(rows) > 1:
@@ -40,9 +46,9 @@ async def find(store: Store, text: str) -> JobRow:
 
 async def database_with(app: App, texts: Sequence[str]) -> str | None:
     """Returns the name of the database that has all these jobs, or None if there is no choice to make."""
-    names, ranges = covered(app.settings), [id_range(text) for text in texts]
-    if len(names) < 2 or not texts:
+    if len(names := covered(app.settings)) < 2 or not texts:
         return None
+    ranges = [id_range(text) for text in texts]
     found: dict[str, set[str]] = {text: set() for text in texts}
     failures: dict[str, RotaError] = {}
 

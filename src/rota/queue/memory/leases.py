@@ -171,7 +171,7 @@ class MemoryLeases:
         record = self._rows.crashes[row.id]
         record.once_epoch, record.solo_epoch = lease.epoch if once else None, lease.epoch if solo else None
         if once:
-            self._rows.write(row, tries=1, max_tries=1)
+            self._rows.write(row, tries=1 + record.redeliveries, max_tries=1 + record.redeliveries)
         return True
 
     def unstart(self, leases: Iterable[Lease], *, per_s: float) -> list[JobId]:
@@ -214,6 +214,7 @@ class MemoryLeases:
             self._enqueuer.validate(finish.follow_ups)
             finish, row = self._after_progress(finish, row)
             requeues = finish.outcome in (Outcome.RETRY, Outcome.AGAIN)
+            row = self._after_redelivery(finish, row)
             if requeues and self._fail_if_started_once(row, finish.progress, at):
                 written[row.id] = State.FAILED
                 continue
@@ -490,6 +491,14 @@ class MemoryLeases:
         rows = [self._rows.open[job_id] for job_id in self._rows.counted if job_id in self._rows.open]
         return [row for row in rows if row.state is State.LEASED]
 
+    def _after_redelivery(self, finish: Finish, row: JobRow) -> JobRow:
+        """Adds a try and allows another start, if the completion is a retry with a new payload."""
+        if finish.outcome is not Outcome.RETRY or finish.payload is None or row.cancel_asked_at is not None:
+            return row
+        record = self._rows.crashes[row.id]
+        record.once_epoch, record.redeliveries = None, record.redeliveries + 1
+        return self._rows.write(row, max_tries=(row.max_tries or 1) + 1)
+
     def _fail_if_started_once(self, row: JobRow, progress: str | None, at: datetime) -> bool:
         """Fails a job that is about to be requeued although it must not start again. Returns whether it did."""
         if self._rows.crashes[row.id].once_epoch is None or row.cancel_asked_at is not None:
@@ -516,7 +525,7 @@ class MemoryLeases:
         state = self._state_after_requeue(row)
         record, cause, max_tries = self._rows.crashes[row.id], LEASE_EXPIRED, row.max_tries or 1
         record.count_crash(row.lease_epoch)
-        swept = row if record.once_epoch is None else self._rows.write(row, tries=1)
+        swept = row if record.once_epoch is None else self._rows.write(row, tries=max_tries)
         if state is State.CANCELLED:
             error = _coalesce(row.last_error, "Cancelled")
         elif record.once_epoch is not None:

@@ -79,6 +79,11 @@ class JobInspector:
         """Returns up to two ids in a range, which is enough to tell whether a prefix is unique."""
         return [details.job.id for details in await self._read(lowest, highest, contents=False)]
 
+    async def ids_of_execution(self, execution_id: str) -> list[JobId]:
+        """Returns the id of the newest job with this execution ID, if the user may see that job."""
+        job_id = await self._store.by_execution(execution_id)
+        return [] if job_id is None else await self.ids_between(job_id, job_id)
+
     async def relative(self, job_id: JobId | None) -> Relative | None:
         """Returns a job that another refers to, or None if it does not exist or belongs to another tenant."""
         found = [] if job_id is None else await self._read(job_id, job_id, contents=False)

@@ -41,6 +41,13 @@ class Jobs(StorePart):
         rows = await self._sql.fetch("show.sql", lowest, highest or lowest, limit)
         return [job_from_row(row) for row in rows]
 
+    async def by_execution(self, execution_id: str) -> JobId | None:
+        """Returns the newest job that another task framework knows by this ID."""
+        if not execution_id.isprintable():
+            return None
+        (row,) = await self._sql.fetch("by_execution.sql", execution_id)
+        return None if row["id"] is None else JobId(row["id"])
+
     async def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
         """Returns the state and result of each job. Jobs that do not exist are omitted."""
         return {

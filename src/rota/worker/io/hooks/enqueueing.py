@@ -153,5 +153,5 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     needs = registry.rules_of(changed.kind).needs
     return structs.replace(
         with_tenant(changed, None), payload=payload, batch_id=job.batch_id, _needs=needs(payload) if needs else None,
-        _tenant_from=job._tenant_from if changed.tenant == job.tenant else None,
+        _tenant_from=job._tenant_from if changed.tenant == job.tenant else None, _execution_id=job._execution_id,
     )  # fmt: skip

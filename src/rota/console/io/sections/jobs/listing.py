@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Annotated, Final
 from uuid import UUID
@@ -99,8 +100,12 @@ async def jobs_page(call: Call, params: JobListParams) -> Page:
 
 @section.page("/jobs/find")
 async def find_page(call: Call, params: JobPrefix) -> Redirect:
-    """Goes to the job whose ID is, or begins with, the given text."""
-    ids = await inspector_of(call).ids_between(*params.id_range)
+    """Goes to the job whose ID is, or begins with, the given text, or that has it as its execution ID."""
+    inspector, ids = inspector_of(call), []
+    with suppress(Problem):
+        ids = await inspector.ids_between(*params.id_range)
+    # The last call reports an invalid ID.
+    ids = ids or await inspector.ids_of_execution(params.id) or await inspector.ids_between(*params.id_range)
     if not ids:
         raise Problem(404, NO_SUCH_JOB, field="id")
     if len(ids) > 1:

@@ -5,6 +5,7 @@
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
+-- A failed try with a new payload is a redelivery (worker/reported.py): it adds a try, and allows another start.
 -- A run that has finished a step resets the tries and the crashes (queue/crashes.py), unless its handler has failed.
 -- A job that was asked to compensate during this lease is due at once, because the run may have missed the request.
 -- So is one that runs again for the first time since the request.
@@ -26,7 +27,7 @@ WITH given AS MATERIALIZED (
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
-           g.payload
+           g.payload, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers
     FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
                 $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[], $16::boolean[],
                 $17::text[], $18::jsonb[])
@@ -36,7 +37,7 @@ WITH given AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
            given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
-           locked.progressed, locked.is_taken_over,
+           locked.progressed, locked.is_taken_over, given.redelivers,
            CASE WHEN given.waits_for IS NOT NULL
                 THEN CASE WHEN :"schema".retries_a_step(given.id, given.waits_for) THEN 'retrying' ELSE 'suspended' END
                 WHEN given.uncounted = 0 AND NOT given.afresh THEN 'retrying'
@@ -63,7 +64,7 @@ WITH given AS MATERIALIZED (
         SELECT CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $19::boolean) END
                    AS is_taken_over,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
-               o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AS fails,
+               o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AND NOT given.redelivers AS fails,
                CASE WHEN given.uncounted = 1 THEN :progress_resets(o) ELSE given.is_first END AS progressed,
                o.compensation_epoch, o.again_epoch, o.on_duplicate IN ('replace', 'debounce') AS replaces
         FROM :"schema".open_jobs AS o
@@ -89,6 +90,9 @@ WITH given AS MATERIALIZED (
         queue = coalesce(held.queue, j.queue),
         payload = coalesce(held.payload, j.payload),
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
+        once_epoch = NULL,
+        redeliveries = CASE WHEN held.redelivers THEN coalesce(j.redeliveries, 0) + 1 ELSE j.redeliveries END,
+        max_tries = j.max_tries + held.redelivers::integer,
         released_as = held.released_as,
         released_epoch = held.epoch,
         crashes = CASE WHEN NOT held.cleared THEN j.crashes END,

@@ -1,5 +1,5 @@
 -- Records, before a handler is called, how its job must be treated if the run is cut short. It is fenced by epoch, and
--- has no effect after unstart.sql. An at-most-once job is on its only try from here on.
+-- has no effect after unstart.sql. An at-most-once job is on its last try from here on.
 -- Parameters: $1 id uuid, $2 epoch bigint, $3 holder text (null: any holder), $4 it must never start again boolean,
 --   $5 it is the only suspect that its worker runs boolean.
 -- Rows: id, if the handler may be called: the lease is held, and no other lease has started the job at most once.
@@ -7,8 +7,8 @@
 -- Index: open_jobs_pkey.
 UPDATE :"schema".open_jobs AS j
 SET once_epoch = CASE WHEN $4::boolean THEN j.lease_epoch END,
-    tries = CASE WHEN $4 THEN 1 ELSE j.tries END,
-    max_tries = CASE WHEN $4 THEN 1 ELSE j.max_tries END,
+    tries = CASE WHEN $4 THEN 1 + coalesce(j.redeliveries, 0) ELSE j.tries END,
+    max_tries = CASE WHEN $4 THEN 1 + coalesce(j.redeliveries, 0) ELSE j.max_tries END,
     solo_epoch = CASE WHEN $5::boolean THEN j.lease_epoch END
 WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
   AND j.leased_by = coalesce($3::text, j.leased_by)

@@ -63,7 +63,8 @@ WITH clock AS MATERIALIZED (
     ) AS counted
 ), over AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.started_at, o.heartbeat_at, o.batch_id,
-           o.is_taken_over, clock.now, o.total, o.solo_total, CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 END AS tries,
+           o.is_taken_over, clock.now, o.total, o.solo_total,
+           CASE WHEN o.once_epoch IS NULL THEN o.used ELSE o.max_tries END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
