@@ -14,7 +14,7 @@ from tests.pages import ROOT, SOURCE, name_of
 from tests.tidy.files import assert_none, files
 
 MODULES = "src/rota/**/*.py"
-STATEMENTS = "src/rota/**/io/sql/**/*.sql"
+STATEMENTS = "src/rota/**/sql/**/*.sql"
 AWAIT_ALLOWED = {
     "io", "cli", "app.py", "compute_clients.py", "database_clients.py", "contrib", "testing", "objects", "demo",
 }  # fmt: skip
@@ -53,8 +53,8 @@ def test_each_module_has_a_docstring() -> None:
 
 
 def test_only_settings_reads_the_environment() -> None:
-    """The other files only pass Django's setup and test database on to child processes."""
-    allowed = {"loading.py", "redirect.py", "isolation.py", "preload.py"}
+    """The other files only pass a framework's setup and Django's test database on to child processes."""
+    allowed = {"loading.py", "redirect.py", "isolation.py", "preload.py", "program.py"}
     offenders = [
         name_of(path)
         for path in files(MODULES, where=lambda path: path.name not in allowed)

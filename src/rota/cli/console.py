@@ -81,7 +81,7 @@ def console(  # noqa: PLR0917 - the options of a command
             # The workers' rota.toml may have limits, which an app without those handlers would refuse.
             app = App(settings=replace(read_settings(**flags), limits={}, fleet_limits={}))
         else:
-            app = load_app(program, **flags)
+            app = load_app(program, is_worker=False, **flags)
         settings = app.settings
     if settings.console_cert_key and not settings.console_cert:
         raise SettingsError("The console has a private key but no certificate. Pass --cert or set ROTA_CONSOLE_CERT.")

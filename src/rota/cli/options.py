@@ -8,6 +8,7 @@ import typer
 from rota import settings as settings_module
 from rota.app import App
 from rota.cli import database_option, django_project
+from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.importing import import_app
@@ -98,14 +99,19 @@ def require_program(given: str | None) -> str:
     return name
 
 
-def load_app(name: str, **flags: Any) -> App:
+def load_app(name: str, *, is_worker: bool = False, **flags: Any) -> App:
     """Imports the program that `name` gives, as `shop:app` or `shop.py:app`, and applies the flags to its app.
 
     Raises:
         SettingsError: The program cannot be found or imported.
     """
     preload.run()
-    found = import_app(name, App)
+    if celery_app.is_named_by(name):
+        found = celery_app.load(
+            name, {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}, is_worker=is_worker
+        )
+    else:
+        found = import_app(name, App)
     flags = {"database": database_option.given, **flags}
     given = {key: value for key, value in flags.items() if value is not None}
     if given:

@@ -62,7 +62,8 @@ def worker(  # noqa: PLR0917 - the options of a command
     program: Annotated[
         str | None,
         typer.Argument(
-            help="Your rota.App, as shop:app, shop.py:app or shop.py. Default: the setting app.", metavar="APP"
+            help="Your rota.App or Celery app, as shop:app, shop.py:app or shop.py. Default: the setting app.",
+            metavar="APP",
         ),
     ] = None,
     processes: Annotated[
@@ -176,6 +177,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         _export_flags(dsn=dsn, schema=schema, role=",".join(role or ()), queue=queues, database=database_option.given)
         app = load_app(
             program,
+            is_worker=True,
             dsn=dsn,
             schema=schema,
             role=role or None,

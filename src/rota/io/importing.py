@@ -5,6 +5,8 @@ import os
 import re
 import sys
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
 from typing import Final, TypeVar
@@ -131,8 +133,15 @@ def import_module(name: str) -> ModuleType:
     """
     if name.startswith("."):
         raise SettingsError(f"{name!r} is a relative module name: give the full name, such as shop.jobs:app.")
-    try:
+    with program_errors(name):
         return importlib.import_module(name)
+
+
+@contextmanager
+def program_errors(name: str) -> Iterator[None]:
+    """Raises the errors of `import_module` for a block that imports parts of the program `name`."""
+    try:
+        yield
     except ProgramImportError:
         raise
     except (Exception, SystemExit) as error:

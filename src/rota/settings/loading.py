@@ -139,6 +139,15 @@ def load_only(*names: str) -> Settings:
     return Settings(**{name: raw.checked(CHECKS[name]) for name, raw in collected.values.items() if name in names})
 
 
+def given_names() -> set[str]:
+    """Returns the names of the single settings that `rota.toml` or the environment gives."""
+    collected = _Collected()
+    if path := _find_file(os.environ, None):
+        _read_file(path, collected)
+    _read_environment(os.environ, collected)
+    return set(collected.values)
+
+
 def missing_secret(error: SettingsError) -> str | None:
     """Returns the variable of a secret if `load` has raised this error because it is empty."""
     for variable in os.environ:

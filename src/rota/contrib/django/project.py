@@ -13,6 +13,7 @@ from django.db import connections
 
 from rota import settings as settings_module
 from rota.app import App
+from rota.contrib import celery_app
 from rota.contrib.django import conf, discovery, isolation
 from rota.contrib.django.connections import with_connection_cleanup
 from rota.contrib.django.dsn import project_databases
@@ -180,7 +181,10 @@ def _location() -> str | None:
     """Returns the location of the app from the Django settings, or else from Rota's setting `app`."""
     location = conf.program() or settings_module.load().app
     # That module would only lead back here.
-    return None if location is None or location.startswith(f"{__package__}.worker") else location
+    if location is None or location.startswith(f"{__package__}.worker"):
+        return None
+    # The worker of a Celery app runs the project's tasks too.
+    return None if conf.program() is None and celery_app.is_named_by(location) else location
 
 
 @functools.cache

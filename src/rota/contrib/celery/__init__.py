@@ -1,0 +1,19 @@
+"""Runs a Celery application on Rota, without changing its tasks.
+
+```python
+broker_transport = "rota.contrib.celery:Transport"
+result_backend = "rota.contrib.celery:Backend"  # optional
+```
+
+`rota worker shop.celery:app` then replaces `celery worker` and `celery beat`. See docs/guide/celery.md.
+"""
+
+from rota.contrib.celery import versions as _versions
+
+# Before the imports that would fail with another version.
+_versions.check()
+
+from rota.contrib.celery.backend import Backend  # noqa: E402
+from rota.contrib.celery.transport import Transport  # noqa: E402
+
+__all__ = ["Backend", "Transport"]

@@ -1,0 +1,150 @@
+"""Celery's result backend on Rota's database.
+
+Its chords work like those of the Redis backend: they need no polling, and no stored results. A part that returns twice
+counts once, and the callback is sent once.
+"""
+
+import functools
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from math import inf
+from typing import Any, Final
+
+from celery import exceptions, maybe_signature, states
+from celery.backends.base import KeyValueStoreBackend
+from celery.result import GroupResult, allow_join_result
+from celery.utils.log import get_logger
+from kombu.utils.encoding import bytes_to_str, ensure_bytes
+
+from rota.contrib.celery.broker import Broker, broker_of, sent_once
+from rota.errors import DatabaseAway
+
+POLL_S_MIN: Final = 0.01
+POLL_S_MAX: Final = 0.5
+"""Between these, a waiting caller polls after a fifth of the time that it has waited."""
+
+log = get_logger("celery.backends.rota")
+
+
+class Backend(KeyValueStoreBackend):
+    """Stores Celery's results in Rota's database. Name it in the Celery setting `result_backend`."""
+
+    supports_autoexpire = supports_native_join = True
+
+    @functools.cached_property
+    def _broker(self) -> Broker:
+        return broker_of(self.app.connection_for_write())
+
+    def as_uri(self, include_password: bool = False) -> str:
+        """Returns the backend's name for banners and logs."""
+        return "rota://"
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns a value, or None."""
+        return self.mget([key])[0]
+
+    def mget(self, keys: Iterable[bytes]) -> list[bytes | None]:
+        """Returns the value of each key, or None."""
+        names = list(map(bytes_to_str, keys))
+        found = dict(self._broker.fetch("get.sql", names))
+        return list(map(found.get, names))
+
+    def set(self, key: bytes, value: str | bytes) -> None:
+        """Stores a value until `result_expires`."""
+        self._set_with_state(key, value, None)
+
+    def _set_with_state(self, key: bytes, value: str | bytes, state: str | None) -> None:
+        own = self.app.conf.get("result_failure_expires") if state == states.FAILURE else None
+        expires_s = self.expires if own is None else self.prepare_expires(own)
+        self._broker.fetch("set.sql", [bytes_to_str(key)], ensure_bytes(value), float(expires_s or 0) or None)
+
+    def delete(self, key: bytes) -> None:
+        """Deletes a value."""
+        self._broker.fetch("delete.sql", bytes_to_str(key))
+
+    def wait_for_pending(self, result: Any, *, callback: Any = None, propagate: bool = True, **options: Any) -> Any:
+        """Waits for one result."""
+        self._ensure_not_eager()
+        for _, meta in self.get_many([result.id], **options):
+            result._maybe_set_cache(meta)
+        return result.maybe_throw(propagate=propagate, callback=callback)
+
+    def get_many(
+        self,
+        task_ids: Iterable[str],
+        timeout: float | None = None,
+        *,
+        on_message: Callable[[Any], None] | None = None,
+        on_interval: Callable[[], None] | None = None,
+        max_iterations: float | None = None,
+        **_: Any,
+    ) -> Iterator[tuple[str, Any]]:
+        """Yields each task's result when it is ready. `on_message` gets every state that a poll finds."""
+        seen: dict[str, bytes | None] = dict.fromkeys(task_ids)
+        began, polls_left = time.monotonic(), max_iterations or inf
+        while True:
+            with suppress(DatabaseAway):
+                for task_id, value in zip(list(seen), self.mget(map(self.get_key_for_task, seen)), strict=True):
+                    if value in (None, seen[task_id]):
+                        continue
+                    seen[task_id], meta = value, self.decode_result(value)
+                    if on_message is not None:
+                        on_message(meta)
+                    if meta["status"] in states.READY_STATES:
+                        del seen[task_id]
+                        yield task_id, meta
+            if not seen or not (polls_left := polls_left - 1):
+                return
+            if on_interval is not None:
+                on_interval()
+            if (waited_s := time.monotonic() - began) >= (inf if timeout is None else timeout):
+                raise exceptions.TimeoutError("The operation timed out.")
+            time.sleep(min(max(waited_s / 5, POLL_S_MIN), POLL_S_MAX))
+
+    def apply_chord(self, header_result_args: tuple[str, Any], body: Any, **_: Any) -> None:
+        """Saves a header that has nested groups, whose shape the callback's argument must have."""
+        results = header_result_args[1]
+        # Celery wraps a generator in a subclass of list, and reading it here would delay the header's first tasks.
+        if type(results) in (list, tuple) and any(isinstance(result, GroupResult) for result in results):
+            self.app.GroupResult(*header_result_args).save(backend=self)
+
+    def set_chord_size(self, group_id: str, chord_size: int) -> None:
+        """Stores the size of a header. Celery calls this before it sends the header's last task."""
+        self._broker.fetch("size_chord.sql", str(group_id), chord_size, 0)
+
+    def add_to_chord(self, chord_id: str, result: Any) -> None:
+        """Makes a chord wait for one more task."""
+        self._broker.fetch("size_chord.sql", str(chord_id), None, 1)
+
+    def on_chord_part_return(self, request: Any, state: str, result: Any, **_: Any) -> None:
+        """Stores a part's outcome. The last part sends the callback, or fails it."""
+        if not (request.group and request.id):
+            return
+        chord_id, value = str(request.group), ensure_bytes(self.encode([state, self.encode_result(result, state)]))
+        (chord,) = self._broker.fetch("return_part.sql", chord_id, str(request.id), request.group_index, value)
+        # Without parts, a repeated run of another part has just ended the chord.
+        if not (chord["is_complete"] and (parts := self._broker.fetch("chord_parts.sql", chord_id))):
+            return
+        callback = maybe_signature(request.chord, app=self.app)
+        with sent_once(f"chord:{chord['run']}"):
+            try:
+                callback.delay(self._joined(chord_id, parts))
+            except Exception as error:
+                log.exception("Chord %r failed", chord_id)
+                is_of_part = isinstance(error, exceptions.ChordError)
+                self.chord_error_from_stack(callback, error if is_of_part else exceptions.ChordError(repr(error)))
+        self._broker.fetch("delete_chord.sql", chord_id)
+
+    def _joined(self, chord_id: str, parts: list[Any]) -> Any:
+        values = []
+        for task_id, stored in parts:
+            state, value = self.decode(stored)
+            if state in states.PROPAGATE_STATES:
+                error = self.exception_to_python(value)
+                raise exceptions.ChordError(f"Dependency {task_id} raised {error!r}") from error
+            values.append(value)
+        if (header := GroupResult.restore(chord_id, backend=self, app=self.app)) is None:
+            return values
+        with allow_join_result():
+            return header.join_native(timeout=self.app.conf.result_chord_join_timeout)

@@ -1,0 +1,131 @@
+"""Sends the start and stop signals of Celery's worker and of its children, and runs the worker's background threads."""
+
+import logging
+import multiprocessing.util
+import os
+import socket
+import sys
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any, Final
+
+from celery import signals
+from celery.app import trace
+
+from rota.contrib.celery import beat, reports, settings
+from rota.contrib.celery.broker import uses_django
+from rota.contrib.celery.node import Node
+from rota.errors import DatabaseError, RotaError
+from rota.io.logs.log import get_logger
+
+HEARTBEAT_S: Final = 2.0
+"""The interval of Celery's signal `heartbeat_sent`, on which liveness probes are often built."""
+PRUNE_S: Final = 60.0
+PRUNE_ROWS: Final = 5000
+ERROR_WAIT_S: Final = 3.0
+STOP_S: Final = 5.0
+"""How long a shutdown waits for each thread."""
+
+log = get_logger("rota.worker")
+
+
+def before_fork(node: Node, options: Mapping[str, Any], *, log_level: str) -> None:
+    """Does what Celery's worker does between importing the tasks and starting its pool."""
+    celery = node.app
+    trace.setup_worker_optimizations(celery, node.hostname)
+    signals.celeryd_init.send(sender=node.hostname, instance=node, conf=celery.conf, options=options)
+    signals.worker_init.send(sender=node)
+    of_logging = (signals.setup_logging, signals.after_setup_logger, signals.after_setup_task_logger)
+    if any(one.receivers for one in of_logging) or any(settings.is_changed(celery, s) for s in settings.LOG_SETTINGS):
+        celery.log.setup(log_level.upper(), hostname=node.hostname)
+    elif log_level != "debug" and not (trace.logger.level or logging.getLogger("celery").level):
+        # As on Celery by default, a success and its result are not logged.
+        trace.logger.setLevel(logging.WARNING)
+    signals.celeryd_after_setup.send(sender=node.hostname, instance=node, conf=celery.conf)
+    signals.worker_before_create_process.send(sender=node)
+
+
+def of_child(node: Node) -> Iterator[None]:
+    """The lifespan of a child process."""
+    # Celery's children run the callbacks of `register_after_fork`, which reset connection pools.
+    multiprocessing.util._run_after_forkers()  # type: ignore[attr-defined]
+    node.app.loader.init_worker_process()
+    signals.worker_process_init.send(sender=node.hostname)
+    yield
+    signals.worker_process_shutdown.send(sender=node.hostname, pid=os.getpid(), exitcode=0)
+
+
+def of_worker(node: Node) -> Iterator[None]:
+    """The lifespan of a worker process."""
+    for name, reason in settings.not_honoured(node.app, node.broker.options):
+        log.warning("a Celery setting is not honoured", setting=name, reason=reason)
+    shutting_down = cache(
+        partial(signals.worker_shutting_down.send, node.hostname, sig="SIGTERM", how="Warm", exitcode=0)
+    )
+
+    def heartbeat() -> float:
+        if signals.heartbeat_sent.receivers or signals.worker_shutting_down.receivers:
+            for row in node.broker.fetch("own_server.sql", socket.gethostname(), os.getpid()):
+                signals.heartbeat_sent.send(sender=node)
+                if row["draining"]:
+                    shutting_down()
+        return HEARTBEAT_S
+
+    def prune() -> float:
+        return 0.0 if node.broker.fetch("prune.sql", PRUNE_ROWS)[0]["more"] else PRUNE_S
+
+    scheduler, stopping = _scheduler(node), threading.Event()
+    loops = [(heartbeat, HEARTBEAT_S), (prune, PRUNE_S), (partial(reports.report_next, node), 0.0)]
+    threads = [
+        threading.Thread(target=_repeat, args=(*loop, stopping), name="rota-celery", daemon=True)
+        for loop in (loops if scheduler is None else [*loops, (scheduler.tick, 0.0)])
+    ]
+    for thread in threads:
+        thread.start()
+    signals.worker_ready.send(sender=node)
+    _close_connections()
+    yield
+    stopping.set()
+    shutting_down()
+    for thread in threads:
+        thread.join(STOP_S)
+    if scheduler is not None:
+        with suppress(RotaError):
+            scheduler.hold(scheduler.schedule.values(), 0.0)
+    node.app.loader.shutdown_worker()
+    signals.worker_shutdown.send(sender=node)
+
+
+def _scheduler(node: Node) -> beat.SharedScheduler | None:
+    in_workers = beat.runs_in_workers(node.app)
+    if not in_workers or "django_celery_beat.models" in sys.modules:
+        which = "django-celery-beat's stored schedules" if in_workers else "all schedules"
+        log.warning(
+            "a Celery setting is not honoured", setting="beat_scheduler", reason=f"Run celery beat for {which}."
+        )
+    scheduler = beat.SharedScheduler(node.app) if in_workers else None
+    return scheduler if scheduler is not None and scheduler.schedule else None
+
+
+def _repeat(work: Callable[[], float], wait_s: float, stopping: threading.Event) -> None:
+    while not stopping.wait(wait_s):
+        wait_s = ERROR_WAIT_S
+        try:
+            try:
+                wait_s = work()
+            finally:
+                _close_connections()
+        except DatabaseError as error:
+            log.warning("Celery's housekeeping failed", error=str(error))
+        except Exception:
+            log.exception("Celery's housekeeping failed")
+
+
+def _close_connections() -> None:
+    """Closes what a schedule, an errback or a receiver has opened in this thread."""
+    if uses_django():
+        from django.db import connections  # noqa: PLC0415 - needs Django
+
+        connections.close_all()

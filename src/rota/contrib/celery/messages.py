@@ -1,0 +1,142 @@
+"""Converts between kombu's messages and jobs. It performs no I/O.
+
+A payload has the whole message in its sealed field, because jsonb would reorder a dict and cannot hold every string or
+number. Its `args` and `kwargs` are a copy for people, which a task gets only if someone has changed it.
+"""
+
+import base64
+import json
+import re
+import warnings
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final
+
+from celery.utils.time import maybe_iso8601, maybe_make_aware
+from kombu import Message, compression, serialization
+from kombu.utils import json as kombu_json
+from msgspec import UNSET, Struct, UnsetType, field, structs
+
+from rota.errors import EnqueueError, PayloadError
+from rota.queue.job import NewJob
+from rota.queue.new_job import build_job
+from rota.queue.payloads.codec import SEALED, cut_text, encode
+
+Envelope = dict[str, Any]
+"""A message as kombu's virtual transports store it, with its body in Base64."""
+
+JSON: Final = "application/json"
+ID: Final = "celery_id"
+REVOKED: Final = "celery_revoked"
+"""Keys of a job's metadata, which a correction keeps and a copy drops."""
+READABLE_BYTES_MAX: Final = 64 * 1024
+"""Larger arguments are not stored a second time."""
+UNKNOWN_ORDER: Final = (
+    "Rota ignores Celery's priorities, because broker_url does not show which come first. In broker_transport_options, "
+    'set priority_order to "lowest_first", as on Redis, or to "highest_first", as on RabbitMQ.'
+)
+
+
+class Call(Struct, frozen=True, forbid_unknown_fields=True):
+    """The payload of a Celery task's job. A job that was added by hand or in SQL has no message."""
+
+    args: list[Any] | UnsetType = UNSET
+    kwargs: dict[str, Any] | UnsetType = UNSET
+    argsrepr: str = ""
+    kwargsrepr: str = ""
+    message: str | UnsetType = field(default=UNSET, name=SEALED)
+
+
+def queue_name(name: str) -> str:
+    """Returns Rota's name for a Celery queue, which may have any characters."""
+    name = re.sub(r"[^a-z0-9_.:@/-]", "_", name.lower())
+    return "all_" if name == "all" else name
+
+
+def job_of(envelope: Envelope, queue: str, *, priority_order: str | None, revoked: bool) -> NewJob:
+    """Returns the job for a task's message. A revoked one is due at once, so that a worker announces that."""
+    headers, priority = envelope["headers"], int(envelope["properties"].get("priority") or 0)
+    if priority and priority_order is None:
+        warnings.warn(UNKNOWN_ORDER, stacklevel=1)
+    job = build_job(
+        headers["task"],
+        {**_arguments(envelope), SEALED: kombu_json.dumps(envelope)},
+        queue=queue_name(queue),
+        priority=priority * {"highest_first": 1, "lowest_first": -1, None: 0}[priority_order],
+        run_after=None if revoked else _time(headers.get("eta")),
+        expires=_time(headers.get("expires")),
+        timeout_s=(headers.get("timelimit") or [None])[0] or None,
+        metadata={ID: task_id_of(envelope)} | ({REVOKED: True} if revoked else {}),
+    )
+    return structs.replace(job, _execution_id=task_id_of(envelope))
+
+
+def task_id_of(envelope: Envelope) -> str:
+    """Returns the Celery ID of a message. Raises `EnqueueError` if it is not a task's."""
+    if not {"task", "id"} <= envelope["headers"].keys():
+        raise EnqueueError("Rota carries only Celery's tasks, with task_protocol = 2. This message is not one.")
+    return str(envelope["headers"]["id"])
+
+
+def message_of(call: Call, *, task: str, task_id: str, accept: set[str], redelivered: bool) -> tuple[Any, Any]:
+    """Returns the kombu message of a job, and its body. Raises `ContentDisallowed` unless `accept` has its type."""
+    headers, properties = {"lang": "py", "task": task, "id": task_id, "root_id": task_id}, {}
+    shown, body = {}, list[Any]([[], {}, {}])
+    if call.message is not UNSET:
+        envelope = kombu_json.loads(call.message)
+        shown, content_type = _arguments(envelope), envelope["content-type"]
+        body = list(serialization.loads(_body(envelope), content_type, envelope["content-encoding"], accept=accept))
+        if task_id_of(envelope) == task_id:
+            headers, properties = envelope["headers"], envelope["properties"]
+        else:
+            # A copy of the job is a task of its own, outside the original's chain or chord.
+            body[2] = {}
+    for index, name in enumerate(("args", "kwargs")):
+        typed = getattr(call, name)
+        if typed is UNSET and (call.message is UNSET or (name in shown and not getattr(call, f"{name}repr"))):
+            typed = ([], {})[index]
+        if typed is not UNSET and (name not in shown or _canonical(typed) != _canonical(shown[name])):
+            body[index] = serialization.loads(json.dumps(typed), JSON, "utf-8", accept=accept)
+    headers.pop("compression", None)
+    delivery_info = {**properties.get("delivery_info", {}), "redelivered": redelivered}
+    # Without a content type, kombu takes the body as it is.
+    return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
+
+
+def readable(text: str | bytes) -> Any:
+    """Decodes JSON into values that jsonb returns unchanged. Returns None if there are none, or too many."""
+    with suppress(PayloadError, ValueError, RecursionError):
+        if len(text) <= READABLE_BYTES_MAX:
+            value = json.loads(text, parse_constant=str, parse_float=_float)
+            encode([value])
+            return value
+    return None
+
+
+def _float(token: str) -> float | str:
+    # jsonb has neither a negative zero nor exponents, without which a large number would become an integer.
+    return float(token) + 0.0 if abs(float(token)) < 1e15 else token
+
+
+def _canonical(value: Any) -> str:
+    return json.dumps(value, sort_keys=True)
+
+
+def _arguments(envelope: Envelope) -> dict[str, Any]:
+    """Returns the arguments for people: as JSON if possible, unless the caller has hidden them with its own repr."""
+    body, shown = readable(_body(envelope)) if envelope["content-type"] == JSON else None, dict[str, Any]()
+    for index, name in enumerate(("args", "kwargs")):
+        if body is None or envelope["properties"].get(f"{name}repr") is not None:
+            shown[f"{name}repr"] = cut_text(str(envelope["headers"].get(f"{name}repr")))
+        else:
+            shown[name] = body[index]
+    return shown
+
+
+def _body(envelope: Envelope) -> bytes:
+    body, method = base64.b64decode(envelope["body"]), envelope["headers"].get("compression")
+    return bytes(compression.decompress(body, method)) if method else body
+
+
+def _time(text: str | None) -> datetime | None:
+    return maybe_make_aware(maybe_iso8601(text)) if text else None

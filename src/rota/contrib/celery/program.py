@@ -1,0 +1,116 @@
+"""Importing this module declares the tasks of a Celery app as kinds of a `rota.App`.
+
+The command names the Celery app in the environment, so that a child process that is not forked can repeat the import.
+"""
+
+import json
+import os
+import threading
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from celery import Celery
+from celery.utils.nodenames import default_nodename
+
+from rota.app import App
+from rota.contrib.celery import lifespan, running, settings, versions
+from rota.contrib.celery.broker import Broker, broker_of, uses_django
+from rota.contrib.celery.messages import Call, queue_name
+from rota.contrib.celery.node import Node
+from rota.contrib.celery_app import VARIABLE
+from rota.errors import SettingsError
+from rota.io.host import cpu_count
+from rota.io.importing import import_app, program_errors
+from rota.io.logs.log import get_logger
+from rota.io.process.live_objects import instances_of
+from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
+from rota.settings import Settings
+from rota.settings.loading import given_names
+from rota.worker.handler import CANNOT_REPORT, IS_TASK, NO_GRACE
+from rota.worker.io.execution.context import Context
+
+log = get_logger("rota.worker")
+
+
+def run_task(ctx: Context, call: Call) -> Any:
+    """The handler of all Celery tasks."""
+    return running.run(node, ctx, call)
+
+
+vars(run_task).update(dict.fromkeys((IS_TASK, CANNOT_REPORT, NO_GRACE), True))
+
+
+def celery_signals() -> Iterator[None]:
+    """The lifespan hook. Only a child process runs it in its main thread."""
+    if threading.current_thread() is threading.main_thread():
+        yield from lifespan.of_child(node)
+    else:
+        log.info("Celery tasks are served", queues=", ".join(app.settings.queue or app.settings.role))
+        yield from lifespan.of_worker(node)
+
+
+def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, App]:
+    versions.check(versions.OF_WORKERS)
+    celery = import_app(name, Celery)
+    with program_errors(name):
+        celery.set_default()
+        celery.loader.init_worker()
+        celery.finalize()
+    settings.check(celery)
+    broker = broker_of(celery.connection_for_write())
+    app = _rota_app(broker, is_worker=is_worker).override(**flags)
+    concurrency = app.settings.concurrency or settings.worker_settings(celery)["concurrency"] or cpu_count()
+    node, configured = Node(celery, broker, default_nodename(None), concurrency), set(celery.amqp.queues.consume_from)
+    if is_worker:
+        options = {"queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
+        lifespan.before_fork(node, options, log_level=app.settings.log_level)
+    for task in celery.tasks.values():
+        app.job(task.name, **settings.kind_options(task))(run_task)
+    app.lifespan(celery_signals)
+    given, usual = given_names() | app._flags.keys(), Settings()
+    defaults = {
+        setting: value
+        for setting, value in settings.worker_settings(celery).items()
+        if setting not in given and getattr(app.settings, setting) == getattr(usual, setting)
+    }
+    return node, app.override(**defaults, queue=_queues(celery, app, configured))
+
+
+def _rota_app(broker: Broker, *, is_worker: bool) -> App:
+    """Returns the app with the program's own Rota tasks, if there is one, so that they run in the same worker."""
+    others = []
+    if broker.options.app is None:
+        others = [one for one in instances_of(App) if vars(one).get("_functions")]
+        if uses_django():
+            from rota.contrib.django import conf, project  # noqa: PLC0415 - needs Django
+
+            others = [project.project_app()] if conf.is_installed() else others
+    addresses = {(one.settings.dsn or one.settings.fallback_dsn, one.settings.schema) for one in (broker.app, *others)}
+    if len(others) > 1 or (is_worker and len(addresses) > 1):
+        raise SettingsError(
+            "This program has several rota.App objects, or one with another database than Celery's tasks are sent to. "
+            'Name the one to use for both: broker_transport_options = {"app": "shop.jobs:app"}.'
+        )
+    if is_worker and len(broker.app.settings.databases) > 1 and broker.app.settings.database is None:
+        raise SettingsError("A Celery app uses one of the databases. Set ROTA_DATABASE for its senders and workers.")
+    return others[0] if others else broker.app
+
+
+def _queues(celery: Any, app: App, configured: set[str]) -> tuple[str, ...] | None:
+    """Returns the queues to serve. By default, they are Celery's `task_queues` and the roles of Rota's own tasks."""
+    queues, named = celery.amqp.queues, app.settings.queue
+    if named:
+        # A receiver of `celeryd_after_setup` may have added some.
+        names = [
+            *(getattr(queues.aliases.get(one), "name", one) for one in named),
+            *queues.consume_from.keys() - configured,
+        ]
+    elif ALL_ROLES in app.settings.role:
+        own = [handler.kind.role for handler in app.handlers.values() if handler.function is not run_task]
+        names = [*queues.consume_from, *own, WEBHOOK_ROLE]
+    else:
+        return None
+    return tuple(dict.fromkeys(map(queue_name, names)))
+
+
+node, app = _load(*json.loads(os.environ[VARIABLE]))

@@ -1,0 +1,115 @@
+"""Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from math import ceil
+from typing import Any, Final
+
+from celery import signals
+from celery.app.defaults import DEFAULTS
+from celery.utils.time import rate
+
+from rota.contrib.celery.broker import Options, uses_rota
+from rota.contrib.celery.messages import UNKNOWN_ORDER, queue_name
+from rota.errors import SettingsError
+from rota.queue.limits import Rate
+from rota.queue.retry import Fixed
+from rota.queue.role import is_role
+
+LOG_SETTINGS: Final = tuple(name for name in DEFAULTS if name.startswith(("worker_log_", "worker_task_log_")))
+_OF_CELERYS_WORKER: Final = ("worker_", "broker_", "beat_", "event_", "control_", "task_send_sent_event")
+"""Celery's own code applies all other settings."""
+_HONOURED: Final = {
+    *LOG_SETTINGS, "worker_hijack_root_logger", "worker_concurrency", "worker_max_tasks_per_child",
+    "worker_max_memory_per_child", "worker_disable_rate_limits", "worker_deduplicate_successful_tasks",
+    "worker_redirect_stdouts", "broker_url", "broker_write_url", "broker_transport", "broker_transport_options",
+    "broker_pool_limit", "broker_pool_acquire_timeout", "beat_schedule", "beat_scheduler", "beat_max_loop_interval",
+    "beat_cron_starting_deadline", "control_exchange",
+}  # fmt: skip
+_NEVER_SENT: Final = ("task_unknown", "task_rejected", "beat_init", "beat_embedded_init")
+
+
+def check(celery: Any) -> None:
+    """Raises `SettingsError` for a setting with which the app's tasks or results would not arrive."""
+    if not uses_rota(celery):
+        raise SettingsError(
+            'This Celery app does not send its tasks to Rota. Set broker_transport = "rota.contrib.celery:Transport" '
+            "(in Django, CELERY_BROKER_TRANSPORT). A broker_url with a + in its scheme overrides that setting: "
+            "shorten redis+socket://… to redis://."
+        )
+    if celery.conf.task_protocol != 2:
+        raise SettingsError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
+    if str(celery.backend_cls or celery.conf.result_backend).partition(":")[0] == "rpc":
+        raise SettingsError('The result_backend rpc:// needs an AMQP broker. Use "rota.contrib.celery:Backend".')
+
+
+def is_changed(celery: Any, name: str) -> bool:
+    """Returns whether a setting differs from Celery's default."""
+    return bool(celery.conf.get(name) != DEFAULTS[name])
+
+
+def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
+    """Yields each setting that has no effect or another one, with the reason. A value may be secret, so none is."""
+    conf, tasks = celery.conf, celery.tasks.values()
+    for name in DEFAULTS:
+        if name.startswith(_OF_CELERYS_WORKER) and name not in _HONOURED and is_changed(celery, name):
+            yield name, "It has no effect on Rota."
+    for name in sorted(conf.broker_transport_options.keys() - set(Options.__struct_fields__)):
+        yield f"broker_transport_options[{name!r}]", "It has no effect on Rota."
+    for name in (name for name, steps in celery.steps.items() if steps):
+        yield f"app.steps[{name!r}]", "Rota runs no bootsteps. Use Celery's worker signals."
+    for name in (name for name in _NEVER_SENT if getattr(signals, name).receivers):
+        if name != "beat_init" or len(signals.beat_init.receivers) > 1:  # One of them is Rota's.
+            yield f"signals.{name}", "A Rota worker does not send this signal."
+    for queue in celery.amqp.queues.values():
+        if queue.exchange is not None and queue.exchange.type == "fanout":
+            yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."
+        elif ignored := sorted((queue.queue_arguments or {}).keys() - {"x-max-priority", "x-queue-type"}):
+            yield f"task_queues[{queue.name!r}]", f"Rota ignores {', '.join(ignored)}."
+    if options.priority_order is None and any(task.priority for task in tasks):
+        yield "priority", UNKNOWN_ORDER
+    if limited := sorted(task.name for task in tasks if _rate(task)):
+        yield "rate_limit", f"It applies to all workers together, not to each: {', '.join(limited)}."
+    for task in (task for task in tasks if task.Strategy != "celery.worker.strategy:default"):
+        yield f"{task.name}.Strategy", "Rota calls the task once for each message."
+
+
+def worker_settings(celery: Any) -> dict[str, Any]:
+    """Returns the settings with which a Rota worker behaves like the app's prefork worker."""
+    conf = celery.conf
+    memory_kib, concurrency = int(conf.worker_max_memory_per_child or 0), str(conf.worker_concurrency)
+    return {
+        "pool": "process",
+        # The tasks were written for forks, and rely on what `worker_init` has left in the parent.
+        "fork": "always",
+        # Celery waits for running tasks, and one without `acks_late` could not be requeued.
+        "stop_grace_s": 3600.0,
+        "concurrency": (int(concurrency) or None) if concurrency.isdigit() else None,
+        "max_jobs_per_child": int(conf.worker_max_tasks_per_child or 0) or None,
+        "max_memory_per_child_mib": ceil(memory_kib / 1024) or None,
+    }
+
+
+def kind_options(task: Any) -> dict[str, Any]:
+    """Returns the options of a task's kind. Celery decides on retries, so Rota's own tries are only for crashes."""
+    queue = task.app.conf.task_default_queue
+    with suppress(Exception):  # A router may need the arguments. Each message names its own queue.
+        queue = task.app.amqp.router.route({"queue": task.queue} if hasattr(task, "queue") else {}, task.name)[
+            "queue"
+        ].name
+    role = queue_name(queue or "")
+    options = {
+        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": task.time_limit or None,
+        "rate": _rate(task), "role": role if is_role(role) else "celery",
+        **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
+    }  # fmt: skip
+    if not task.acks_late:
+        return options
+    acks_timeout = getattr(task, "acks_on_timeout", task.acks_on_failure_or_timeout)
+    return options | {"retry": Fixed(1), "fail_on": Exception if acks_timeout else None}
+
+
+def _rate(task: Any) -> Rate | None:
+    """Returns a rate limit with the shortest possible window, because Celery spaces the starts evenly."""
+    per_second = 0 if task.app.conf.worker_disable_rate_limits else rate(task.rate_limit)
+    return Rate(ceil(per_second), per_s=ceil(per_second) / per_second) if per_second else None

@@ -1,0 +1,39 @@
+"""Recognizes a Celery app where a `rota.App` is expected, without importing Celery."""
+
+import importlib
+import json
+import os
+import sys
+from collections.abc import Mapping
+from typing import Any, Final
+
+from rota.app import App
+from rota.errors import SettingsError
+from rota.io.importing import ProgramImportError, import_app
+
+VARIABLE: Final = "_ROTA_CELERY"
+"""Passes the arguments of `load` to `rota.contrib.celery.program`, also in other processes."""
+WORKER_FLAGS: Final = ("queue", "role", "concurrency")
+"""The flags that decide how a Celery app is set up. `load` applies them."""
+
+
+def is_named_by(name: str) -> bool:
+    """Imports a program such as `shop.celery:app`, and returns whether its app is Celery's and not Rota's."""
+    return not _has(name, App) and "celery.app" in sys.modules and _has(name, sys.modules["celery.app"].Celery)
+
+
+def _has(name: str, app_type: type) -> bool:
+    try:
+        import_app(name, app_type)
+    except ProgramImportError:
+        raise
+    except SettingsError:
+        return False
+    return True
+
+
+def load(name: str, flags: Mapping[str, Any], *, is_worker: bool) -> App:
+    """Returns the `rota.App` that runs the tasks of a Celery app. Only a worker sends Celery's start signals."""
+    os.environ.update({VARIABLE: json.dumps([name, is_worker, flags])})
+    app: App = importlib.import_module("rota.contrib.celery.program").app
+    return app
