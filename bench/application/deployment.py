@@ -79,12 +79,13 @@ class Deployment:
     @contextlib.asynccontextmanager
     async def _filled(self, name: str, jobs: Sequence[plan.Job], folder: Path) -> AsyncIterator[str]:
         """Yields a fresh database once the backlog is queued. The urgent jobs follow during the block."""
-        log = folder / "producer.log"
+        log, system = folder / "producer.log", SYSTEMS[name]
 
         async def migrate(dsn: str) -> None:
-            async with self._running(f"{producer.__name__} migrate", name, dsn, log) as process:
-                if await process.wait():
-                    raise NotMeasured(f"migrating failed: {processes.tail(log)}")
+            for command in (f"{producer.__name__} migrate", *["rota migrate up"] * system.switched):
+                async with self._running(command, name, dsn, log) as process:
+                    if await process.wait():
+                        raise NotMeasured(f"migrating failed: {processes.tail(log)}")
 
         (folder / producer.JOBS).write_text(json.dumps(jobs))
         (folder / records.RUNS).touch()
@@ -93,7 +94,9 @@ class Deployment:
             self.redis.call("FLUSHALL")
         dsn = self.server.dsn(
             await self.server.fresh(
-                await self.server.template(f"shop_{SYSTEMS[name].queue}", base="template0", fill=migrate)
+                await self.server.template(
+                    f"shop_{name if system.switched else system.queue}", base="template0", fill=migrate
+                )
             )
         )
         async with self._running(f"{producer.__name__} enqueue", name, dsn, log) as process:
@@ -108,6 +111,9 @@ class Deployment:
     @contextlib.asynccontextmanager
     async def _running(self, module: str, name: str, dsn: str, log: Path) -> AsyncIterator[asyncio.subprocess.Process]:
         command = ["env", "DJANGO_SETTINGS_MODULE=bench.application.shop.settings", str(self.python), "-m"]
+        if SYSTEMS[name].switched:
+            # The project's own URL, redis+socket://, would override the transport.
+            command[1:1] = ["CELERY_CONFIG_MODULE=bench.application.switch", "CELERY_BROKER_URL=redis://"]
         settings = {"SYSTEM": name, "QUEUE": SYSTEMS[name].queue, "DSN": dsn, "PANDAS": "1" if self.with_pandas else ""}
         if self.redis is not None:
             settings["REDIS"] = str(self.redis.path)

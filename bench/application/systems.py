@@ -24,6 +24,7 @@ class System:
         succeeded: The query for the numbers of the jobs that it reports as successful, likewise.
         workloads: The workloads in which it takes part.
         needs_restarts: Whether it relies on a service manager after a crash.
+        switched: Whether it is the Celery project with Rota as its broker and worker.
     """
 
     queue: str
@@ -32,6 +33,7 @@ class System:
     succeeded: str | None = None
     workloads: tuple[str, ...] = ("backlog", "crash", "timeouts", "idle", "import")
     needs_restarts: bool = False
+    switched: bool = False
 
 
 QUEUES: Final = ("rota", "celery", "procrastinate")
@@ -56,6 +58,13 @@ SYSTEMS: Final = {
         "celery", f"{_CELERY} --concurrency={CONCURRENCY}", workloads=("backlog", "timeouts", "idle")
     ),
     "celery_two": System("celery", f"{_CELERY} --concurrency=2", workloads=("timeouts", "idle")),
+    "switched": replace(
+        _ROTA,
+        queue="celery",
+        worker=f"rota worker bench.application.queues.celery:app --concurrency={CONCURRENCY}",
+        workloads=("backlog", "crash", "timeouts", "idle"),
+        switched=True,
+    ),
     "procrastinate": System(
         "procrastinate",
         "bench.application.queues.procrastinate",

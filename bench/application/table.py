@@ -3,6 +3,7 @@
 import operator
 import statistics
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from bench.application.systems import QUEUES, SYSTEMS
@@ -36,6 +37,7 @@ class Row(NamedTuple):
     rota: str = "rota"
 
 
+_switched: Final = partial(Row, variant="celery", rota="switched")
 ROWS: Final = (
     Row("failed", "Healthy jobs that fail", target=("=", 0), combine=max),
     Row("repeated", "Jobs that succeed twice", target=("=", 0), combine=max),
@@ -76,13 +78,24 @@ ROWS: Final = (
     Row("at_once", "Most jobs at once", combine=max),
     Row("import_app", "Importing the library and creating an app (ms)", 0, "celery", ("≤", 1)),
     Row("import_task", "… and declaring a task", 0, "celery"),
+    _switched("rate", "The Celery project on Rota: jobs a second", 1, "celery", ("≥", 1)),
+    _switched("failed", "… healthy jobs that fail", target=("=", 0), combine=max),
+    _switched("crash_failed", "… healthy jobs that fail beside a crash, of 50", target=("=", 0), combine=max),
+    _switched("job_cpu", "… worker CPU per job (ms)", 1, "celery"),
+    _switched("job_database_cpu", "… PostgreSQL CPU per job (ms)", 1, "celery"),
+    _switched("urgent_p50", "… an urgent job's wait, p50 (ms)", 0, "celery"),
+    _switched("backlog_mb", "… memory under the backlog (MB)", 0, "celery", ("≤", 1)),
+    _switched("idle_mb", "… idle memory (MB)", 0, "celery", ("≤", 1)),
 )
 
 
 def table(samples: Sequence[Sample]) -> str:
     """Returns the table of the measures that have samples."""
     lines = [["Measure", *(name.title() for name in QUEUES), "Ratio", "Target", "Met"]]
-    by_key, celeries = medians(samples), [name for name, system in SYSTEMS.items() if system.queue == "celery"]
+    by_key, celeries = (
+        medians(samples),
+        [name for name, system in SYSTEMS.items() if system.queue == "celery" and not system.switched],
+    )
     fastest = max(celeries, key=lambda name: by_key.get(f"rate.{name}", 0))
     for row in ROWS:
         variant = fastest if row.variant == FASTEST else row.variant
