@@ -215,7 +215,7 @@ def test_routes_the_length_of_a_queue_and_purging(shop):
         shop.s("early", "ok").apply_async(queue="everyone")
     assert outcome(shop.s("early", "ok").delay()) == 0
     with shop.app.connection() as connection:
-        assert connection.default_channel.queue_declare("Video", passive=True).message_count == 1
+        assert connection.default_channel.queue_declare("Video", durable=True).message_count == 1
         assert connection.default_channel.queue_purge("Video") == 1
     assert outcome(result) == "TaskRevokedError"
 

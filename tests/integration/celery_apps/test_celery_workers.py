@@ -147,6 +147,28 @@ def test_a_chain_continues_after_an_outage(tmp_path, migrated_dsn, dsn, psql):
         assert (shop.events(result.parent), shop.events("echo")) == (["run", "on_success"], ["7"])
 
 
+LOST_REPLY = """
+import rota
+jobs, sent = rota.App(), set()
+
+@jobs.enqueue_middleware
+def lose_the_first_reply(job):
+    yield
+    if job.metadata["celery_id"] not in sent:
+        sent.add(job.metadata["celery_id"])
+        note("lost", job.kind)
+        raise rota.DatabaseAway("The connection broke.")
+"""
+
+
+def test_a_send_that_loses_its_reply_adds_one_job(tmp_path, migrated_dsn):
+    with Shop(tmp_path, migrated_dsn, LOST_REPLY, broker_transport_options={"app": "shop:jobs"}) as shop, shop.worker():
+        shop.python("(echo.s(1) | show.s())().get()")
+        until(lambda: not shop.sql("TABLE rota.open_jobs"), "the jobs")
+        assert [job.kind for job in shop.sql("TABLE rota.jobs ORDER BY id")] == ["echo", "show"]
+        assert sorted(shop.events("lost")) == ["echo", "show"]
+
+
 def await_ticks(shop, count):
     wanted = len(shop.events("echo")) + count
     until(lambda: len(shop.events("echo")) >= wanted, "more runs")

@@ -17,7 +17,7 @@ from rota.io.importing import import_app
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io.adapters import fetch_on_sync
-from rota.queue.job import Enqueued, NewJob, throttle_key
+from rota.queue.job import NewJob, throttle_key
 from rota.settings.loading import django_settings_module
 from rota.worker.io.execution.current import CURRENT
 
@@ -36,7 +36,7 @@ _ORDERS: Final = {
 
 
 class Options(msgspec.Struct, frozen=True):
-    """Rota's entries of `broker_transport_options`. docs/guide/celery.md describes them."""
+    """Rota's entries of `broker_transport_options`. docs/reference/celery.md describes them."""
 
     app: str | None = None
     transactional: bool = False
@@ -85,11 +85,17 @@ class Broker:
         schema = self.app.settings.schema
         return fetch_on_sync(conn, statement(_SQL, name, schema), args, schema=schema)
 
-    def enqueue(self, job: NewJob, *, conn: Any = None) -> Enqueued:
-        """Adds a job."""
+    def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
+        """Adds a job, unless the call is repeated and the first one has lost only its reply."""
         if (keys := _KEYS.get()) is not None:
             job = msgspec.structs.replace(job, dedupe=throttle_key(next(keys), window_s=ONCE_S))
-        return _through_outage(lambda: self.app.sync.enqueue(job, conn=conn))
+        calls, queue = itertools.count(repeated), job.conditions and job.conditions.queue
+
+        def add() -> None:
+            if not (next(calls) and self.fetch("was_sent.sql", job._execution_id, queue, job.payload)):
+                self.app.sync.enqueue(job, conn=conn)
+
+        return _through_outage(add) if conn is None else add()
 
 
 _shared: Final = functools.cache(Broker)

@@ -64,8 +64,8 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, A
     if is_worker:
         options = {"queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
         lifespan.before_fork(node, options, log_level=app.settings.log_level)
-    for task in celery.tasks.values():
-        app.job(task.name, **settings.kind_options(task))(run_task)
+    for kind, task in list(celery.tasks.items()):
+        app.job(kind, **settings.kind_options(task))(run_task)
     app.lifespan(celery_signals)
     given, usual = given_names() | app._flags.keys(), Settings()
     defaults = {

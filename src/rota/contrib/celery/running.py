@@ -20,6 +20,7 @@ from kombu.utils.imports import symbol_by_name
 
 from rota.contrib.celery import control, messages, transport
 from rota.contrib.celery.node import Node
+from rota.contrib.celery.settings import time_limits
 from rota.queue.job import NewJob
 from rota.queue.outcomes import Cancelled, Fail, Retry
 from rota.worker.io.execution.context import Context
@@ -99,7 +100,7 @@ def _trace(node: Node, request: Any) -> tuple[Any, Any]:
 def _holding_retry(node: Node, request: Any) -> Iterator[list[NewJob]]:
     """Holds back the message of `Task.retry`, so that it can become the job's next try. One that is left is sent."""
     held: list[NewJob] = []
-    limit_s = request.task.time_limit
+    limit_s = time_limits(request.task)[0]
     # A job cannot change these between its tries.
     fixed = (request.type, request.delivery_info["priority"] or 0, request.time_limits[0] or limit_s)
 
@@ -126,7 +127,7 @@ def _holding_retry(node: Node, request: Any) -> Iterator[list[NewJob]]:
 @contextmanager
 def _soft_limit(request: Any) -> Iterator[None]:
     """Raises `SoftTimeLimitExceeded` in the block with Celery's signal, which leaves SIGALRM to the task."""
-    if not (limit_s := request.time_limits[1] or request.task.soft_time_limit):
+    if not (limit_s := time_limits(request.task, request.time_limits)[1]):
         yield
         return
 

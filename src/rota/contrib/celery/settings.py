@@ -1,6 +1,6 @@
 """Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from math import ceil
 from typing import Any, Final
@@ -94,12 +94,11 @@ def kind_options(task: Any) -> dict[str, Any]:
     """Returns the options of a task's kind. Celery decides on retries, so Rota's own tries are only for crashes."""
     queue = task.app.conf.task_default_queue
     with suppress(Exception):  # A router may need the arguments. Each message names its own queue.
-        queue = task.app.amqp.router.route({"queue": task.queue} if hasattr(task, "queue") else {}, task.name)[
-            "queue"
-        ].name
+        own = {"queue": task.queue} if getattr(task, "queue", None) else {}
+        queue = task.app.amqp.router.route(own, task.name)["queue"].name
     role = queue_name(queue or "")
     options = {
-        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": task.time_limit or None,
+        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": time_limits(task)[0],
         "rate": _rate(task), "role": role if is_role(role) else "celery",
         **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
     }  # fmt: skip
@@ -107,6 +106,13 @@ def kind_options(task: Any) -> dict[str, Any]:
         return options
     acks_timeout = getattr(task, "acks_on_timeout", task.acks_on_failure_or_timeout)
     return options | {"retry": Fixed(1), "fail_on": Exception if acks_timeout else None}
+
+
+def time_limits(task: Any, of_call: Sequence[float | None] = (None, None)) -> tuple[float | None, float | None]:
+    """Returns the hard and the soft limit: the call's, or else the task's, or else the app's."""
+    hard = of_call[0] or task.time_limit or task.app.conf.task_time_limit
+    soft = of_call[1] or task.soft_time_limit or task.app.conf.task_soft_time_limit
+    return float(hard or 0) or None, float(soft or 0) or None
 
 
 def _rate(task: Any) -> Rate | None:

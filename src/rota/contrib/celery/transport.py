@@ -33,25 +33,33 @@ class Channel(virtual.Channel):
     def _broker(self) -> Broker:
         return broker_of(self.connection.client)
 
+    def _apps(self) -> list[Any]:
+        """Returns the Celery apps that use this broker. kombu does not tell a transport which one it serves."""
+        apps = [app for app in list(_state._get_active_apps()) if app.configured and uses_rota(app)]
+        return [app for app in apps if broker_of(app.connection_for_write()) is self._broker]
+
     def basic_publish(self, message: Envelope, exchange: str, routing_key: str, **_: Any) -> None:
         """Enqueues a task in each queue of its route, or answers a remote control command."""
         if exchange and exchange.endswith(_MAILBOX):
             self._answer(message)
             return
-        if "task" not in message["headers"] and any(exchange == app.conf.event_exchange for app in _celery_apps()):
+        if "task" not in message["headers"] and any(exchange == app.conf.event_exchange for app in self._apps()):
             return  # An event, which nothing can receive.
+        # When kombu repeats a call, the properties have the tag of the first.
+        first = dict(message["properties"])
         self._inplace_augment_message(message, exchange, routing_key)
+        message["properties"].update(first)
         broker = self._broker
         conn = broker.transaction()
         revoked = control.is_revoked(broker, task_id_of(message), conn=conn)
         for queue in self._queues_of(exchange, routing_key) if exchange else [routing_key]:
             job = job_of(message, queue, priority_order=broker.options.priority_order, revoked=revoked)
             if revoked or not TAKES.get()(message, job):
-                broker.enqueue(job, conn=conn)
+                broker.enqueue(job, conn=conn, repeated="delivery_tag" in first)
 
     def _queues_of(self, exchange: str, routing_key: str) -> list[str]:
         # Another broker learns these bindings from the workers.
-        for celery in _celery_apps():
+        for celery in self._apps():
             for queue in list(celery.amqp.queues.values()):
                 queue(self).declare()
         if self.typeof(exchange).type == "fanout":
@@ -63,7 +71,7 @@ class Channel(virtual.Channel):
     def _answer(self, message: Envelope) -> None:
         content_type = message["content-type"]
         command = serialization.loads(message["body"], content_type, message["content-encoding"], accept=[content_type])
-        replies = control.answer(self._broker, command, _celery_apps())
+        replies = control.answer(self._broker, command, self._apps())
         for reply in replies if "reply_to" in command else ():
             _, encoding, body = serialization.dumps(reply, serialization.registry.type_to_name[content_type])
             envelope = self.prepare_message(body, None, content_type, encoding, {"ticket": command["ticket"]})
@@ -76,9 +84,9 @@ class Channel(virtual.Channel):
         super().basic_consume(queue, *args, **options)
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **options: Any) -> Any:
-        """A passive declaration, which is how programs read a queue's length, counts its due jobs."""
+        """Counts the queue's due jobs, except when kombu declares it before sending."""
         declared = super().queue_declare(queue, passive, **options)
-        if not passive:
+        if "nowait" in options and not passive:
             return declared
         return declared._replace(message_count=self._broker.fetch("count_due.sql", queue_name(declared.queue))[0][0])
 
@@ -128,11 +136,6 @@ class Transport(virtual.Transport):
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
         """Delivers a reply to remote control. All of them exist when the command returns, so this does not wait."""
         super().drain_events(connection, timeout=0)
-
-
-def _celery_apps() -> list[Any]:
-    """Returns the Celery apps that use Rota. kombu does not tell a transport which one it serves."""
-    return [app for app in list(_state._get_active_apps()) if app.configured and uses_rota(app)]
 
 
 def _require_mailbox(queue: str) -> None:
