@@ -13,6 +13,7 @@ LONG: Final = (
     "integration/examples/test_chat_agent.py",
     "integration/project/test_guides.py",
     "integration/examples/test_video_service.py",
+    "integration/celery_apps/test_celery_workers.py",
     "faults/test_gateway_replicas.py",
     "integration/project/test_bench.py",
     "integration/console/test_openapi.py",

@@ -44,7 +44,7 @@ from rota.queue.validation import PRIORITY_MAX, is_number
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare
-from rota.worker.handler import NO_GRACE, PAYLOAD_TYPE, Handler, make_handler, payload_type_of, why_no_timeout
+from rota.worker.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
@@ -461,7 +461,7 @@ class Declarations:
                 name=name,
                 runs_pass=name in self._passes,
                 repeats_only_try=not overrides.get("at_most_once", True),
-                timeout_grace_s=0.0 if hasattr(function, NO_GRACE) else settings.timeout_grace_s,
+                timeout_grace_s=0.0 if hasattr(function, PREFORK) else settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
                 quiet_s=0.0 if "lease_s" in overrides else default_quiet_s(function, settings),
                 **{

@@ -33,8 +33,10 @@ IS_TASK = "__rota_is_task__"
 """The function attribute that marks the handler of a task, which is not expected to report progress."""
 CANNOT_REPORT = "__rota_cannot_report__"
 """The function attribute that marks a task whose framework has no way to report progress."""
-NO_GRACE = "__rota_no_grace__"
-"""The function attribute that marks a task whose framework kills it at once when it times out or is cancelled."""
+PREFORK = "__rota_prefork__"
+"""The function attribute that marks a task written for a prefork pool. Its child processes stay while idle, with
+whatever it has loaded, and are killed without a grace period when it times out or is cancelled.
+"""
 
 
 @dataclass(frozen=True, slots=True)

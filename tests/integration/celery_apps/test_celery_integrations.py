@@ -61,8 +61,9 @@ def test_a_django_project_sends_at_once_or_with_its_transaction(tmp_path, migrat
     with Shop(tmp_path, migrated_dsn, "\napp.autodiscover_tasks()\n", broker_transport_options=options) as shop:
         shop.environ |= {"ROTA_DSN": "", "DJANGO_SETTINGS_MODULE": "settings", "ROTA_APP": "shop:app"}
         shop.python(VIEW)
-        with shop.worker():
+        with shop.worker() as worker:
             until(lambda: not shop.sql("TABLE rota.open_jobs"), "the jobs")
+        assert "not honoured" not in worker.err
         assert sorted(shop.events("book")) == ["committed", "outside"] + ["rolled back"] * (not transactional)
         assert shop.events("native") == ["run"]
 

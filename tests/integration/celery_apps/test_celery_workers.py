@@ -55,6 +55,13 @@ def test_rotas_tasks_run_beside_celerys(tmp_path, migrated_dsn, fork, flags):
         assert (job.tries, job.last_error.partition(":")[0]) == (1, "ValueError")
 
 
+def test_an_idle_child_keeps_what_it_has_loaded(tmp_path, migrated_dsn):
+    code = RECEIVERS + "from rota.worker.io.children import process_pool\nprocess_pool.IDLE_S = -60"
+    with Shop(tmp_path, migrated_dsn, code) as shop, shop.worker():
+        assert [shop.ended(shop.s("echo", number).delay()).result for number in (1, 2)] == [1, 2]
+        assert shop.events("signal").count("worker_process_init") == 1
+
+
 def test_a_killed_worker_loses_no_task(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn) as shop:
         with shop.worker("-c", "2") as worker:
@@ -141,7 +148,7 @@ def test_a_chain_continues_after_an_outage(tmp_path, migrated_dsn, dsn, psql):
         psql(dsn, f"ALTER DATABASE {name} ALLOW_CONNECTIONS false")
         psql(dsn, f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{name}'")
         shop.release(result.parent)
-        worker.says("Celery's housekeeping failed", count=2)
+        worker.says("Celery's housekeeping waits", count=2)
         psql(dsn, f"ALTER DATABASE {name} ALLOW_CONNECTIONS true")
         assert (outcome(result), shop.ended(result.parent).state) == (7, "done")
         assert (shop.events(result.parent), shop.events("echo")) == (["run", "on_success"], ["7"])

@@ -104,7 +104,7 @@ def coordinate_with_workers() -> None:
             return send(scheduler, entry, *args, **options)
 
     Scheduler.apply_async = apply_async
-    signals.beat_init.connect(lambda sender, **_: _take_entries(sender.app), weak=False)
+    signals.beat_init.connect(lambda sender, **_: _take_entries(sender.app), weak=False, dispatch_uid=__package__)
 
 
 @functools.cache

@@ -118,7 +118,7 @@ def _repeat(work: Callable[[], float], wait_s: float, stopping: threading.Event)
             finally:
                 _close_connections()
         except DatabaseError as error:
-            log.warning("Celery's housekeeping failed", error=str(error))
+            log.warning("Celery's housekeeping waits for the database", error=str(error))
         except Exception:
             log.exception("Celery's housekeeping failed")
 

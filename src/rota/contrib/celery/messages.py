@@ -124,7 +124,8 @@ def _canonical(value: Any) -> str:
 
 def _arguments(envelope: Envelope) -> dict[str, Any]:
     """Returns the arguments for people: as JSON if possible, unless the caller has hidden them with its own repr."""
-    body, shown = readable(_body(envelope)) if envelope["content-type"] == JSON else None, dict[str, Any]()
+    shown: dict[str, Any] = {}
+    body: Any = readable(_body(envelope)) if envelope["content-type"] == JSON else None
     # A custom serializer may write tuples or dicts in a form of its own.
     is_plain = isinstance(body, list) and list(map(type, body[:2])) == [list, dict]
     for index, name in enumerate(("args", "kwargs")):

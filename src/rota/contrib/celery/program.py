@@ -26,7 +26,7 @@ from rota.io.process.live_objects import instances_of
 from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
 from rota.settings import Settings
 from rota.settings.loading import given_names
-from rota.worker.handler import CANNOT_REPORT, IS_TASK, NO_GRACE
+from rota.worker.handler import CANNOT_REPORT, IS_TASK, PREFORK
 from rota.worker.io.execution.context import Context
 
 log = get_logger("rota.worker")
@@ -37,7 +37,7 @@ def run_task(ctx: Context, call: Call) -> Any:
     return running.run(node, ctx, call)
 
 
-vars(run_task).update(dict.fromkeys((IS_TASK, CANNOT_REPORT, NO_GRACE), True))
+vars(run_task).update(dict.fromkeys((IS_TASK, CANNOT_REPORT, PREFORK), True))
 
 
 def celery_signals() -> Iterator[None]:

@@ -26,7 +26,7 @@ _HONOURED: Final = {
     "broker_pool_limit", "broker_pool_acquire_timeout", "beat_schedule", "beat_scheduler", "beat_max_loop_interval",
     "beat_cron_starting_deadline", "control_exchange",
 }  # fmt: skip
-_NEVER_SENT: Final = ("task_unknown", "task_rejected", "beat_init", "beat_embedded_init")
+_NEVER_SENT: Final = ("task_unknown", "task_rejected", "beat_init")
 
 
 def check(celery: Any) -> None:
@@ -58,14 +58,16 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
         yield f"broker_transport_options[{name!r}]", "It has no effect on Rota."
     for name in (name for name, steps in celery.steps.items() if steps):
         yield f"app.steps[{name!r}]", "Rota runs no bootsteps. Use Celery's worker signals."
-    for name in (name for name in _NEVER_SENT if getattr(signals, name).receivers):
-        if name != "beat_init" or len(signals.beat_init.receivers) > 1:  # One of them is Rota's.
+    for name in _NEVER_SENT:
+        if any(uid != __package__ for (uid, _), _ in getattr(signals, name).receivers):
             yield f"signals.{name}", "A Rota worker does not send this signal."
     for queue in celery.amqp.queues.values():
         if queue.exchange is not None and queue.exchange.type == "fanout":
             yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."
         elif ignored := sorted((queue.queue_arguments or {}).keys() - {"x-max-priority", "x-queue-type"}):
             yield f"task_queues[{queue.name!r}]", f"Rota ignores {', '.join(ignored)}."
+    if str(conf.broker_url).startswith("sqs:"):
+        yield "MessageGroupId", "Rota ignores SQS's message groups, so they are neither ordered nor served in turns."
     if options.priority_order is None and any(task.priority for task in tasks):
         yield "priority", UNKNOWN_ORDER
     if limited := sorted(task.name for task in tasks if _rate(task)):

@@ -11,7 +11,7 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -42,7 +42,7 @@ from rota.worker.child_messages import (
     RunUpdate,
     Stop,
 )
-from rota.worker.handler import Handler
+from rota.worker.handler import PREFORK, Handler
 from rota.worker.import_paths import ModulePath
 from rota.worker.io.children import child_logs, child_times
 from rota.worker.io.children.child_socket import ChildSocket
@@ -226,11 +226,12 @@ class ProcessPool:
     def __init__(
         self,
         *,
-        handlers: Iterable[Handler] = (),
+        handlers: Collection[Handler] = (),
         database: JobDatabase | None = None,
         options: ChildOptions | None = None,
     ) -> None:
         self._modules = dict.fromkeys(module_path(one.function.__module__) for one in handlers if one.in_child)
+        self._ends_idle = not any(hasattr(one.function, PREFORK) for one in handlers)
         self._forks = ForkClient(fork=options is None or options.fork)
         self._idle_timer: asyncio.TimerHandle | None = None
         self._options = options or ChildOptions()
@@ -287,7 +288,7 @@ class ProcessPool:
         else:
             child.idle_until = lease_clock() + IDLE_S + 2 * child.load_s
             self._idle.append(child)
-            if self._idle_timer is None:
+            if self._idle_timer is None and self._ends_idle:
                 self._end_idle()
 
     def _end_idle(self) -> None:
