@@ -67,6 +67,7 @@ CREATE TABLE rota.open_jobs (
     on_duplicate text,  -- with a queued-scope key: queued, replace, merge or debounce; null: unknown
     replaced_as uuid,  -- the id that the last duplicate to change its payload would have had
     key_xact xid8 DEFAULT pg_current_xact_id(),  -- the last transaction that has added it, or parked or admitted it for its limit key
+    redeliveries integer,  -- the retries that an adapter has added: see worker/reported.py; null: none
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id),
     CONSTRAINT open_jobs_state CHECK (state = ANY (ARRAY['queued'::text, 'leased'::text]))
 ) WITH (fillfactor=80, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=2000,
@@ -74,6 +75,9 @@ CREATE TABLE rota.open_jobs (
 CREATE INDEX open_jobs_batch ON rota.open_jobs (batch_id) WHERE batch_id IS NOT NULL;
 -- The few jobs that somebody asked to cancel while they run.
 CREATE INDEX open_jobs_cancel ON rota.open_jobs (leased_by) WHERE cancel_asked_at IS NOT NULL;
+-- Finds a worker's job by the ID that another framework has given it.
+CREATE INDEX open_jobs_execution ON rota.open_jobs (execution_id) WHERE execution_id IS NOT NULL AND place =
+    'worker'::text;
 CREATE INDEX open_jobs_expiry ON rota.open_jobs (expires_at) WHERE expires_at IS NOT NULL AND started_at IS NULL;
 CREATE INDEX open_jobs_generation ON rota.open_jobs (kind, COALESCE(lease_generation, 0::bigint)) WHERE state =
     'leased'::text AND counted;
@@ -162,6 +166,8 @@ CREATE TABLE rota.ended_jobs (
     autovacuum_vacuum_insert_scale_factor=0, autovacuum_vacuum_insert_threshold=500000);
 CREATE INDEX ended_jobs_age ON rota.ended_jobs (finished_at);
 CREATE INDEX ended_jobs_batch ON rota.ended_jobs (batch_id) WHERE batch_id IS NOT NULL;
+CREATE INDEX ended_jobs_execution ON rota.ended_jobs (execution_id) WHERE execution_id IS NOT NULL AND place =
+    'worker'::text;
 CREATE INDEX ended_jobs_failed ON rota.ended_jobs (finished_at, id) WHERE state = 'failed'::text;
 CREATE INDEX ended_jobs_kind ON rota.ended_jobs (kind COLLATE "C", state COLLATE "C", (tenant IS NULL), id);
 -- What people look for is seldom a job that went well, and the jobs that did pay nothing here.
