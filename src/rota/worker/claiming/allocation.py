@@ -25,6 +25,12 @@ BACK_TO_BACK_S: Final = 0.004
 """Jobs count as very short while each claim follows the previous reply within this time."""
 
 
+def by_age(requests: Iterable[ClaimRequest], oldest_first: Iterable[str]) -> list[ClaimRequest]:
+    """Puts requests in the order of these kinds. The others are only surveyed, because the age of a job is unknown."""
+    others = {one.kind: one for one in requests}
+    return [others.pop(kind) for kind in oldest_first] + [at_least(one, PRIORITY_MAX) for one in others.values()]
+
+
 @dataclass(slots=True)
 class Allocator:
     """The state of the competition in one worker.
@@ -72,7 +78,7 @@ class Allocator:
             self._skipped = {name for name in self._skipped if name not in highest and slots.kinds[name].limits}
         competing = slots.sharing.difference(self._skipped, without) if self._skipped or without else slots.sharing
         names, places = [name for name in slots.line if name in competing], slots.places_for_claim(highest)
-        is_fresh = now < min(self._fresh_until, self._replied_at + BACK_TO_BACK_S)
+        is_fresh = now < min(self._fresh_until, self._replied_at + BACK_TO_BACK_S) and not slots.budget.in_order
         if is_fresh:
             names = [name for name in names if name in highest]
         requests = self._best(names, places) if is_fresh and may_shorten else slots.requests(names)
@@ -80,7 +86,7 @@ class Allocator:
             requests = [structs.replace(one, ceiling=self._ceilings.get(one.kind)) for one in requests]
         if len(slots.cpu_bound) > 1:
             requests = self._within_cpus(requests, places)
-        return Claim(requests, places, is_survey=not is_fresh)
+        return Claim(requests, places, is_survey=not is_fresh, in_order=slots.budget.in_order)
 
     def _best(self, names: list[str], places: int) -> list[ClaimRequest]:
         """Returns requests for the kinds that can win a place. None may overtake a kind that is left out."""

@@ -4,14 +4,14 @@ See docs/adr/0024-concurrency-budget.md.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from rota.errors import SettingsError
 from rota.queue.kind import LIMIT, Kind
 from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, roles_of
 from rota.settings import Settings
-from rota.worker.handler import Handler
+from rota.worker.handler import PREFORK, Handler
 
 DEFAULT_CONCURRENCY: Final = 20
 """Each thread and child process may hold a database connection, and PostgreSQL allows 100 by default."""
@@ -26,6 +26,8 @@ class Budget:
     size: int = 0
     kinds: frozenset[str] = frozenset()
     reserve: int = 0
+    in_order: bool = False
+    """Whether the oldest job gets the place, whatever its kind. Programs use a prefork pool of one for that."""
 
 
 NO_BUDGET: Final = Budget()
@@ -45,6 +47,8 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, child
     else:
         kinds = frozenset(name for name, one in enabled.items() if one.kind.limit <= LIMIT and _has_thread(one))
         budget = Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
+    if budget.size == 1 and any(hasattr(one.function, PREFORK) for one in enabled.values()):
+        budget = replace(budget, in_order=True)
     return budget if budget.kinds else NO_BUDGET
 
 

@@ -87,6 +87,10 @@ class Claims(StorePart):
         (summary,) = [row[-1] for row in rows if row[0] is None]
         return SharedClaim(claimed_jobs([row[:-1] for row in rows if row[0]]), *msgspec.json.decode(summary))
 
+    async def oldest_first(self, kinds: Sequence[str], *, now: datetime | None = None) -> list[str]:
+        """Returns those of the kinds that have a due job, by the age of the one that `claim` would take next."""
+        return [row["kind"] for row in await self._sql.fetch("oldest_first.sql", kinds, *self._served, now)]
+
     def _claim_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
     ) -> tuple[object, ...]:
