@@ -141,6 +141,14 @@ def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(shop, t
     assert shop.events(result) == ["run"] * runs + [f"errback {expected}"]
 
 
+def test_a_crash_after_a_manual_retry_is_reported(shop):
+    result = shop.s("early", "fail", "crash").apply_async(link_error=shop.s("errback"))
+    shop.ended(result)
+    assert shop.run(*ROTA, "jobs", "retry", result.id).status == 0
+    shop.saw(result, "errback WorkerLostError")
+    assert outcome(result) == "WorkerLostError"
+
+
 def test_a_task_that_catches_its_soft_limit_succeeds(shop):
     result = shop.s("early", "clean up").apply_async(soft_time_limit=2, time_limit=100)
     assert (outcome(result), shop.ended(result).state) == (0, "done")
@@ -226,7 +234,7 @@ def test_an_operator_finds_and_corrects_a_dead_letter_by_its_celery_id(shop, tas
     result = chain(first, shop.s("echo"), app=shop.app).delay().parent
     shop.ended(result)
     shown = shop.run(*ROTA, "jobs", "show", result.id).out
-    assert "ValueError: no stock" in shown and "in throw" in shown
+    assert "ValueError: no stock" in shown and "in throw" in shown and "content-type" not in shown
     corrected = {"args": ["ok"], "kwargs": {"value": result.id}}
     assert shop.run(*ROTA, "jobs", "correct", result.id, json.dumps(corrected)).status == 0
     shop.saw("echo", repr(result.id))

@@ -2,6 +2,7 @@
 
 import signal
 from itertools import pairwise
+from random import Random
 
 import psutil
 import pytest
@@ -90,6 +91,48 @@ def test_priorities_keep_the_order_of_the_old_broker(tmp_path, migrated_dsn, con
         with shop.worker("-Q", "Mail"):
             until(lambda: len(shop.events("echo")) == 4, "the tasks")
         assert "".join(shop.events("echo")) == order
+
+
+def test_a_pool_of_one_runs_different_tasks_in_the_order_of_their_calls(tmp_path, any_migrated_dsn):
+    names = Random(1).choices(["echo", "show", "early", "late"], weights=[6, 1, 1, 2], k=60)
+    with Shop(tmp_path, any_migrated_dsn) as shop:
+        shop.s("show").apply_async(queue="unserved")
+        results = [shop.s(name, "ok").delay() for name in names]
+        with shop.worker("-c", "1"):
+            shop.ended(results[-1])
+            results += [shop.s(name, "ok").delay() for name in names]
+            starts = [shop.ended(result).started_at for result in results]
+    assert starts == sorted(starts)
+
+
+PREFORK_HABITS = """
+import billiard, logging
+from celery import bootsteps
+
+logging.basicConfig()
+
+class Setup(bootsteps.Step):
+    def __init__(self, worker, **options):
+        signals.task_prerun.connect(self.on_prerun, weak=False)
+
+    def on_prerun(self, task_id, **_):
+        note(task_id, billiard.current_process().index)
+        logging.getLogger("library").info("starting %s", task_id)
+
+class Probe(bootsteps.StartStopStep): ...
+
+app.steps["worker"] |= {Setup, Probe}
+"""
+
+
+def test_bootsteps_the_root_logger_and_the_index_of_a_child(tmp_path, migrated_dsn):
+    with Shop(tmp_path, migrated_dsn, PREFORK_HABITS) as shop, shop.worker("-c", "3") as worker:
+        results = [shop.s("early", "wait").delay() for _ in range(3)]
+        for result in results:
+            worker.says(f"starting {result.id}")
+        assert sorted(shop.events(result)[0] for result in results) == [0, 1, 2]
+        (warning,) = [line for line in worker.err.splitlines() if "not honoured" in line]
+        assert "shop.Probe" in warning
 
 
 def test_settings_apply_or_are_named(tmp_path, migrated_dsn):

@@ -96,7 +96,7 @@ def test_the_wheel_declares_its_name_dependencies_and_entry_point(built: Built) 
     fields = built.metadata
     assert (fields["Name"], fields["Version"], fields["License-Expression"]) == ("rota", rota.__version__, "Apache-2.0")
     assert fields["Requires-Python"] == ">=3.11"
-    extras = {"aws", "embedded", "media", "oidc", "otel", "all", "docs", "dev"}
+    extras = {"aws", "celery", "embedded", "media", "oidc", "otel", "all", "docs", "dev"}
     assert set(fields.get_all("Provides-Extra", [])) == extras
     assert fields.get_payload().startswith("# Rota\n")
     assert "Apache License" in built.dist_info("licenses/LICENSE")
@@ -202,6 +202,7 @@ import rota
 names = [found.name for found in pkgutil.walk_packages(rota.__path__, "rota.")]
 # The fixtures need pytest.
 skipped = {"rota.io.postgres.embedded.launcher", "rota.demo.queue.worker", "rota.testing.fixtures"}
+skipped.add("rota.contrib.celery")
 for name in names:
     # These integrations need their frameworks.
     if name not in skipped and not name.startswith(("rota.contrib.django", "rota.contrib.alembic")):

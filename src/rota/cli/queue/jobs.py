@@ -19,6 +19,7 @@ from rota.errors import SettingsError
 from rota.ids import JobId
 from rota.io import terminal
 from rota.queue.admin.actions import Action
+from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
@@ -310,7 +311,7 @@ def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -
             ("key", f"{row.dedupe_key} ({row.dedupe_scope})" if row.dedupe_key else None),
             ("error", row.last_error),
             ("progress", history.progress(row.progress)),
-            ("payload", _json_text(row.payload)),
+            ("payload", _json_text(row.payload and HiddenFields().mask(row.payload))),
             ("metadata", _json_text(metadata_json(row.trace))),
             ("result", _json_text(row.result)),
         ]

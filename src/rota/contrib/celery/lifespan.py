@@ -6,11 +6,13 @@ import os
 import socket
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any, Final
 
+import billiard
 from celery import signals
 from celery.app import trace
 
@@ -19,12 +21,14 @@ from rota.contrib.celery.broker import uses_django
 from rota.contrib.celery.node import Node
 from rota.errors import DatabaseError, RotaError
 from rota.io.logs.log import get_logger
+from rota.io.logs.records import has_program_handler
 
 HEARTBEAT_S: Final = 2.0
 """The interval of Celery's signal `heartbeat_sent`, on which liveness probes are often built."""
 PRUNE_S: Final = 60.0
 PRUNE_ROWS: Final = 5000
 ERROR_WAIT_S: Final = 3.0
+INDEX_TRIES: Final = 50
 STOP_S: Final = 5.0
 """How long a shutdown waits for each thread."""
 
@@ -38,11 +42,20 @@ def before_fork(node: Node, options: Mapping[str, Any], *, log_level: str) -> No
     signals.celeryd_init.send(sender=node.hostname, instance=node, conf=celery.conf, options=options)
     signals.worker_init.send(sender=node)
     of_logging = (signals.setup_logging, signals.after_setup_logger, signals.after_setup_task_logger)
-    if any(one.receivers for one in of_logging) or any(settings.is_changed(celery, s) for s in settings.LOG_SETTINGS):
+    if (
+        any(signal.receivers for signal in of_logging)
+        or any(settings.is_changed(celery, name) for name in settings.LOG_SETTINGS)
+        or (celery.conf.worker_hijack_root_logger and has_program_handler(logging.root))
+    ):
         celery.log.setup(log_level.upper(), hostname=node.hostname)
     elif log_level != "debug" and not (trace.logger.level or logging.getLogger("celery").level):
         # As on Celery by default, a success and its result are not logged.
         trace.logger.setLevel(logging.WARNING)
+    for step in filter(settings.is_setup_step, [*celery.steps["worker"], *celery.steps["consumer"]]):
+        try:
+            step(node, **options)
+        except Exception as error:  # It may need a part of Celery's worker, or a flag of its command.
+            log.warning("a Celery setting is not honoured", setting="app.steps", reason=f"{step!r} raised {error!r}.")
     signals.celeryd_after_setup.send(sender=node.hostname, instance=node, conf=celery.conf)
     signals.worker_before_create_process.send(sender=node)
 
@@ -51,10 +64,25 @@ def of_child(node: Node) -> Iterator[None]:
     """The lifespan of a child process."""
     # Celery's children run the callbacks of `register_after_fork`, which reset connection pools.
     multiprocessing.util._run_after_forkers()  # type: ignore[attr-defined]
-    node.app.loader.init_worker_process()
-    signals.worker_process_init.send(sender=node.hostname)
-    yield
+    with socket.socket(socket.AF_UNIX) as lock:
+        process = billiard.current_process()
+        process.index = _free_index(lock, node.concurrency)
+        process.name = multiprocessing.current_process().name = f"ForkPoolWorker-{process.index + 1}"
+        node.app.loader.init_worker_process()
+        signals.worker_process_init.send(sender=node.hostname)
+        yield
     signals.worker_process_shutdown.send(sender=node.hostname, pid=os.getpid(), exitcode=0)
+
+
+def _free_index(lock: socket.socket, count: int) -> int:
+    """Takes a number below `count` that no sibling has, by which programs choose a GPU or a port. It needs Linux."""
+    for _ in range(INDEX_TRIES if sys.platform == "linux" else 0):
+        for index in range(count):
+            with suppress(OSError):
+                lock.bind(f"\0rota-celery-{os.getppid()}-{index}")
+                return index
+        time.sleep(0.02)  # The child that this one replaces is still exiting.
+    return os.getpid() % count
 
 
 def of_worker(node: Node) -> Iterator[None]:

@@ -41,8 +41,9 @@ def report_next(node: Node) -> float:
 
 def _report(node: Node, job: Mapping[str, Any]) -> None:
     task_id, backend = job["execution_id"], node.app.tasks[job["kind"]].backend
-    # A task can be stopped just after it has stored its outcome.
-    if not isinstance(backend, DisabledBackend) and backend.get_state(task_id) in (states.SUCCESS, states.FAILURE):
+    # A task can be stopped just after it has stored its outcome. A stored failure may be that of an earlier run.
+    final = (states.SUCCESS,) if job["state"] == "failed" else (states.SUCCESS, states.FAILURE)
+    if not isinstance(backend, DisabledBackend) and backend.get_state(task_id) in final:
         return
     try:
         delivery = Delivery(node, job["kind"], task_id, msgspec.json.decode(job["payload"], type=Call))

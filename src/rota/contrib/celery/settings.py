@@ -5,7 +5,7 @@ from contextlib import suppress
 from math import ceil
 from typing import Any, Final
 
-from celery import signals
+from celery import bootsteps, signals
 from celery.app.defaults import DEFAULTS
 from celery.utils.time import rate
 
@@ -45,19 +45,24 @@ def check(celery: Any) -> None:
 
 def is_changed(celery: Any, name: str) -> bool:
     """Returns whether a setting differs from Celery's default."""
-    return bool(celery.conf.get(name) != DEFAULTS[name])
+    return bool((celery.conf.get(name) or None) != (DEFAULTS[name] or None))
+
+
+def is_setup_step(step: Any) -> bool:
+    """Returns whether a bootstep does all its work in its constructor, as that of django-structlog does."""
+    return getattr(step, "create", None) is bootsteps.Step.create and not hasattr(step, "start")
 
 
 def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
-    """Yields each setting that has no effect or another one, with the reason. A value may be secret, so none is."""
-    conf, tasks = celery.conf, celery.tasks.values()
+    """Yields the name of each setting that has no effect or another one, and the reason. Its value may be secret."""
+    conf = celery.conf
     for name in DEFAULTS:
         if name.startswith(_OF_CELERYS_WORKER) and name not in _HONOURED and is_changed(celery, name):
             yield name, "It has no effect on Rota."
     for name in sorted(conf.broker_transport_options.keys() - set(Options.__struct_fields__)):
         yield f"broker_transport_options[{name!r}]", "It has no effect on Rota."
-    for name in (name for name, steps in celery.steps.items() if steps):
-        yield f"app.steps[{name!r}]", "Rota runs no bootsteps. Use Celery's worker signals."
+    for step in (step for steps in celery.steps.values() for step in steps if not is_setup_step(step)):
+        yield "app.steps", f"Rota does not start the bootstep {step!r}. Use Celery's worker signals."
     for name in _NEVER_SENT:
         if any(uid != __package__ for (uid, _), _ in getattr(signals, name).receivers):
             yield f"signals.{name}", "A Rota worker does not send this signal."
@@ -68,6 +73,10 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
             yield f"task_queues[{queue.name!r}]", f"Rota ignores {', '.join(ignored)}."
     if str(conf.broker_url).startswith("sqs:"):
         yield "MessageGroupId", "Rota ignores SQS's message groups, so they are neither ordered nor served in turns."
+    yield from _of_tasks(list(celery.tasks.values()), options)
+
+
+def _of_tasks(tasks: Sequence[Any], options: Options) -> Iterator[tuple[str, str]]:
     if options.priority_order is None and any(task.priority for task in tasks):
         yield "priority", UNKNOWN_ORDER
     if limited := sorted(task.name for task in tasks if _rate(task)):
