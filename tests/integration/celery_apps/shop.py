@@ -74,7 +74,7 @@ ACTIONS = {
     "crash": lambda task: os.kill(os.getpid(), signal.SIGKILL),
     "exit": lambda task: sys.exit(3),
     "wait": wait,
-    "wait and retry": lambda task: (wait(task), task.retry(countdown=3600)),
+    "wait and retry": lambda task: (wait(task), task.retry(countdown=0)),
     "progress": lambda task: (task.update_state(state="PROGRESS", meta={"row": 5}), wait(task)),
     "clean up": catching(SoftTimeLimitExceeded, "wait"),
     "stubborn": stubborn,

@@ -12,6 +12,7 @@ from typing import Any, Final, Literal, TypeVar
 import msgspec
 
 from rota.app import App
+from rota.contrib.celery.messages import as_revoked
 from rota.errors import DatabaseAway, SettingsError
 from rota.io.importing import import_app
 from rota.io.postgres.database import statement
@@ -87,6 +88,9 @@ class Broker:
 
     def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
         """Adds a job, unless the call is repeated and the first one has lost only its reply."""
+        # An ID can be revoked before its message exists, as for the later tasks of a chain.
+        if self.fetch("get.sql", [f"revoked:{job._execution_id}"], conn=conn):
+            job = msgspec.structs.replace(job, run_after=None, trace=as_revoked(job.trace))
         if (keys := _KEYS.get()) is not None:
             job = msgspec.structs.replace(job, dedupe=throttle_key(next(keys), window_s=ONCE_S))
         calls, queue = itertools.count(repeated), job.conditions and job.conditions.queue

@@ -10,6 +10,7 @@ from celery.backends.base import DisabledBackend
 from celery.utils.functional import maybe_list
 
 from rota.contrib.celery.broker import Broker
+from rota.contrib.celery.messages import as_revoked
 from rota.errors import SettingsError
 from rota.io.postgres.statements import Statements
 from rota.queue.io.statements import queue_statements
@@ -56,11 +57,6 @@ def _info(job: Mapping[str, Any], node: str, *, safe: bool | None) -> dict[str, 
     }  # fmt: skip
 
 
-def is_revoked(broker: Broker, task_id: str, *, conn: Any = None) -> bool:
-    """Returns whether an ID is revoked. That may precede its message, as for the later tasks of a chain."""
-    return bool(broker.fetch("get.sql", [f"revoked:{task_id}"], conn=conn))
-
-
 def _revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[Any]) -> str:
     ids, terminate = sorted(set(map(str, maybe_list(arguments["task_id"]) or ()))), bool(arguments.get("terminate"))
     if terminate and platforms.signals.signum(arguments.get("signal") or "TERM") in (signal.SIGUSR1, signal.SIGUSR2):
@@ -93,4 +89,7 @@ async def _cancel(sql: Statements, name: str, *args: Any, running: bool, reason:
         jobs = await sql.fetch(name, *args, conn=conn)
         ids = sorted(job["id"] for job in jobs if running or job["state"] == "queued")
         await queue_statements(sql.database).fetch("cancel.sql", ids, reason, None, False, conn=conn)
+        for job in (job for job in jobs if job["state"] == "leased" and not running):
+            # It may finish, but not run again.
+            await sql.fetch("set_metadata.sql", job["id"], as_revoked(job["trace"]), conn=conn)
     return jobs

@@ -19,6 +19,7 @@ from msgspec import UNSET, Struct, UnsetType, field, structs
 
 from rota.errors import EnqueueError, PayloadError
 from rota.queue.job import NewJob
+from rota.queue.metadata import metadata_of, with_metadata
 from rota.queue.new_job import build_job
 from rota.queue.payloads.codec import SEALED, cut_text, encode
 
@@ -53,9 +54,10 @@ def queue_name(name: str) -> str:
     return "all_" if name == "all" else name
 
 
-def job_of(envelope: Envelope, queue: str, *, priority_order: str | None, revoked: bool) -> NewJob:
-    """Returns the job for a task's message. A revoked one is due at once, so that a worker announces that."""
+def job_of(envelope: Envelope, queue: str, *, priority_order: str | None) -> NewJob:
+    """Returns the job for a task's message."""
     headers, priority = envelope["headers"], int(envelope["properties"].get("priority") or 0)
+    task_id = task_id_of(envelope)
     if priority and priority_order is None:
         warnings.warn(UNKNOWN_ORDER, stacklevel=1)
     job = build_job(
@@ -63,12 +65,17 @@ def job_of(envelope: Envelope, queue: str, *, priority_order: str | None, revoke
         {**_arguments(envelope), SEALED: kombu_json.dumps(envelope)},
         queue=queue_name(queue),
         priority=priority * {"highest_first": 1, "lowest_first": -1, None: 0}[priority_order],
-        run_after=None if revoked else _time(headers.get("eta")),
+        run_after=_time(headers.get("eta")),
         expires=_time(headers.get("expires")),
         timeout_s=(headers.get("timelimit") or [None])[0] or None,
-        metadata={ID: task_id_of(envelope)} | ({REVOKED: True} if revoked else {}),
+        metadata={ID: task_id},
     )
-    return structs.replace(job, _execution_id=task_id_of(envelope))
+    return structs.replace(job, _execution_id=task_id)
+
+
+def as_revoked(trace: str | None) -> str | None:
+    """Marks the `trace` of a job, whose next run then announces the revocation instead of calling the task."""
+    return with_metadata(trace, metadata_of(trace) | {REVOKED: True})
 
 
 def task_id_of(envelope: Envelope) -> str:
@@ -78,7 +85,7 @@ def task_id_of(envelope: Envelope) -> str:
     return str(envelope["headers"]["id"])
 
 
-def message_of(call: Call, *, task: str, task_id: str, accept: set[str], redelivered: bool) -> tuple[Any, Any]:
+def message_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: int) -> tuple[Any, Any]:
     """Returns the kombu message of a job, and its body. Raises `ContentDisallowed` unless `accept` has its type."""
     headers, properties = {"lang": "py", "task": task, "id": task_id, "root_id": task_id}, {}
     shown, body = {}, list[Any]([[], {}, {}])
@@ -98,7 +105,7 @@ def message_of(call: Call, *, task: str, task_id: str, accept: set[str], redeliv
         if typed is not UNSET and (name not in shown or _canonical(typed) != _canonical(shown[name])):
             body[index] = serialization.loads(json.dumps(typed), JSON, "utf-8", accept=accept)
     headers.pop("compression", None)
-    delivery_info = {**properties.get("delivery_info", {}), "redelivered": redelivered}
+    delivery_info = {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
     # Without a content type, kombu takes the body as it is.
     return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
 

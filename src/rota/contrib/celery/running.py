@@ -18,7 +18,7 @@ from kombu.serialization import prepare_accept_content
 from kombu.utils import json as kombu_json
 from kombu.utils.imports import symbol_by_name
 
-from rota.contrib.celery import control, messages, transport
+from rota.contrib.celery import messages, transport
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.settings import time_limits
 from rota.queue.job import NewJob
@@ -36,9 +36,9 @@ class Delivery:
         requeued: Whether the request has asked the broker to deliver it again.
     """
 
-    def __init__(self, node: Node, kind: str, task_id: str, call: messages.Call, *, redelivered: bool = False) -> None:
+    def __init__(self, node: Node, kind: str, task_id: str, call: messages.Call, *, tries: int = 1) -> None:
         task, accept = node.app.tasks[kind], prepare_accept_content(node.app.conf.accept_content)
-        message, body = messages.message_of(call, task=kind, task_id=task_id, accept=accept, redelivered=redelivered)
+        message, body = messages.message_of(call, task=kind, task_id=task_id, accept=accept, tries=tries)
         self.requeued = False
         self.request = symbol_by_name(task.Request)(
             message, body=body, decoded=True, app=node.app, task=task, hostname=node.hostname, on_reject=self._reject
@@ -53,13 +53,13 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
     """Runs a task, and returns its result. Raises `Reported` for any other outcome."""
     # Celery does not interrupt a task at its hard time limit. The worker kills this process instead.
     signal.setitimer(signal.ITIMER_REAL, 0)
-    metadata, redelivered = ctx.metadata, node.app.tasks[ctx.job.kind].acks_late and ctx.job.lease.epoch > 1
+    metadata = ctx.metadata
     task_id = metadata.get(messages.ID) or str(ctx.id)
-    delivery = Delivery(node, ctx.job.kind, task_id, call, redelivered=redelivered)
+    delivery = Delivery(node, ctx.job.kind, task_id, call, tries=ctx.job.tries)
     request = delivery.request
     # Rota's own deadline applies only to the first start.
     expired = bool(request.request_dict.get("retries") and request.expires and request.expires < datetime.now(UTC))
-    if expired or ((redelivered or messages.REVOKED in metadata) and control.is_revoked(node.broker, task_id)):
+    if expired or messages.REVOKED in metadata:
         request._announce_revoked("expired" if expired else "revoked", False, None, expired)
         _end(Cancelled("Expired" if expired else "Revoked"), states.REVOKED)
     signals.task_received.send(sender=node, request=request)

@@ -12,7 +12,7 @@ from kombu.transport import virtual
 
 from rota.contrib.celery import control
 from rota.contrib.celery.broker import Broker, broker_of, uses_rota
-from rota.contrib.celery.messages import Envelope, job_of, queue_name, task_id_of
+from rota.contrib.celery.messages import Envelope, job_of, queue_name
 from rota.errors import DatabaseAway, EnqueueError, SettingsError
 from rota.queue.job import NewJob
 from rota.version import __version__
@@ -50,12 +50,10 @@ class Channel(virtual.Channel):
         self._inplace_augment_message(message, exchange, routing_key)
         message["properties"].update(first)
         broker = self._broker
-        conn = broker.transaction()
-        revoked = control.is_revoked(broker, task_id_of(message), conn=conn)
         for queue in self._queues_of(exchange, routing_key) if exchange else [routing_key]:
-            job = job_of(message, queue, priority_order=broker.options.priority_order, revoked=revoked)
-            if revoked or not TAKES.get()(message, job):
-                broker.enqueue(job, conn=conn, repeated="delivery_tag" in first)
+            job = job_of(message, queue, priority_order=broker.options.priority_order)
+            if not TAKES.get()(message, job):
+                broker.enqueue(job, conn=broker.transaction(), repeated="delivery_tag" in first)
 
     def _queues_of(self, exchange: str, routing_key: str) -> list[str]:
         # Another broker learns these bindings from the workers.
