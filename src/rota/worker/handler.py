@@ -35,8 +35,8 @@ CANNOT_REPORT = "__rota_cannot_report__"
 """The function attribute that marks a task whose framework has no way to report progress."""
 PREFORK = "__rota_prefork__"
 """The function attribute that marks a task written for a prefork pool. Its child processes stay while idle, with
-whatever it has loaded, and are killed without a grace period when it times out or is cancelled. A pool of one runs
-all jobs in order.
+whatever it has loaded, and are killed without a grace period when it times out or is cancelled. The jobs of a queue
+start in order, whatever their kinds.
 """
 
 

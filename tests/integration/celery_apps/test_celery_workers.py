@@ -105,6 +105,14 @@ def test_a_pool_of_one_runs_different_tasks_in_the_order_of_their_calls(tmp_path
     assert starts == sorted(starts)
 
 
+def test_the_backlog_of_one_queue_does_not_hold_up_another(tmp_path, migrated_dsn):
+    with Shop(tmp_path, migrated_dsn) as shop:
+        bulk = [shop.s("show").apply_async(queue="bulk") for _ in range(50)]
+        mail = shop.s("echo", 1).apply_async(queue="mail")
+        with shop.worker("-c", "1", "-Q", "bulk,mail"):
+            assert shop.ended(mail).started_at < shop.ended(bulk[-1]).started_at
+
+
 PREFORK_HABITS = """
 import billiard, logging
 from celery import bootsteps

@@ -94,3 +94,38 @@
         ($22::text[])[k.first:k.last], ($7::integer[])[k.first:k.last],
         ARRAY(SELECT :cursor_time(mark, $8, $10, :claim_time) FROM generate_series(k.first, k.last) AS mark),
         ($9::uuid[])[k.first:k.last], $13::text[], $14::text[]) AS j
+
+-- The first tables of a claim whose kinds compete: due has each kind with a job, and the priority of its first one.
+-- The cursors of a kind whose tenants take turns do not say where that job is.
+:due_kinds =
+    request AS (
+        SELECT *, CASE WHEN ($18::boolean[])[array_position($15::text[], kind)] IS NOT TRUE THEN $6::jsonb -> kind
+                  END AS marks
+        FROM unnest($1::text[]) WITH ORDINALITY AS k(kind, number)
+    ), head AS MATERIALIZED (
+        SELECT k.kind, k.marks, k.number::integer,
+               :first_priority(k.marks, $7, $8, $9, $10, $13, $14, :claim_time) AS first
+        FROM request AS k
+    ), due AS NOT MATERIALIZED (
+        SELECT *, least(first, ($25::integer[])[number]) AS priority FROM head WHERE first IS NOT NULL
+    )
+
+-- The rest of that claim. The table line has the kinds by priority, and place the kind that gets each place.
+-- Only a kind's first job is known. The following ones must not overtake another kind's waiting job.
+:claim_places =
+    divided AS MATERIALIZED (
+        SELECT *, cardinality(array_positions(ARRAY(SELECT place.number FROM place), number)) AS share FROM line
+    ), asked AS MATERIALIZED (
+        SELECT kind, number, prefetch, share AS free, :state_program, greatest(-2147483648, ($5::integer[])[number], (
+            SELECT priority FROM divided WHERE number <> own.number AND (share < free OR free + prefetch = 0) LIMIT 1
+        )) AS lowest
+        FROM divided AS own WHERE share + prefetch > 0
+    ), unlimited AS (
+        SELECT * FROM asked WHERE array_position($15::text[], kind) IS NULL
+    ), found AS MATERIALIZED (:lock_with_prefetch(unlimited)), leased AS (:lease_found)
+    SELECT *
+    FROM (:claim_limited UNION ALL SELECT * FROM leased) AS job FULL JOIN (
+        SELECT json_build_array((SELECT coalesce(json_object_agg(kind, free), '{}') FROM asked WHERE free > 0),
+                                coalesce(json_object_agg(kind, priority), '{}'))::text
+        FROM due
+    ) AS summary ON false

@@ -25,12 +25,6 @@ BACK_TO_BACK_S: Final = 0.004
 """Jobs count as very short while each claim follows the previous reply within this time."""
 
 
-def by_age(requests: Iterable[ClaimRequest], oldest_first: Iterable[str]) -> list[ClaimRequest]:
-    """Puts requests in the order of these kinds. The others are only surveyed, because the age of a job is unknown."""
-    others = {one.kind: one for one in requests}
-    return [others.pop(kind) for kind in oldest_first] + [at_least(one, PRIORITY_MAX) for one in others.values()]
-
-
 @dataclass(slots=True)
 class Allocator:
     """The state of the competition in one worker.

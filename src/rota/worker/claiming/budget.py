@@ -27,7 +27,7 @@ class Budget:
     kinds: frozenset[str] = frozenset()
     reserve: int = 0
     in_order: bool = False
-    """Whether the oldest job gets the place, whatever its kind. Programs use a prefork pool of one for that."""
+    """Whether the oldest job of a queue gets the next place, whatever its kind."""
 
 
 NO_BUDGET: Final = Budget()
@@ -47,7 +47,7 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, child
     else:
         kinds = frozenset(name for name, one in enabled.items() if one.kind.limit <= LIMIT and _has_thread(one))
         budget = Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
-    if budget.size == 1 and any(hasattr(one.function, PREFORK) for one in enabled.values()):
+    if any(hasattr(one.function, PREFORK) for one in enabled.values()):
         budget = replace(budget, in_order=True)
     return budget if budget.kinds else NO_BUDGET
 

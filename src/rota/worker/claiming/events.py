@@ -14,7 +14,7 @@ class Claim(Struct, frozen=True):
     """Run one claim statement. With `places`, the kinds compete for that many free slots.
 
     `is_survey` means that it includes every competing kind with a free slot, even those without known jobs.
-    `in_order` means that the age of their first jobs decides between equal kinds, and not the order of the requests.
+    `in_order` means that the oldest jobs get the places.
     """
 
     requests: Sequence[ClaimRequest]

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 from datetime import datetime
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -84,12 +84,14 @@ class Claims(StorePart):
         kind that has room left, so a share may stay unfilled. A request for no jobs counts as such a kind.
         """
         rows = await self._sql.fetch("claim_shared.sql", *self._shared_parameters(requests, marks, holder, now), places)
-        (summary,) = [row[-1] for row in rows if row[0] is None]
-        return SharedClaim(claimed_jobs([row[:-1] for row in rows if row[0]]), *msgspec.json.decode(summary))
+        return _shared_claim(rows)
 
-    async def oldest_first(self, kinds: Sequence[str], *, now: datetime | None = None) -> list[str]:
-        """Returns those of the kinds that have a due job, by the age of the one that `claim` would take next."""
-        return [row["kind"] for row in await self._sql.fetch("oldest_first.sql", kinds, *self._served, now)]
+    async def claim_in_order(
+        self, requests: Sequence[ClaimRequest], *, places: int, holder: Holder, marks: Sequence[ClaimCursor] = ()
+    ) -> SharedClaim:
+        """Like `claim_shared`, but the places go to the oldest jobs of each queue, whatever their kinds."""
+        parameters = self._shared_parameters(requests, marks, holder, None)
+        return _shared_claim(await self._sql.fetch("claim_in_order.sql", *parameters, places))
 
     def _claim_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
@@ -199,3 +201,8 @@ def cursor_columns(marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
 def _one_if_equal(values: list[float]) -> list[float]:
     """Shortens a column that is the same for all kinds. The driver makes a Python call for each element."""
     return values[:1] if len(set(values)) == 1 else values
+
+
+def _shared_claim(rows: Sequence[Any]) -> SharedClaim:
+    (summary,) = [row[-1] for row in rows if row[0] is None]
+    return SharedClaim(claimed_jobs([row[:-1] for row in rows if row[0]]), *msgspec.json.decode(summary))

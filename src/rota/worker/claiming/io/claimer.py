@@ -18,7 +18,6 @@ from rota.queue.limits import last_turn
 from rota.queue.turn_cursor import TurnCursors
 from rota.queue.validation import DELAY_S_MAX
 from rota.settings import WEBHOOK_KIND
-from rota.worker.claiming.allocation import by_age
 from rota.worker.claiming.capacity import may_be_cut_short
 from rota.worker.claiming.events import Claim
 from rota.worker.io.built_in import BuiltIn
@@ -105,9 +104,8 @@ class Claimer:
         is_full_scan = claim.is_survey and not marks
         requests = self._continue_turns(claim.requests, marks, now=sent_at)
         self._last_marks = marks = self._rewound(requests, marks, now=sent_at) if self._rewinds else marks
-        if claim.in_order:
-            requests = by_age(requests, await self.store.oldest_first([one.kind for one in requests]))
-        reply = await self.store.claim_shared(requests, places=places, holder=self.holder, marks=marks)
+        statement = self.store.claim_in_order if claim.in_order else self.store.claim_shared
+        reply = await statement(requests, places=places, holder=self.holder, marks=marks)
         if is_full_scan:
             self._surveys.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
             self._slow_scans = self._slow_scans + 1 if self._surveys.took_s > SLOW_SCAN_S else 0

@@ -6,16 +6,7 @@
 --   a JSON array of the shares and the first priorities, both by kind.
 -- Locks: those of claim_turns.sql, and then those of prefetch.sql.
 -- Index: as in those statements.
-WITH request AS (
-    -- The cursors of a kind whose tenants take turns do not say where its first job is.
-    SELECT *, CASE WHEN ($18::boolean[])[array_position($15::text[], kind)] IS NOT TRUE THEN $6::jsonb -> kind END AS marks
-    FROM unnest($1::text[]) WITH ORDINALITY AS k(kind, number)
-), head AS MATERIALIZED (
-    SELECT k.kind, k.number::integer, :first_priority(k.marks, $7, $8, $9, $10, $13, $14, :claim_time) AS first
-    FROM request AS k
-), due AS NOT MATERIALIZED (
-    SELECT *, least(first, ($25::integer[])[number]) AS priority FROM head WHERE first IS NOT NULL
-), line AS MATERIALIZED (
+WITH :due_kinds, line AS MATERIALIZED (
     -- The best kind first; the tables below keep this order. Without rivals and prefetching, only the kinds that may get
     -- a place matter, and two more, which are enough to know the best job that keeps waiting.
     SELECT *, :of_kind($2::integer[], number) AS free, coalesce(($23::integer[])[number], 0) AS prefetch
@@ -30,20 +21,4 @@ WITH request AS (
           FROM line WHERE (priority < (SELECT priority FROM line WHERE free + prefetch = 0 LIMIT 1)) IS NOT TRUE
           WINDOW equal_room AS (PARTITION BY least(free, $26) ORDER BY priority DESC, running, number)) AS bid
     ORDER BY priority DESC, running + nth, number LIMIT $26
-), divided AS MATERIALIZED (
-    SELECT *, cardinality(array_positions(ARRAY(SELECT place.number FROM place), number)) AS share FROM line
-), asked AS MATERIALIZED (
-    -- Only a kind's first job is known. The following ones must not overtake another kind's waiting job.
-    SELECT kind, number, prefetch, share AS free, :state_program, greatest(-2147483648, ($5::integer[])[number], (
-        SELECT priority FROM divided WHERE number <> own.number AND (share < free OR free + prefetch = 0) LIMIT 1
-    )) AS lowest
-    FROM divided AS own WHERE share + prefetch > 0
-), unlimited AS (
-    SELECT * FROM asked WHERE array_position($15::text[], kind) IS NULL
-), found AS MATERIALIZED (:lock_with_prefetch(unlimited)), leased AS (:lease_found)
-SELECT *
-FROM (:claim_limited UNION ALL SELECT * FROM leased) AS job FULL JOIN (
-    SELECT json_build_array((SELECT coalesce(json_object_agg(kind, free), '{}') FROM asked WHERE free > 0),
-                            coalesce(json_object_agg(kind, priority), '{}'))::text
-    FROM due
-) AS summary ON false
+), :claim_places
