@@ -156,7 +156,8 @@ def test_a_task_that_catches_its_soft_limit_succeeds(shop):
 
 def test_eta_and_expires(shop):
     eta = datetime.now(UTC) + timedelta(seconds=1)
-    timed, expired = shop.s("early", "ok").apply_async(eta=eta), shop.s("early", "ok").apply_async(eta=eta, expires=0.5)
+    timed = shop.s("early", "ok").apply_async(eta=eta)
+    expired = shop.s("early", "ok").apply_async(countdown=1, expires=0.5)
     assert shop.ended(timed).started_at >= eta
     assert (outcome(expired), shop.ended(expired).state) == ("TaskRevokedError", "expired")
     shop.saw(expired, "expired")
