@@ -257,6 +257,13 @@ def test_a_pickle_that_is_not_accepted_is_not_loaded(shop):
     assert not (shop.folder / "loaded").exists()
 
 
+def test_a_caller_gets_the_error_of_the_part_that_fails_a_chord(shop):
+    result = chord([shop.s("early", "wait and retry", "fail")], shop.s("echo"), app=shop.app).delay()
+    (part,) = result.parent.results
+    with pytest.raises(ValueError, match="no stock"):
+        result.get(timeout=WAIT_S, on_interval=lambda *_: (shop.release(part), shop.ended(part)))
+
+
 def test_a_chord_counts_a_repeated_part_once(shop):
     repeated, slow = shop.s("late", "ok", value="a"), shop.s("early", "wait", value="b")
     result = chord([repeated, slow], shop.s("echo"), app=shop.app).delay()

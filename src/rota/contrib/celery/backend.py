@@ -94,10 +94,11 @@ class Backend(KeyValueStoreBackend):
                     if meta["status"] in states.READY_STATES:
                         del seen[task_id]
                         yield task_id, meta
-            if not seen or not (polls_left := polls_left - 1):
-                return
+            # Also after the last poll: it raises the error of a chord's part, which comes before the `ChordError`.
             if on_interval is not None:
                 on_interval()
+            if not seen or not (polls_left := polls_left - 1):
+                return
             if (waited_s := time.monotonic() - began) >= (inf if timeout is None else timeout):
                 raise exceptions.TimeoutError("The operation timed out.")
             time.sleep(min(max(waited_s / 5, POLL_S_MIN), POLL_S_MAX))
