@@ -14,6 +14,7 @@ from tests.integration.contrib.django_project import run
 shop, shop_template = django_project.shop, django_project.shop_template
 
 NOT_DUMPED = (
+    "celery_unreported",
     "crowded_jobs",
     "pending_",
     "runner_",

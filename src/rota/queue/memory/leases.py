@@ -525,7 +525,7 @@ class MemoryLeases:
         state = self._state_after_requeue(row)
         record, cause, max_tries = self._rows.crashes[row.id], LEASE_EXPIRED, row.max_tries or 1
         record.count_crash(row.lease_epoch)
-        swept = row if record.once_epoch is None else self._rows.write(row, tries=max_tries)
+        swept = row if record.once_epoch is None else self._rows.write(row, tries=1 + record.redeliveries)
         if state is State.CANCELLED:
             error = _coalesce(row.last_error, "Cancelled")
         elif record.once_epoch is not None:

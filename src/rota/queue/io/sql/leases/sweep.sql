@@ -21,7 +21,7 @@ WITH clock AS MATERIALIZED (
 ), ran_out AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
       AND ($3::uuid IS NULL OR o.id = $3)
@@ -31,7 +31,7 @@ WITH clock AS MATERIALIZED (
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries
     FROM :"schema".open_jobs AS o
     WHERE o.state || '' = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
       AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $2)
@@ -64,7 +64,7 @@ WITH clock AS MATERIALIZED (
 ), over AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.started_at, o.heartbeat_at, o.batch_id,
            o.is_taken_over, clock.now, o.total, o.solo_total,
-           CASE WHEN o.once_epoch IS NULL THEN o.used ELSE o.max_tries END AS tries,
+           CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 + coalesce(o.redeliveries, 0) END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
