@@ -24,6 +24,7 @@ RELEASES: Final = {
     "0.1.0": "04737ad477ae1085390efce1b254ef7019609858",
     "0.2.0": "d9fb160707b43ee845c291ce3b516f55f8c916ca",
     "0.3.0": "ae18cbd44126cb872bc45529e9ece9aa28b78484",
+    "0.4.0": "2677af42a9255125b027a21ca7f464c7d4e86366",
 }
 """The commit of each release."""
 ROTA: Final = ("-m", "rota.cli.main")

@@ -27,8 +27,8 @@ class Deployment(ExitStack):
     def __init__(self, folder, dsn):
         super().__init__()
         folder.mkdir(exist_ok=True)
-        for name in ("0.1.0/shop.py", "0.1.0/exec.toml", "0.2.0/studio.py", "0.3.0/bank.py"):
-            shutil.copy(HERE / name, folder)
+        for file in (*HERE.glob("[0-9]*/*.py"), RELEASE / "exec.toml"):
+            shutil.copy(file, folder)
         self.folder, self.dsn = folder, dsn
         self.environ = {
             "ROTA_DSN": dsn,

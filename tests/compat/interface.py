@@ -157,13 +157,17 @@ def command_facts(name="command rota", command=None):
 
 
 def sql_facts(query):
-    """Describes the routines, and the columns of tables and views. `query` runs a statement and returns its rows."""
+    """Describes the routines, relations and columns. `query` runs a statement and returns its rows."""
     facts = {
-        f"sql column {table}.{column} {type_name}"
-        for table, column, type_name in query(
-            "SELECT table_name, column_name, udt_name FROM information_schema.columns WHERE table_schema = 'rota'"
+        f"sql relation {name}"
+        for (name,) in query(
+            "SELECT relname FROM pg_class WHERE relnamespace = 'rota'::regnamespace AND relkind IN ('r', 'p', 'v', 'S')"
         )
     }
+    for table, column, type_name in query(
+        "SELECT table_name, column_name, udt_name FROM information_schema.columns WHERE table_schema = 'rota'"
+    ):
+        facts.add(f"sql column {table}.{column} {type_name}")
     for routine, result in query(
         "SELECT proname, pg_get_function_result(oid) FROM pg_proc WHERE pronamespace = 'rota'::regnamespace"
     ):

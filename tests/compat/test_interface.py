@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 import rota
-from tests.compat import bank_scenario, interface, scenario, studio_scenario
+from tests.compat import bank_scenario, depot_scenario, interface, scenario, studio_scenario
 from tests.compat.deployment import HERE, VERSIONS, Deployment
 
 RECORDED = {version: set((HERE / version / "interface.txt").read_text().splitlines()) for version in VERSIONS}
@@ -43,11 +43,13 @@ def test_commands_and_flags_are_kept(version):
     assert interface.broken_promises(recorded(version, "command"), interface.command_facts()) == []
 
 
+@pytest.mark.ci
 def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
     with Deployment(tmp_path / "shop", dsn) as site:
         current, credential = scenario.play(site)
         current |= studio_scenario.play(site, credential)[0]
         current |= bank_scenario.play(site)
+        current |= depot_scenario.play(site)
     for version, facts in RECORDED.items():
         assert interface.broken_promises(facts - recorded(version, "python", "command"), current) == []
 

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from rota.demo.balancers import free_port
-from tests.compat import bank_scenario
+from tests.compat import bank_scenario, depot_scenario
 from tests.compat.deployment import VERSIONS, restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS
@@ -32,6 +32,7 @@ def test_an_upgrade_keeps_every_row(site):
     assert site.json("migrate", "status")["missing"] == []
 
 
+@pytest.mark.ci
 def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site):
     site.json("migrate", "up")
     jobs = site.json("jobs", "list", "--limit", "100")["jobs"]
@@ -47,12 +48,13 @@ def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site)
     assert (invoices[2]["parent_id"], invoices[2]["priority"]) == (invoices[1]["id"], 5)
 
     assert [each["name"] for each in site.json("passes", "list")] == ["cleanup", "report"]
-    pauses = {(each["name"], each["note"]) for each in site.json("pause")}
+    pauses = {(each["name"], each["note"]) for each in site.json("pause") if each["scope"] != "queue"}
     assert pauses == {("echo", "provider is down"), ("late", "asked to wait")}
     assert [(each["org_id"], each["name"]) for each in site.json("runner", "list")] == [("acme", "editing room")]
     assert site.json("runner", "enable", "banned")["was_disabled"]
 
 
+@pytest.mark.ci
 def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site):
     site.json("migrate", "up")
     assert site.call("shop.py", "add_duplicates") == "0"
@@ -67,7 +69,7 @@ def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site
     site.json("jobs", "retry", "--failed", "--kind", "charge", "--yes")
     site.start("worker", "worker", "shop:app")
 
-    later = f"{KINDS} OR {bank_scenario.KINDS}"
+    later = f"{KINDS} OR {bank_scenario.KINDS} OR {depot_scenario.KINDS}"
     others = f"(kind IN ('cleanup', 'report') OR tenant IS NOT DISTINCT FROM 'studio' OR {later})"
     site.wait_until(f"count(*) = 1 FROM rota.jobs WHERE finished_at IS NULL AND NOT {others}")
     site.wait_until("count(*) >= 2 FROM rota.jobs WHERE kind = 'cleanup' AND state = 'done'")

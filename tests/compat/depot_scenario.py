@@ -1,0 +1,42 @@
+"""Continues `bank_scenario` with the parts that release 0.4.0 added, and leaves their work half-finished."""
+
+from tests.compat import interface
+from tests.compat.studio_scenario import stop, wait_until_suspended
+
+RECORDING = {"DEPOT_RECORDING": "1"}
+KINDS = "kind IN ('ship', 'count_stock', 'label', 'orders.note')"
+
+
+def play(site):
+    """Runs the scenario, and returns the interface facts that it saw."""
+    facts = set()
+
+    def command(name, *args):
+        facts.update(interface.json_facts(f"json rota {name}", site.json(*name.split(), *args)))
+
+    command("pause", "--queue", "returns", "--note", "stocktaking")
+    site.call("depot.py", "add_work")
+    site.call("orders.py", "add_work")
+    workers = start_workers(site, "orders", **RECORDING)
+    site.wait_until("count(*) = 3 FROM rota.ended_jobs WHERE kind = 'orders.note'")
+    site.wait_until("count(*) = 2 FROM rota.steps WHERE name = 'pickup'")
+    site.wait_until("count(*) = 1 FROM rota.celery_schedules")
+    wait_until_suspended(site, "kind IN ('ship', 'count_stock')")
+    for worker in workers:
+        stop(worker)
+
+    site.call("orders.py", "revoke")
+    command("jobs show", *site.job_ids(KINDS))
+    command("keys limit", "carrier", "--concurrency", "2")
+    for name in ("keys list", "pause", "top"):
+        command(name)
+    return facts
+
+
+def start_workers(site, celery_queues, **environ):
+    """Starts a worker for each of the two programs. They leave the open webhook deliveries alone."""
+    environ |= {"ROTA_WEBHOOK_LIMIT": "0"}
+    return (
+        site.start("depot", "worker", "depot:app", "--queue", "depot,returns", **environ),
+        site.start("orders", "worker", "orders:app", "--queue", celery_queues, **environ),
+    )
