@@ -1,6 +1,7 @@
-"""Records the interface and the stored data of this checkout: `python -m tests.compat.record FOLDER`.
+"""Records the interface, stored data and guide examples of this checkout: `python -m tests.compat.record FOLDER`.
 
-Run it once, at the commit of a release. The recorded files are never edited afterwards.
+Run it once for a release, before the source changes. The folder is named after a version in `RELEASES`.
+The recorded files are never edited afterwards.
 """
 
 import getpass
@@ -13,8 +14,10 @@ import tempfile
 from pathlib import Path
 
 import rota
-from tests.compat import bank_scenario, interface, scenario, studio_scenario
+from tests.compat import bank_scenario, depot_scenario, guide_examples, interface, scenario, studio_scenario
 from tests.compat.deployment import Deployment
+from tests.compat.documented_sql import only_documented
+from tests.pages import ROOT
 from tests.postgres_servers import ALL_SERVERS, PostgresServers
 
 STORED = ("desktop/device.json", "exec-state/*", "objects/**/*")
@@ -31,8 +34,10 @@ def record(target):
                 studio_scenario.write_journal(site)
                 more |= bank_scenario.play(site)
                 bank_scenario.write_journal(site)
+                more |= depot_scenario.play(site)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
+            guide_examples.record(target.name, server)
         finally:
             servers.stop()
         facts |= more | interface.python_facts() | interface.command_facts()
@@ -44,7 +49,7 @@ def record(target):
     for name, secret in (secrets | {"pool-credential": credential}).items():
         (stored / name).write_text(secret)
     (target / "database.sql").write_text(dump)
-    (target / "interface.txt").write_text("".join(f"{fact}\n" for fact in sorted(facts)))
+    (target / "interface.txt").write_text("".join(f"{fact}\n" for fact in sorted(only_documented(facts, ROOT))))
 
 
 def _dump(binaries, dsn):
