@@ -4,12 +4,14 @@ dsn                         a fresh, empty database on the default server, the P
 migrated_dsn                the same with Rota's schema
 any_dsn, any_migrated_dsn   the same on each major version of PostgreSQL that this machine has
 psql                        runs SQL on a DSN and returns the rows as lines
+seed                        a seed for random choices: fixed, except in the soak tests
 """
 
 import asyncio
 import fcntl
 import gc
 import os
+import secrets
 import signal
 from collections.abc import Generator, Iterator
 from contextlib import suppress
@@ -25,7 +27,6 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from rota.io.process import prctl
 from tests.delays import delay_statements
-from tests.order import rank
 from tests.postgres_servers import (
     ALL_SERVERS,
     DEFAULT_SERVER,
@@ -36,8 +37,6 @@ from tests.postgres_servers import (
     run_psql,
     server_binaries,
 )
-from tests.quick import is_quick
-from tests.stages import covered, save_passed
 
 # A shell starts background programs with SIGINT ignored, and nohup with SIGHUP ignored. The programs under test would
 # inherit that, but must receive both signals. A handler, unlike SIG_IGN, is not inherited.
@@ -61,56 +60,20 @@ hypothesis.settings.load_profile("rota")
 # An assertion in a helper module also shows the values that it compared.
 pytest.register_assert_rewrite("tests.integration", "tests.faults")
 
-HERE = Path(__file__).parent
+pytest_plugins = ["tests.selection"]
+
 PROCESSES_MIN = 4
 """Tests mostly wait for programs and servers, so a machine with few cores can run more processes than it has cores."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="only the tests for the edit loop; see tests/quick.py")
     parser.addoption("--delays", metavar="SEED", help="delay SQL statements at random; see tests/delays.py")
-    parser.addoption("--save-passed", type=Path, metavar="FILE", help="write the IDs of the tests that pass to a file")
-    parser.addoption("--except-passed", type=Path, metavar="FILE", help="leave those tests out; see tests/stages.py")
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A quick run does not even import the other files. Files named on the command line always run."""
-    if config.option.quick and collection_path.match("test_*.py") and collection_path.is_relative_to(HERE):
-        return not is_quick(collection_path.relative_to(HERE).as_posix()) or None
-    return None
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    """Leaves the order of files to `tests.order`. pytest-xdist would sort them by number of tests, not by duration."""
-    config.option.loadscopereorder = False
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers() -> int:
     """Returns the number of processes for `-n auto`."""
     return max(PROCESSES_MIN, psutil.cpu_count(logical=False) or 1)
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Files that take long come first. A quick run leaves out slow tests and all servers but the default."""
-    left_out = set(filter(is_slow, items)) if config.option.quick else set()
-    if config.option.except_passed:
-        left_out |= covered(config.option.except_passed, items)
-    if left_out:
-        config.hook.pytest_deselected(items=list(left_out))
-        items[:] = [item for item in items if item not in left_out]
-    items.sort(key=lambda item: rank(item.path.relative_to(HERE).as_posix()))
-
-
-def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter", config: pytest.Config) -> None:
-    if config.option.save_passed and not hasattr(config, "workerinput"):
-        save_passed(config.option.save_passed, terminalreporter.stats.get("passed", []))
-
-
-def is_slow(item: pytest.Item) -> bool:
-    values = item.callspec.params.values() if hasattr(item, "callspec") else ()
-    on_other_server = any(isinstance(value, str) and value in ALL_SERVERS[1:] for value in values)
-    return on_other_server or item.get_closest_marker("slow") is not None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -162,6 +125,15 @@ def no_subreaper() -> Iterator[None]:
 def random_delays(request: pytest.FixtureRequest) -> None:
     if seed := request.config.option.delays:
         delay_statements(request.getfixturevalue("monkeypatch"), Random(seed + request.node.nodeid))
+
+
+@pytest.fixture
+def seed(request: pytest.FixtureRequest) -> int:
+    """ROTA_DEV_SEED if it is set. Otherwise a new seed in a soak test, and always the same in all others."""
+    drawn = secrets.randbelow(10**9) if request.node.get_closest_marker("soak") else 1
+    chosen = int(os.environ.get("ROTA_DEV_SEED") or drawn)
+    print(f"ROTA_DEV_SEED={chosen}")
+    return chosen
 
 
 @pytest.fixture(scope="session")

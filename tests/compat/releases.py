@@ -27,8 +27,9 @@ HEADER = "import asyncio, os, pathlib, time\nimport rota\napp = rota.App()\n"
 
 
 def as_on(*versions):
-    """Runs a test with the fixture `site` on these releases, and on this checkout."""
-    return pytest.mark.parametrize("release", [*versions, CURRENT], indirect=True)
+    """Runs a test with the fixture `site` on this checkout. `./dev soak` also runs it on these releases."""
+    released = [pytest.param(version, marks=pytest.mark.soak) for version in versions]
+    return pytest.mark.parametrize("release", [*released, CURRENT], indirect=True)
 
 
 class Site(ExitStack):

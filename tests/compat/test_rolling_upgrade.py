@@ -8,15 +8,13 @@ from bench.upgrade.deployment import ROTA, Deployment
 from bench.upgrade.program import SLOW_EVERY
 from tests.compat.deployment import source_of
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(autouse=True)
 def light_traffic(monkeypatch):
     monkeypatch.setenv("BENCH_ENQUEUE_INTERVAL_S", "0.04")
 
 
-@pytest.mark.parametrize(("version", "migrations"), [("0.2.0", 26), ("0.3.0", 50)])
+@pytest.mark.parametrize(("version", "migrations"), [("0.2.0", 26), ("0.3.0", 50), ("0.4.0", 74)])
 def test_a_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path, version, migrations):
     with Deployment(dsn, tmp_path, source_of(version)) as site:
         site.install(ended=500, queued=50)

@@ -26,7 +26,7 @@ def stream(site, kind):
     return [(item["offset"], item["value"]) for item in map(json.loads, lines)]
 
 
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.3.0", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("worker", ["current", pytest.param("0.3.0", marks=pytest.mark.soak)])
 def test_open_work_continues_under_its_stored_conditions(site, environ_of, worker):
     (loan,) = site.job_ids("kind = 'loan'")
     for name in ("offer", "discount", "signature"):  # the first two have lost their races
@@ -57,7 +57,7 @@ def test_open_work_continues_under_its_stored_conditions(site, environ_of, worke
     assert schedules == [("often", False), ("yearly", True)]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_workspace_gets_back_what_a_command_made(site):
     start_workspace_worker(site)
     site.json("jobs", "signal", *site.job_ids("kind = 'advert'"), "review")

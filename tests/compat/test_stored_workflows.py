@@ -19,7 +19,7 @@ def site(tmp_path, dsn):
         yield deployment
 
 
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.2.0", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("worker", ["current", pytest.param("0.2.0", marks=pytest.mark.soak)])
 def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, environ_of, worker):
     environ = environ_of(worker)
     site.environ |= LOOPBACK
@@ -54,6 +54,7 @@ def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(
     assert site.sql("SELECT status FROM rota.webhook_tries ORDER BY status") == [(204,), (204,), (503,)]
 
 
+@pytest.mark.ci
 def test_the_stored_password_and_api_token_keep_their_rights(site):
     token = {"Authorization": f"Bearer {(site.folder / 'api-token').read_text()}"}
     (own,), (foreign,) = site.job_ids("kind = 'sell'"), site.job_ids("kind = 'page' AND tenant = 'late'")
@@ -65,6 +66,7 @@ def test_the_stored_password_and_api_token_keep_their_rights(site):
         assert [http.get(path).status_code for path in paths] == [200, 200, 200]
 
 
+@pytest.mark.ci
 def test_an_autoscaler_with_its_own_grant_may_run_the_query_of_the_new_chart(tmp_path, dsn, psql):
     role = "pg_monitor"  # It exists on every server.
     with restore("0.2.0", tmp_path / "studio", dsn) as site:
@@ -76,6 +78,7 @@ def test_an_autoscaler_with_its_own_grant_may_run_the_query_of_the_new_chart(tmp
         assert site.sql(f"SELECT {may_call(role)}, {may_call('public')}") == [(True, False)]
 
 
+@pytest.mark.ci
 def test_charged_credits_stay_and_those_of_the_lost_session_are_refunded(site):
     totals = "SELECT sum(reserved), sum(settled) FROM rota.runner_credits WHERE org_id = 'studio'"
     price = Decimal("2.5")
@@ -85,7 +88,7 @@ def test_charged_credits_stay_and_those_of_the_lost_session_are_refunded(site):
     assert site.sql(totals) == [(0, price)]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_workspace_is_rebuilt_from_the_stored_journal(site):
     start_workspace_worker(site)
     site.json("jobs", "signal", *site.job_ids("kind = 'draft'"), "review")

@@ -56,7 +56,6 @@ def open_workspace(tmp_path, migrated_dsn, environ_of, runner):
         process.status()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("runner", ["0.3.0", CURRENT])
 def test_each_engine_restores_a_journal_whole_or_refuses_it(open_workspace):
     assert open_workspace(CURRENT, "new", *BUILDS) == BUILT
@@ -68,7 +67,6 @@ def test_each_engine_restores_a_journal_whole_or_refuses_it(open_workspace):
     assert open_workspace(CURRENT, "old", "touch out/more") == open_workspace(CURRENT, "old") == BUILT | {"out/more": 0}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("runner", ["0.2.0"])
 def test_a_runner_that_cannot_report_changes_runs_commands(open_workspace):
     assert open_workspace(CURRENT, "new", *BUILDS) == BUILT
@@ -95,7 +93,6 @@ STUDIO = """
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("old", ["0.2.0", "0.3.0"])
 def test_an_old_worker_leaves_the_job_whose_journal_it_cannot_read(site, environ_of, old):
     def start(release):

@@ -172,6 +172,7 @@ async def test_a_discarded_signal_leaves_the_wait_with_its_timeout(queue, comes_
     assert await due_at(queue, lease.job_id) == queue.now
 
 
+@pytest.mark.ci
 async def test_unread_messages_and_signals_are_limited_in_size(queue):
     lease, value = await started(queue), '"' + "x" * (RESULT_BYTES_MAX - 2) + '"'
     for number in range(UNREAD_BYTES_MAX // RESULT_BYTES_MAX):

@@ -138,6 +138,7 @@ def test_all_parts_work_together(folder, dsn, psql, ffmpeg):
         assert [pod.program.status() for pod in services] == [0] * len(services)
 
 
+@pytest.mark.soak
 def test_pods_wait_unready_for_the_migration(folder, dsn, psql):
     with Node(render(), folder, {"shop-database": {"dsn": dsn}}) as node:
         (worker,) = node.named("-worker-")
@@ -150,6 +151,7 @@ def test_pods_wait_unready_for_the_migration(folder, dsn, psql):
         assert result(psql, dsn, "greet") == 'done|"hello"'
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("part", "missing", "variable"),
     [
@@ -180,6 +182,7 @@ def test_the_migration_fails_at_once_without_its_secret(folder):
         assert "Set ROTA_DSN" in pod.program.err
 
 
+@pytest.mark.soak
 def test_a_django_project_needs_no_app(folder, dsn, psql):
     (folder / "app" / "site_settings.py").write_text(
         'SECRET_KEY = "x"\nINSTALLED_APPS = ["rota.contrib.django"]\nROTA_APP = "shop:app"\n'
@@ -194,6 +197,7 @@ def test_a_django_project_needs_no_app(folder, dsn, psql):
         assert result(psql, dsn, "greet") == 'done|"hello"'
 
 
+@pytest.mark.soak
 def test_several_databases_have_their_own_workers_and_share_a_gateway(folder, default_server, psql, ffmpeg):
     values = {
         "database": {"secretName": ""},
@@ -220,6 +224,7 @@ def test_several_databases_have_their_own_workers_and_share_a_gateway(folder, de
             assert f'rota_database_up{{database="{name}"}}' in metrics
 
 
+@pytest.mark.soak
 def test_the_queries_for_keda_count_the_jobs_of_their_workers(folder, dsn, psql):
     odd = "it's \\ odd"
     values = SMALLEST | {
@@ -250,6 +255,7 @@ def test_the_queries_for_keda_count_the_jobs_of_their_workers(folder, dsn, psql)
         assert trigger_of(node, "worker-small", "connection")[0]["targetQueryValue"] == "2"
 
 
+@pytest.mark.soak
 def test_the_workers_of_a_queue_are_scaled_by_its_jobs_and_run_only_those(folder, migrated_dsn, psql):
     workers = {"fast": {"queues": ["urgent", "eu/mail"], "autoscaling": {"enabled": True}, "settings": {"limit": 5}}}
     secrets = {SMALLEST["database"]["secretName"]: {"dsn": migrated_dsn}}

@@ -7,9 +7,10 @@ import json
 import os
 import signal
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ import psutil
 
 from rota.worker.io.leases.watchdog import PROGRAM
 from rota.worker.io.leases.watchdog_process import EVENT
+from tests.faults.records import Pause
 from tests.integration import loaded
 from tests.integration.programs import ROTA
 
@@ -25,6 +27,8 @@ RECORDS = "FAULTS_RECORDS"
 """The environment variable with the folder for recorded steps. It also identifies the processes of one test."""
 WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
+CAUSE_S_MAX = 4.0
+"""How long a failed renewal or a pause can endanger a lease: the leases of threads are at most this long."""
 
 
 def until(
@@ -110,9 +114,23 @@ def ready(worker: WorkerProcess) -> WorkerProcess:
     return worker
 
 
-def was_killed_by_its_watchdog(worker: WorkerProcess) -> bool:
-    """Returns whether the worker died of SIGKILL and its watchdog logged the kill."""
-    return worker.wait() == -signal.SIGKILL and worker.logged(EVENT)
+def was_killed_by_its_watchdog(worker: WorkerProcess, pauses: Iterable[Pause] = ()) -> bool:
+    """Returns whether the worker's watchdog has killed it, and fails if the kill was needless.
+
+    No handler of these tests holds the GIL. So a worker can miss a check only in the last moments of a lease: while it
+    is exiting, just after a renewal has failed, or just after one of these pauses.
+    """
+    if worker.wait() != -signal.SIGKILL or not (kills := worker.logged(EVENT)):
+        return False
+    times = [_time_of(event) for event in worker.logged("heartbeats could not be written")]
+    times += [time.time() - (time.monotonic_ns() - one.to_ns) / 1e9 for one in pauses if one.pid == worker.pid]
+    had_cause = worker.logged("this process ends") or any(_time_of(kills[0]) - at < CAUSE_S_MAX for at in times)
+    assert had_cause, f"the watchdog killed a healthy worker\n{worker.tail()}"
+    return True
+
+
+def _time_of(event: dict[str, Any]) -> float:
+    return datetime.fromisoformat(event["timestamp"]).timestamp()
 
 
 def alive(pid: int) -> bool:

@@ -63,7 +63,7 @@ class Proxy:
         self._socket = f"{query['host'][0]}/.s.PGSQL.{query['port'][0]}"
         self._database = f"{parts.username}@", parts.path
         self.cut_after = cut_after
-        self._random = random or Random()
+        self._random = random or Random(0)
         self._loop = asyncio.new_event_loop()
         self._listening = socket.create_server(("127.0.0.1", 0))
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)

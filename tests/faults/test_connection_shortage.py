@@ -39,6 +39,7 @@ def assert_ran_once(jobs, added):
     assert {(row.state, row.tries, row.last_error) for row in rows} == {("done", 1, None)}
 
 
+@pytest.mark.soak
 def test_four_workers_share_twenty_connections(jobs, team, role):
     for worker in [team.start("--processes", "1") for _ in range(4)]:
         ready(worker)

@@ -43,6 +43,7 @@ def run_all(jobs: Jobs, team: Workers) -> None:
     until(have_ended, what="all jobs end", timeout_s=60)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("kind", "max_tries"), [("plain", 1), ("coroutine", 3)])
 def test_only_the_culprits_fail(jobs: Jobs, team: Workers, kind: str, max_tries: int) -> None:
     healthy = [jobs.add(kind, max_tries=max_tries, seconds=0.3) for _ in range(50)]
@@ -54,12 +55,14 @@ def test_only_the_culprits_fail(jobs: Jobs, team: Workers, kind: str, max_tries:
     assert len(team.started) == max(max_tries, 2)
 
 
+@pytest.mark.soak
 def test_crashes_at_different_steps_do_not_add_up(jobs: Jobs, team: Workers) -> None:
     job = jobs.add("dies_at_each_step", max_tries=2)
     run_all(jobs, team)
     assert (jobs[job].state, len(team.started)) == ("done", 5)
 
 
+@pytest.mark.ci
 def test_new_culprits_do_not_interrupt_a_suspect(jobs: Jobs, team: Workers) -> None:
     suspect = jobs.add("plain", max_tries=1, until="go")
     jobs.conn.execute("UPDATE rota.open_jobs SET crashes = 1")
@@ -71,6 +74,7 @@ def test_new_culprits_do_not_interrupt_a_suspect(jobs: Jobs, team: Workers) -> N
     assert jobs.wait(suspect, "done").lease_epoch == 1
 
 
+@pytest.mark.soak
 def test_suspects_that_must_stay_in_the_worker_run_one_at_a_time(jobs: Jobs, team: Workers) -> None:
     culprits = [jobs.add("pinned", max_tries=1, death="exit") for _ in range(2)]
     healthy = [jobs.add("pinned", max_tries=1, seconds=0.1) for _ in range(5)]
@@ -79,6 +83,7 @@ def test_suspects_that_must_stay_in_the_worker_run_one_at_a_time(jobs: Jobs, tea
     assert all(jobs[job].state == "failed" and len(starts(jobs, job)) <= 4 for job in culprits)
 
 
+@pytest.mark.ci
 def test_hundreds_of_suspects_share_a_few_processes(jobs: Jobs, team: Workers) -> None:
     suspects = [jobs.add("coroutine") for _ in range(200)]
     jobs.conn.execute("UPDATE rota.open_jobs SET crashes = 2")
@@ -99,6 +104,7 @@ def test_a_suspect_returns_to_the_worker_after_a_pause_or_if_it_needs_the_worker
     assert int(first_step) != worker.pid
 
 
+@pytest.mark.ci
 def test_a_quiet_task_outlives_its_lease_but_not_the_stall_limit(jobs: Jobs, team: Workers) -> None:
     quiet = [jobs.add(kind, max_tries=1, seconds=3.5) for kind in ("plain", "coroutine", "in_child")]
     hung, strict = jobs.add("coroutine", max_tries=1, until="never"), jobs.add("with_lease", max_tries=1, seconds=3.5)
@@ -108,6 +114,7 @@ def test_a_quiet_task_outlives_its_lease_but_not_the_stall_limit(jobs: Jobs, tea
     assert "task_stall_s (4 s)" in jobs.wait(hung, "failed").last_error
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["shutdown", "crash"])
 def test_an_interrupted_at_most_once_job_fails(jobs: Jobs, team: Workers, number: int) -> None:
     interrupted = [jobs.add(kind, max_tries=5, until="go") for kind in ONCE]

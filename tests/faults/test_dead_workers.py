@@ -23,6 +23,7 @@ def test_the_jobs_of_a_killed_worker_restart_before_their_leases_would_expire(jo
     jobs.check_runs()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("survivor", [1, 2], ids=["daemon", "fork"])
 def test_the_jobs_of_a_lone_worker_wait_for_the_processes_that_it_left(
     jobs: Jobs, team: Workers, survivor: int

@@ -22,6 +22,7 @@ def now_ns() -> int:
 # Cancelled or lost jobs that cannot be stopped
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("kind", ["long_deaf", "long_blocker"])
 def test_an_unstoppable_cancelled_job_makes_its_process_exit_after_the_grace_period(
     jobs: Jobs, team: Workers, kind: str
@@ -90,6 +91,7 @@ def test_a_process_suspended_before_its_exit_does_not_run_jobs_that_it_gave_back
     jobs.check_runs(Faults(pauses=[paused]))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("kind", ["long_work", "long_plain", "long_in_child", "long_insistent"])
 def test_a_worker_that_wakes_from_suspend_does_not_continue_a_job_whose_lease_expired(
     jobs: Jobs, team: Workers, kind: str

@@ -136,6 +136,7 @@ def site(tmp_path: Path) -> Iterator[Callable[[], Site]]:
         yield make
 
 
+@pytest.mark.soak
 def test_both_sides_detect_a_broken_link_and_waiting_calls_resume(site: Callable[[], Site]) -> None:
     """Covers packets dropped in both directions, dropped in either one, and a reset."""
     both, to_server, to_client, reset = (site() for _ in range(4))

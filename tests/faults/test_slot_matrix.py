@@ -34,6 +34,7 @@ def killed_afterwards(process: subprocess.Popen[bytes]) -> Iterator[None]:
         process.communicate()
 
 
+@pytest.mark.soak
 def test_a_killed_workers_wants_are_dropped_and_its_jobs_finish_elsewhere(
     site: Site, migrated_dsn: str, psql: Psql
 ) -> None:

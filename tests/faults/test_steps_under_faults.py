@@ -1,9 +1,9 @@
-"""800 jobs with steps, children and signals, on workers that are killed and suspended, while PostgreSQL is restarted.
+"""Jobs with steps, children and signals, on workers that are killed and suspended, while PostgreSQL is restarted.
 
 The evidence does not come from Rota's table of steps: it is the tokens that the steps wrote to files, the application's
 own table, and the jobs' results. No wait has a timeout, so a lost signal or wake-up leaves its job unfinished.
 
-The test prints its random seed. ROTA_DEV_SEED replays the order of the faults.
+The seed determines the order of the faults.
 """
 
 import signal
@@ -20,13 +20,13 @@ import rota
 from rota.io.postgres import migrate
 from tests.faults import steps_program as program
 from tests.faults.conftest import assert_no_internal_errors
-from tests.faults.processes import workers
+from tests.faults.processes import was_killed_by_its_watchdog, workers
 from tests.faults.steps_program import BY_CHILD, CRASHES, EARLY, LATE, RAN, RECEIVED, approval_of, signalled
-from tests.faults.test_twenty_thousand import AUDIT, Chaos, postgres, seed
+from tests.faults.test_twenty_thousand import AUDIT, Chaos, postgres
+from tests.levels import sized
 
 __all__ = ["postgres"]
 
-ORDERS = range(800)
 RESTARTS_AT = (0.25, 0.6)
 """PostgreSQL is restarted when these shares of the orders have been booked."""
 CHAOS_S_MAX = 30.0
@@ -45,45 +45,47 @@ PROGRESS = """
 
 class ChaosWithCrashes(Chaos):
     def _why_it_ended(self, worker):
-        # It reached a crash point, or its watchdog or kill timer ended it before the lease of a thread expired.
-        return "killed itself" if worker.wait() == -signal.SIGKILL else super()._why_it_ended(worker)
+        if worker.wait() == -signal.SIGKILL and not was_killed_by_its_watchdog(worker, self.faults.pauses):
+            return "killed itself"  # It reached a crash point, or its kill timer fired.
+        return super()._why_it_ended(worker)
 
 
 @pytest.mark.timeout(900)
-def test_jobs_with_steps_survive_kills_and_restarts(postgres, tmp_path):
-    random = Random(seed())
+@sized("orders", sorted({*range(60), *CRASHES}), soak=range(800))
+def test_jobs_with_steps_survive_kills_and_restarts(postgres, tmp_path, orders, seed):
+    random = Random(seed)
     with psycopg.connect(postgres.dsn, autocommit=True) as conn:
         conn.execute(migrate.script("rota"))
         conn.execute(AUDIT)
         conn.execute("CREATE TABLE ledger (number integer, token text)")
-        enqueue_orders(conn, postgres.dsn)
+        enqueue_orders(conn, postgres.dsn, orders)
 
     with workers("tests.faults.steps_program:app", tmp_path, dsn=postgres.dsn, ROTA_POLL_S="0.5") as team:
         chaos = ChaosWithCrashes(team, postgres, random)
         chaos.begin()
-        run(chaos)
+        run(chaos, orders)
         print(dict(chaos.counts))
         assert_no_internal_errors(team)
 
     assert {int(path.stem) for path in (tmp_path / "records").glob("*.crash")} == CRASHES.keys()
     tokens = check_tokens(tmp_path / "records")
     with psycopg.connect(postgres.dsn) as conn:
-        check_jobs(conn, tokens)
+        check_jobs(conn, tokens, orders)
         booked = conn.execute("SELECT number, token FROM ledger ORDER BY number").fetchall()
-    assert booked == [(number, tokens[number]["book"]) for number in ORDERS]
+    assert booked == [(number, tokens[number]["book"]) for number in orders]
 
 
-def enqueue_orders(conn, dsn):
+def enqueue_orders(conn, dsn, orders):
     """Adds the orders and their early signals in one transaction."""
     app = rota.App(dsn=dsn)
     with conn.transaction():
-        added = app.sync.enqueue_many([app.new(program.kind_of(n), n, max_tries=1000) for n in ORDERS], conn=conn)
-        for number, job in zip(ORDERS, added, strict=True):
+        added = app.sync.enqueue_many([app.new(program.kind_of(n), n, max_tries=1000) for n in orders], conn=conn)
+        for number, job in zip(orders, added, strict=True):
             if signalled(number) == EARLY:
                 assert app.sync.signal(job.id, "approval", approval_of(number), conn=conn)
 
 
-def run(chaos):
+def run(chaos, orders):
     """Injects faults and sends the late signals until all jobs have ended."""
     restarts_at, sent, most_ended = list(RESTARTS_AT), set(), 0
     began = progressed_at = next_fault_at = time.monotonic()
@@ -96,7 +98,7 @@ def run(chaos):
         chaos.repair(calm=is_calm)
         with suppress(psycopg.OperationalError), psycopg.connect(chaos.postgres.dsn, autocommit=True) as conn:
             booked, left, ended = conn.execute(PROGRESS).fetchone()
-            if restarts_at and booked >= restarts_at[0] * len(ORDERS):
+            if restarts_at and booked >= restarts_at[0] * len(orders):
                 restarts_at.pop(0)
                 chaos.restart_database()
                 continue
@@ -141,10 +143,10 @@ def check_tokens(records):
     return tokens
 
 
-def check_jobs(conn, tokens):
+def check_jobs(conn, tokens, orders):
     """Asserts that exactly the expected jobs exist, and that each ended once and with the right result."""
     expected = []
-    for number in ORDERS:
+    for number in orders:
         own = tokens[number]
         result = {"approval": approval_of(number), "tokens": own}
         expected.append((program.kind_of(number), number, None, "done", result))

@@ -4,6 +4,8 @@ import signal
 from datetime import timedelta
 from uuid import UUID
 
+import pytest
+
 from tests.faults.jobs import Jobs
 from tests.faults.processes import WorkerProcess, Workers, alive, until
 from tests.faults.records import START
@@ -19,6 +21,7 @@ def until_stuck(worker: WorkerProcess) -> None:
     until(lambda: worker.logged("a thread did not stop"), what=worker.tail)
 
 
+@pytest.mark.soak
 def test_a_replacement_takes_new_jobs_while_the_neighbours_of_a_stalled_thread_finish(
     jobs: Jobs, team: Workers
 ) -> None:

@@ -1,12 +1,11 @@
-"""20,000 jobs on four workers that are killed and suspended at random, while PostgreSQL is restarted once.
+"""Jobs on four workers that are killed and suspended at random, while PostgreSQL is restarted once.
 
 No job may be lost, each must end exactly once, its runs must never overlap, and its epochs must increase.
 
-Each run draws and prints a new random seed. ROTA_DEV_SEED replays the order of the faults, although their timing also
-depends on the machine.
+`./dev soak` runs 20,000 jobs. The seed determines the order of the faults, although their timing also depends on the
+machine.
 """
 
-import os
 import signal
 import tempfile
 import time
@@ -31,8 +30,11 @@ from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import WorkerProcess, Workers, until, was_killed_by_its_watchdog, workers
 from tests.faults.records import END, Faults, Pause, Run, backdate_interrupted_steps, faults_of, read_steps, runs_of
+from tests.levels import sized
 
 JOBS = {"quick": 18_000, "steady": 600, "plain": 800, "shaky": 400, "doomed": 200}
+FEW_JOBS = {"quick": 300, "steady": 300, "plain": 200, "shaky": 60, "doomed": 20}
+"""More of these are slow, so that the faults still hit running jobs."""
 WORKERS = 4
 SUSPENDED_MAX = 2
 LEASE_S = 2.0  # As in tests/faults/program.py.
@@ -129,10 +131,10 @@ class Chaos:
     def _why_it_ended(self, worker: WorkerProcess) -> str:
         if worker.wait() == FENCE_EXIT:
             return "fenced"  # It exited before the lease of a thread could expire.
+        if was_killed_by_its_watchdog(worker, self.faults.pauses):
+            return "killed by its watchdog"  # On a busy machine, it could not exit before that lease expired.
         if worker.wait() == -signal.SIGKILL and any(pause.pid == worker.pid for pause in self.faults.pauses):
             return "killed while suspended"  # Its kill timer fired when the lease of a thread expired.
-        if was_killed_by_its_watchdog(worker):
-            return "killed by its watchdog"  # On a busy machine, it could not exit before that lease expired.
         met_restart = worker.wait() == 1 and "does not answer" in worker.tail()
         assert met_restart, f"a worker ended with {worker.wait()}\n{worker.tail()}"
         return "not started without a database"
@@ -173,33 +175,27 @@ def open_jobs(dsn: str) -> int | None:
         return None
 
 
-def new_jobs(random: Random, jobs: Mapping[str, int] = JOBS) -> list[NewJob]:
+def new_jobs(random: Random, jobs: Mapping[str, int]) -> list[NewJob]:
     """Returns the jobs of all kinds, in random order."""
     kinds = [kind for kind, count in jobs.items() for _ in range(count)]
     random.shuffle(kinds)
     return [NewJob(kind=kind, max_tries=2 if kind == "doomed" else 100) for kind in kinds]
 
 
-def seed() -> int:
-    """Returns the random seed of this run: ROTA_DEV_SEED, or a new one."""
-    drawn = int(os.environ.get("ROTA_DEV_SEED") or int.from_bytes(os.urandom(4), "big"))
-    print(f"ROTA_DEV_SEED={drawn}")
-    return drawn
-
-
-def test_twenty_thousand_jobs_each_finish_exactly_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
-    random = Random(seed())
+@sized("jobs", FEW_JOBS, soak=JOBS)
+def test_each_job_finishes_exactly_once(postgres: EmbeddedPostgres, tmp_path: Path, jobs, seed) -> None:
+    random = Random(seed)
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:
         conn.execute(migrate.script("rota"))
         conn.execute(AUDIT)
     with psycopg.connect(dsn) as conn:
-        added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(new_jobs(random), conn=conn)}
+        added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(new_jobs(random, jobs), conn=conn)}
 
     with workers("tests.faults.program:app", tmp_path, dsn=dsn, ROTA_POLL_S="0.5") as team:
         chaos = Chaos(team, postgres, random)
         chaos.begin()
-        run(chaos, dsn, enough=lambda: min(chaos.counts["killed"], chaos.counts["stopped"]) >= 3)
+        run(chaos, dsn, total=len(added), enough=lambda: min(chaos.counts["killed"], chaos.counts["stopped"]) >= 3)
         chaos.end()
         print({name: chaos.counts[name] for name in sorted(chaos.counts)})
         assert_no_internal_errors(team)
@@ -210,7 +206,7 @@ def test_twenty_thousand_jobs_each_finish_exactly_once(postgres: EmbeddedPostgre
     print(f"jobs by runs: {sorted(Counter(len(each) for each in runs.values()).items())}")
     assert faults_of(runs, chaos.faults) == []
     with psycopg.connect(dsn) as conn:
-        check_table(conn, added, runs)
+        check_table(conn, added, runs, jobs=jobs)
 
 
 def check_table(
@@ -218,7 +214,7 @@ def check_table(
     added: set[JobId],
     runs: Mapping[UUID, list[Run]],
     *,
-    jobs: Mapping[str, int] = JOBS,
+    jobs: Mapping[str, int],
     fail: Collection[str] = ("doomed",),
 ) -> None:
     """Asserts that each job ended once and in the expected state, and that its runs match its row."""
@@ -236,9 +232,9 @@ def check_table(
             assert last.steps[-1].what == END, f"{job_id} ({kind}) is done, and its handler did not come to its end"
 
 
-def run(chaos: Chaos, dsn: str, *, enough: Callable[[], bool] = lambda: True) -> None:
+def run(chaos: Chaos, dsn: str, *, total: int, enough: Callable[[], bool] = lambda: True) -> None:
     """Injects faults until all jobs have ended, and until there have been `enough` faults."""
-    total, began = sum(JOBS.values()), time.monotonic()
+    began = time.monotonic()
     restarted, next_fault_at, next_check_at, left = False, began + 1.0, began, total
     while not enough() or (left and (time.monotonic() < began + CHAOS_S_MAX or not restarted)):
         now = time.monotonic()

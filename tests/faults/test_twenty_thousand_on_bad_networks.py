@@ -1,10 +1,10 @@
-"""20,000 jobs on four workers whose connections to the database fail in several ways at once.
+"""Jobs on four workers whose connections to the database fail in several ways at once.
 
 Connections break, even between a commit and its reply. Two workers are behind a pgbouncer in transaction mode. Backends
 are terminated. The database is read-only for a while, as in a failover. The clocks of two workers are off by an hour,
 in opposite directions.
 
-The requirements and the random seed are those of `test_twenty_thousand`.
+The requirements and the sizes are those of `test_twenty_thousand`.
 """
 
 import signal
@@ -19,12 +19,22 @@ import rota
 from rota.io.postgres import migrate
 from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import WorkerProcess, until, workers
 from tests.faults.proxy import Proxy, proxy
 from tests.faults.records import backdate_interrupted_steps, faults_of, read_steps, runs_of
-from tests.faults.test_twenty_thousand import AUDIT, WORKERS, Chaos, check_table, new_jobs, postgres, run
+from tests.faults.test_twenty_thousand import (
+    AUDIT,
+    FEW_JOBS,
+    JOBS,
+    WORKERS,
+    Chaos,
+    check_table,
+    new_jobs,
+    postgres,
+    run,
+)
+from tests.levels import sized
 from tests.poolers import pgbouncer
 
 __all__ = ["postgres"]
@@ -115,14 +125,15 @@ class NetworkChaos(Chaos):
 
 
 @pytest.mark.timeout(600)
-def test_twenty_thousand_jobs_on_bad_networks_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
-    random = Random(whole.seed())
+@sized("jobs", FEW_JOBS, soak=JOBS)
+def test_each_job_ends_once_on_bad_networks(postgres: EmbeddedPostgres, tmp_path: Path, jobs, seed) -> None:
+    random = Random(seed)
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:
         conn.execute(migrate.script("rota"))
         conn.execute(AUDIT)
     with psycopg.connect(dsn) as conn:
-        added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(new_jobs(random), conn=conn)}
+        added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(new_jobs(random, jobs), conn=conn)}
     with (
         proxy(dsn, cut_after=CUT_AFTER_BYTES, random=Random(random.random())) as network,
         pgbouncer(dsn, tmp_path / "pooler", connections=8) as pooled,
@@ -130,16 +141,15 @@ def test_twenty_thousand_jobs_on_bad_networks_each_end_once(postgres: EmbeddedPo
     ):
         chaos = NetworkChaos(team, postgres, random, network=network, pooled=pooled)
         chaos.begin()
-        run(chaos, dsn)
+        run(chaos, dsn, total=len(added), enough=lambda: network.cuts >= 3)
         chaos.end()
         print(dict(chaos.counts), "cuts", network.cuts)
         assert_no_internal_errors(team)
-        assert network.cuts >= 3, "too few connections were cut"
     steps = read_steps(tmp_path / "records")
     backdate_interrupted_steps(steps, chaos.faults.pauses)
     runs = runs_of(steps)
     assert faults_of(runs, chaos.faults) == []
     with psycopg.connect(dsn) as conn:
-        check_table(conn, added, runs)
+        check_table(conn, added, runs, jobs=jobs)
         overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
         assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"

@@ -1,4 +1,4 @@
-"""20,000 jobs on four workers, including some jobs that never stop voluntarily.
+"""Jobs on four workers, including some jobs that never stop voluntarily.
 
 The bad jobs block the event loop, loop forever in a thread, or run in a child process that ignores SIGTERM and has a
 grandchild in a new session. Their workers repeatedly exit before a lease can expire.
@@ -25,20 +25,21 @@ from rota.io.postgres import migrate
 from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
-from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import until, was_killed_by_its_watchdog, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
+from tests.levels import sized
 
 __all__ = ["postgres"]
 
-BAD = {"blocker": 5, "endless": 5, "parent": 6}
-JOBS = {"good": 19_000, "good_thread": 1_000 - sum(BAD.values()), **BAD}
+BAD = ("blocker", "endless", "parent")
+JOBS = {"good": 19_000, "good_thread": 984, "blocker": 5, "endless": 5, "parent": 6}
+FEW_JOBS = {"good": 500, "good_thread": 100, "blocker": 2, "endless": 2, "parent": 2}
 UNLUCKY_MAX = 20
 """How many good jobs may lose a try that has started: those of one worker that its watchdog kills."""
 WITHIN_S = 6.0
-"""The bad jobs become due within this time, so that they coincide with most of the good ones."""
+"""The jobs become due within this time, so that the bad ones coincide with good ones."""
 
 
 @dataclass
@@ -63,41 +64,41 @@ class Bad(Chaos):
 
 
 @pytest.mark.timeout(600)
-def test_twenty_thousand_jobs_with_faulty_handlers_each_finish_exactly_once(
-    postgres: EmbeddedPostgres, tmp_path: Path
+@sized("counts", FEW_JOBS, soak=JOBS)
+def test_each_job_finishes_exactly_once_beside_bad_jobs(
+    postgres: EmbeddedPostgres, tmp_path: Path, counts, seed
 ) -> None:
-    random = Random(whole.seed())
+    random = Random(seed)
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:
         conn.execute(migrate.script("rota"))
         conn.execute(AUDIT)
     jobs = [
-        structs.replace(job, max_tries=1, delay_s=random.uniform(0, WITHIN_S))
-        if job.kind in BAD
-        else structs.replace(job, max_tries=100)
-        for job in new_jobs(random, JOBS)
+        structs.replace(job, max_tries=1 if job.kind in BAD else 100, delay_s=random.uniform(0, WITHIN_S))
+        for job in new_jobs(random, counts)
     ]
     with psycopg.connect(dsn) as conn:
         added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(jobs, conn=conn)}
     with workers("tests.faults.bad_program:app", tmp_path, dsn=dsn, ROTA_POLL_S="0.5") as team:
         bad = Bad(team, postgres, random)
         bad.begin()
-        run(bad, dsn)
+        run(bad, dsn, total=len(added))
         bad.end()
         assert_no_internal_errors(team)
         until(lambda: not team.running(), what=lambda: f"nothing is left: {team.running()}")
     runs = runs_of(read_steps(tmp_path / "records"))
     assert faults_of(runs, bad.faults) == []
     with psycopg.connect(dsn) as conn:
-        check_table(conn, added, runs, jobs=JOBS, fail=BAD)
-        check_tries(conn, runs, gave_back=not any(worker.logged("could not be given back") for worker in team.started))
+        check_table(conn, added, runs, jobs=counts, fail=BAD)
+        gave_back = not any(worker.logged("could not be given back") for worker in team.started)
+        check_tries(conn, runs, counts, gave_back=gave_back)
         overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
         assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"
     print(dict(bad.counts))
-    assert bad.counts["fenced"] >= 3
+    assert sum(bool(worker.logged("this process ends")) for worker in team.started) >= counts["blocker"] // 2 + 1
 
 
-def check_tries(conn: psycopg.Connection[Any], runs: Mapping[UUID, list[Run]], *, gave_back: bool) -> None:
+def check_tries(conn: psycopg.Connection[Any], runs: Mapping[UUID, list[Run]], counts, *, gave_back: bool) -> None:
     """Checks how the stored tries ended. `gave_back` means that all final writes succeeded in time."""
     rows = conn.execute(
         "SELECT j.kind, t.ended, count(*) FROM rota.tries AS t JOIN rota.jobs AS j ON j.id = t.job_id GROUP BY 1, 2"
@@ -117,7 +118,7 @@ def check_tries(conn: psycopg.Connection[Any], runs: Mapping[UUID, list[Run]], *
         assert ends[kind].keys() <= {"done", "stopped", "given_back", "lost"}
     if gave_back:
         for kind in ("blocker", "endless"):
-            assert BAD[kind] - ends[kind]["lost"] <= ends[kind]["fenced"] <= BAD[kind]
+            assert counts[kind] - ends[kind]["lost"] <= ends[kind]["fenced"] <= counts[kind]
         # At any exit, a claim can execute after the final writes. Its jobs are lost before they start.
         lost = conn.execute(
             "SELECT t.job_id, t.epoch FROM rota.tries AS t JOIN rota.jobs AS j ON j.id = t.job_id "

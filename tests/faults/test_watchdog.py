@@ -39,6 +39,7 @@ def starts_s(jobs: Jobs, job: UUID) -> list[float]:
     return [step.at_ns / 1e9 for step in jobs.steps(job, START)]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("kind", ["hog", "plain_hog"])
 def test_a_worker_whose_gil_is_held_is_killed_before_a_lease_expires(jobs: Jobs, team: Workers, kind: str) -> None:
     first = ready(team.start())
@@ -61,6 +62,7 @@ def test_a_worker_whose_gil_is_held_is_killed_before_a_lease_expires(jobs: Jobs,
     jobs.check_runs()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("kind", ["calm_hog", "plain_calm_hog"])
 def test_the_other_jobs_of_a_killed_worker_are_given_back_without_a_try(jobs: Jobs, team: Workers, kind: str) -> None:
     first = ready(team.start())
@@ -87,6 +89,7 @@ def test_the_other_jobs_of_a_killed_worker_are_given_back_without_a_try(jobs: Jo
     jobs.check_runs()
 
 
+@pytest.mark.soak
 def test_the_supervisor_lets_the_watchdog_finish_when_it_cleans_up_after_a_worker(jobs: Jobs, team: Workers) -> None:
     parent = team.start("--processes", "1")
     other = jobs.add("calm", until="go")
@@ -103,6 +106,7 @@ def test_the_supervisor_lets_the_watchdog_finish_when_it_cleans_up_after_a_worke
     jobs.check_runs()
 
 
+@pytest.mark.soak
 def test_the_watchdog_starts_its_release_program_before_it_kills_the_worker(jobs: Jobs, team: Workers) -> None:
     """On a busy machine it takes longer to start than the leases have left after the kill."""
     worker = ready(team.start())
@@ -115,6 +119,7 @@ def test_the_watchdog_starts_its_release_program_before_it_kills_the_worker(jobs
     until(lambda: not alive(program.pid), what="it ends")
 
 
+@pytest.mark.ci
 def test_a_child_holding_the_gil_is_killed_at_its_deadline_while_its_worker_is_suspended(
     jobs: Jobs, team: Workers
 ) -> None:
@@ -137,6 +142,7 @@ def test_a_child_holding_the_gil_is_killed_at_its_deadline_while_its_worker_is_s
     assert first.is_running, "a suspended process is left alone"
 
 
+@pytest.mark.ci
 def test_a_suspended_process_with_a_job_thread_is_killed_at_its_deadline(jobs: Jobs, team: Workers) -> None:
     """On resuming, the thread would continue at once, before anything in the process could stop it."""
     first = ready(team.start())
@@ -152,6 +158,7 @@ def test_a_suspended_process_with_a_job_thread_is_killed_at_its_deadline(jobs: J
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_a_thread_that_takes_the_gil_during_shutdown_is_killed_before_its_job_restarts(
     jobs: Jobs, team: Workers
 ) -> None:

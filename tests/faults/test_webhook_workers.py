@@ -5,6 +5,7 @@ import signal
 import sys
 from collections import Counter
 
+import pytest
 from aiohttp import web
 
 from rota.webhooks.responses import INTERRUPTED
@@ -31,6 +32,7 @@ async def kill(app, process):
     await sql(app, EXPIRE)
 
 
+@pytest.mark.soak
 async def test_killed_workers_lose_no_delivery_and_every_request_has_a_log_row(migrated_dsn, tmp_path):
     async with make_app(migrated_dsn) as app, receiving() as receiver:
         hangs_after, logs = 0, ""

@@ -61,6 +61,7 @@ def test_a_job_of_a_killed_worker_is_claimed_again_when_its_lease_expires(jobs: 
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) -> None:
     """A concurrency limit counts only the jobs that run in the worker itself."""
     lost = [jobs.add("long_work", until="go") for _ in range(2)]
@@ -78,6 +79,7 @@ def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) ->
     assert [jobs.wait(job, "done").tries for job in (*lost, *waiting)] == [2, 2, 1, 1]
 
 
+@pytest.mark.soak
 def test_a_job_that_kills_its_process_fails_after_its_tries(jobs: Jobs, team: Workers) -> None:
     """The try is counted at the claim, because the worker does not survive to count it afterwards."""
     job = jobs.add("deadly")
@@ -90,6 +92,7 @@ def test_a_job_that_kills_its_process_fails_after_its_tries(jobs: Jobs, team: Wo
     assert len({step.pid for step in starts}) == 3
 
 
+@pytest.mark.soak
 def test_no_job_is_lost_if_workers_die_around_their_first_claim(jobs: Jobs, team: Workers) -> None:
     """No job may fail without having run, either."""
     random = Random(26)
@@ -117,6 +120,7 @@ def add_and_lose_claim(jobs: Jobs, network: Proxy, kind: str = "work") -> UUID:
     return job
 
 
+@pytest.mark.ci
 def test_a_job_that_was_claimed_but_not_started_is_claimed_again(jobs: Jobs, team: Workers) -> None:
     """The claim has committed, and the worker dies before it gets the reply."""
     with proxy(jobs.dsn) as network:
@@ -130,6 +134,7 @@ def test_a_job_that_was_claimed_but_not_started_is_claimed_again(jobs: Jobs, tea
         assert [step.pid for step in jobs.steps(job, START)] == [second.pid]
 
 
+@pytest.mark.ci
 def test_a_claim_whose_reply_was_lost_counts_no_try(jobs: Jobs, team: Workers) -> None:
     with proxy(jobs.dsn) as network:
         worker = ready(team.start(ROTA_DSN=network.dsn))
@@ -145,6 +150,7 @@ def test_a_claim_whose_reply_was_lost_counts_no_try(jobs: Jobs, team: Workers) -
 # A worker that is stopped by a signal
 
 
+@pytest.mark.ci
 def test_sigterm_lets_short_jobs_finish_and_releases_long_ones(jobs: Jobs, team: Workers) -> None:
     worker = ready(team.start(ROTA_STOP_GRACE_S="5"))
     short = jobs.add("long_work", until="short")
@@ -172,6 +178,7 @@ def test_sigterm_lets_short_jobs_finish_and_releases_long_ones(jobs: Jobs, team:
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_only_the_jobs_of_a_claim_that_returns_after_sigterm_are_given_back(jobs: Jobs, team: Workers) -> None:
     worker = ready(team.start(ROTA_CONCURRENCY="5"))  # All kinds share one claim statement.
     running = jobs.add("long_work", until="go")  # Leases cannot be renewed while the table is locked.
@@ -194,6 +201,7 @@ def test_only_the_jobs_of_a_claim_that_returns_after_sigterm_are_given_back(jobs
     assert jobs.steps(late) == []
 
 
+@pytest.mark.ci
 def test_a_job_whose_thread_ignores_shutdown_restarts_only_after_the_old_worker_stops(
     jobs: Jobs, team: Workers
 ) -> None:
@@ -209,6 +217,7 @@ def test_a_job_whose_thread_ignores_shutdown_restarts_only_after_the_old_worker_
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_jobs_interrupted_by_sigkill_during_shutdown_run_again(jobs: Jobs, team: Workers) -> None:
     """Claiming stops at SIGTERM. The unfinished jobs run again when their leases expire."""
     worker = ready(team.start())
@@ -228,6 +237,7 @@ def test_jobs_interrupted_by_sigkill_during_shutdown_run_again(jobs: Jobs, team:
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_a_second_sigterm_releases_jobs_immediately(jobs: Jobs, team: Workers) -> None:
     """No job is lost or run twice at once."""
     worker = ready(team.start(ROTA_STOP_GRACE_S="600", ROTA_LIMIT_LONG_WORK="3"))
@@ -252,6 +262,7 @@ def children_of(worker: WorkerProcess) -> list[psutil.Process]:
     return psutil.Process(worker.pid).children(recursive=True)
 
 
+@pytest.mark.ci
 def test_no_child_outlives_a_killed_parent(jobs: Jobs, team: Workers) -> None:
     held = [jobs.add("long_work", until="go") for _ in range(4)]
     parent = team.start("--processes", "2", ROTA_STOP_GRACE_S="0.5")
@@ -265,6 +276,7 @@ def test_no_child_outlives_a_killed_parent(jobs: Jobs, team: Workers) -> None:
     assert [(jobs[job].state, jobs[job].tries) for job in held] == [("queued", 0)] * 4
 
 
+@pytest.mark.soak
 def test_a_child_that_dies_is_started_again(jobs: Jobs, team: Workers) -> None:
     parent = team.start("--processes", "2", ROTA_LIMIT_WORK="1")
     first = [jobs.add("work", until="go") for _ in range(2)]
@@ -284,6 +296,7 @@ def test_a_child_that_dies_is_started_again(jobs: Jobs, team: Workers) -> None:
 # Jobs that stall or do not stop
 
 
+@pytest.mark.ci
 def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, team: Workers) -> None:
     """A try is counted. The process and its other jobs keep running."""
     worker = team.start()
@@ -300,6 +313,7 @@ def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, tea
     assert worker.is_running
 
 
+@pytest.mark.ci
 def test_a_coroutine_that_swallows_cancellation_stops_running_when_its_lease_expires(jobs: Jobs, team: Workers) -> None:
     worker = team.start()
     other = jobs.add("long_work", until="go")
@@ -318,6 +332,7 @@ def test_a_coroutine_that_swallows_cancellation_stops_running_when_its_lease_exp
     assert jobs.wait(other, "done").tries == 1
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("kind", ["blocker", "deaf"])
 def test_an_unstoppable_job_makes_its_process_exit(jobs: Jobs, team: Workers, kind: str) -> None:
     """The process exits before the lease expires. Its other jobs are given back without a try and run elsewhere."""
@@ -346,6 +361,7 @@ def test_an_unstoppable_job_makes_its_process_exit(jobs: Jobs, team: Workers, ki
 # A suspended worker
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("kind", ["work", "plain"])
 def test_a_worker_suspended_for_longer_than_its_lease_takes_no_further_step(
     jobs: Jobs, team: Workers, kind: str
@@ -378,6 +394,7 @@ def test_a_worker_suspended_for_longer_than_its_lease_takes_no_further_step(
         assert jobs.overlap_s() == 0, "what it did, it did before its lease was over"
 
 
+@pytest.mark.ci
 def test_a_child_process_enforces_its_deadline_while_its_worker_is_suspended(jobs: Jobs, team: Workers) -> None:
     """The child is not suspended with its worker, so it has to kill itself."""
     both = [ready(team.start()), ready(team.start())]
@@ -406,6 +423,7 @@ def test_a_child_process_enforces_its_deadline_while_its_worker_is_suspended(job
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_a_cancellation_does_not_wait_for_an_unresponsive_worker(jobs: Jobs, team: Workers) -> None:
     """Cancelling never extends the lease, and the job ends when the lease does at the latest."""
     silent = team.start()
@@ -429,6 +447,7 @@ def test_a_cancellation_does_not_wait_for_an_unresponsive_worker(jobs: Jobs, tea
 # A network that fails
 
 
+@pytest.mark.ci
 def test_the_jobs_of_a_disconnected_worker_move_and_it_recovers(jobs: Jobs, team: Workers) -> None:
     """It stops its jobs in time, another worker claims them, and it works again when the network is back."""
     with proxy(jobs.dsn) as network:
@@ -465,6 +484,7 @@ CREATE TRIGGER ends AFTER INSERT ON rota.ended_jobs FOR EACH ROW EXECUTE FUNCTIO
 """
 
 
+@pytest.mark.ci
 def test_a_completion_under_an_expired_lease_is_rejected(jobs: Jobs, team: Workers) -> None:
     """The job finished, but the lease expired before that was written, and another worker is running it."""
     with proxy(jobs.dsn) as network:
@@ -489,6 +509,7 @@ def test_a_completion_under_an_expired_lease_is_rejected(jobs: Jobs, team: Worke
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_jobs_end_exactly_once_when_connections_break_at_random(jobs: Jobs, team: Workers) -> None:
     """This includes breaks between a commit and its reply."""
     jobs.conn.execute(ENDS)
@@ -509,6 +530,7 @@ def test_jobs_end_exactly_once_when_connections_break_at_random(jobs: Jobs, team
     jobs.check_runs()
 
 
+@pytest.mark.soak
 def test_no_job_is_lost_when_backends_are_terminated(jobs: Jobs, team: Workers) -> None:
     """Backends are terminated in the middle of claims and completions."""
     # A worker without a health port exits if its first connection fails.
@@ -532,6 +554,7 @@ def test_no_job_is_lost_when_backends_are_terminated(jobs: Jobs, team: Workers) 
 # A database that fails over or restarts
 
 
+@pytest.mark.ci
 def test_a_worker_recovers_from_a_read_only_database(jobs: Jobs, team: Workers, default_server: Server) -> None:
     """As in a failover, it reconnects until it can write. No job stays leased."""
     worker = team.start()
@@ -555,6 +578,7 @@ def test_a_worker_recovers_from_a_read_only_database(jobs: Jobs, team: Workers, 
     jobs.check_runs()
 
 
+@pytest.mark.ci
 def test_no_transaction_is_open_while_handlers_work(jobs: Jobs, team: Workers) -> None:
     """A handler may therefore run for longer than a session may be idle in a transaction."""
     team.start()
@@ -588,6 +612,7 @@ def own_server(fast_place: Path) -> Iterator[EmbeddedPostgres]:
         yield server
 
 
+@pytest.mark.soak
 def test_an_unavailable_database_at_startup_is_reported_and_retried_by_the_supervisor(
     own_server: EmbeddedPostgres, tmp_path: Path
 ) -> None:
@@ -612,6 +637,7 @@ def test_an_unavailable_database_at_startup_is_reported_and_retried_by_the_super
         assert parent.wait() == 0
 
 
+@pytest.mark.ci
 def test_completions_are_written_when_the_database_is_back(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
     """A job whose completion was delayed by the outage ends once and does not run again."""
     dsn = own_server.dsn
@@ -636,6 +662,7 @@ def test_completions_are_written_when_the_database_is_back(own_server: EmbeddedP
         assert_no_internal_errors(team)
 
 
+@pytest.mark.soak
 def test_work_resumes_after_an_outage_longer_than_a_lease(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
     """Jobs stop before their leases expire, and delayed completions are written or rejected."""
     dsn = own_server.dsn

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from rota.runners.gateway.core.rate_limit import RateLimiter
 from tests.integration.object_servers import S3Server
 
 
@@ -15,3 +16,10 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
         yield server
     finally:
         server.stop()
+
+
+@pytest.fixture
+def frozen_rate_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps a gateway's rate limits from refilling, so that a test reaches them however slow its requests are."""
+    admit = RateLimiter.admit
+    monkeypatch.setattr(RateLimiter, "admit", lambda limiter, now: admit(limiter, 0.0))

@@ -113,10 +113,10 @@ class S3Server:
     """SeaweedFS with one bucket, `media`."""
 
     def __init__(self, folder: Path) -> None:
-        # Try the place where `./dev test` installs conda-forge's build, then PATH.
+        # Try the place where `./dev` installs conda-forge's build, then PATH.
         program = shutil.which("weed", path=Path(sys.prefix, "seaweedfs", "bin")) or shutil.which("weed")
         if program is None:
-            unavailable("s3", "SeaweedFS is missing: put `weed` on PATH, or micromamba for `./dev test` to install it")
+            unavailable("s3", "SeaweedFS is missing: put `weed` on PATH, or micromamba for `./dev` to install it")
         # Set every port that this version has, since the defaults would collide with another server.
         usage = subprocess.run([program, "mini", "-h"], capture_output=True, text=True, check=False)
         known = set((usage.stdout + usage.stderr).split())

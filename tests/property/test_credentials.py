@@ -130,6 +130,7 @@ def as_requests(text):
     return [{"spec": {"title": text}}, *({"args": {"argv": argv}} for argv in argvs)]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "text",
     [
@@ -147,6 +148,7 @@ def test_ordinary_text_passes(text: str) -> None:
     assert [find_credential(request) for request in as_requests(text)] == [None] * 3
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "text",
     [
@@ -189,6 +191,7 @@ def test_a_file_may_mention_credentials(source: str) -> None:
     assert [find_credential(request, own=OWN, urls=True) for request in as_files(source)] == [None, None]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "source",
     [

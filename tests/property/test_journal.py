@@ -131,6 +131,7 @@ async def test_journal_and_workspace_agree_after_a_failed_request_at_any_step(tm
     await at_every_step(tmp_path, scenario)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("wakes_up", [False, True], ids=["killed", "suspended"])
 async def test_the_next_try_continues_after_an_engine_stopped_at_any_step(tmp_path, seed, wakes_up):

@@ -143,6 +143,7 @@ def digest_of(found):
     return hashlib.sha256("\n".join(sorted(names)).encode()).hexdigest()[:12]
 
 
+@pytest.mark.soak
 @EACH
 def test_everything_that_ffmpeg_lists_is_allowed_or_has_a_reason(found):
     known = verdicts(found)

@@ -91,6 +91,7 @@ def hidden_paths(draw: st.DrawFn) -> str:
     return before + spelt + draw(st.sampled_from(["=", " = ", "@a="])) + arguments + after
 
 
+@pytest.mark.soak
 @FAST
 @given(hidden_paths(), st.sampled_from(["-vf", "-filter:v:0", "-filter_complex", "-lavfi", "-af", "lavfi", "script"]))
 def test_no_escaping_hides_an_outside_path(graph: str, option: str) -> None:
@@ -144,6 +145,7 @@ PIECES = st.sampled_from(
 RANDOM_TEXT = st.lists(PIECES, max_size=14).map("".join) | st.text(max_size=30)
 
 
+@pytest.mark.ci
 @FAST
 @given(RANDOM_TEXT)
 def test_parsing_and_emitting_a_graph_round_trips(text: str) -> None:
@@ -155,6 +157,7 @@ def test_parsing_and_emitting_a_graph_round_trips(text: str) -> None:
     assert emit(parse(emit(graph), argument="graph")) == emit(graph)
 
 
+@pytest.mark.ci
 @FAST
 @given(st.lists(RANDOM_TEXT, max_size=6), st.sampled_from(["ffmpeg", "ffprobe"]))
 def test_random_arguments_are_rejected_or_stay_inside_the_session(words: list[str], tool: str) -> None:
@@ -175,6 +178,7 @@ def test_escaping_round_trips(text: str, special: str) -> None:
     assert cursor.next == special[0]
 
 
+@pytest.mark.soak
 @FAST
 @given(st.data(), st.text(alphabet="aß:=[],;'\\ |%{}@/", min_size=1, max_size=12))
 def test_both_levels_of_escaping_are_removed(data: st.DataObject, text: str) -> None:
@@ -185,6 +189,7 @@ def test_both_levels_of_escaping_are_removed(data: st.DataObject, text: str) -> 
     assert [(option.key, option.value) for option in only.options] == [("text", text)]
 
 
+@pytest.mark.soak
 @pytest.mark.skipif(not found_tools(), reason="no ffmpeg is here")
 def test_ffmpeg_parses_values_as_the_gate_does(tmp_path: Path) -> None:
     """ffmpeg's own parser is the reference: it stores each parsed value in frame metadata, which ffprobe prints."""

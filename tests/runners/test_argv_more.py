@@ -107,6 +107,7 @@ def session(tmp_path: Path) -> Path:
     return tmp_path / "session"
 
 
+@pytest.mark.soak
 @media
 @pytest.mark.parametrize(("name", "ffmpeg", "ffprobe"), TOOLS, ids=[name for name, _, _ in TOOLS])
 def test_commands_of_unusual_shape_run(name: str, ffmpeg: Path, ffprobe: Path, samples: Samples, session: Path) -> None:
@@ -205,6 +206,7 @@ def test_mutants_are_rejected_or_stay_inside_the_session() -> None:
     assert allowed > 300
 
 
+@pytest.mark.soak
 @media
 def test_allowed_mutants_access_nothing_outside_the_session(samples: Samples, session: Path) -> None:
     _, ffmpeg, ffprobe = TOOLS[0]

@@ -67,6 +67,7 @@ def lacks(line: Line, ffmpeg: Path) -> list[str]:
     return [name for word, name in NEEDS.items() if word in str(line.argv) and name not in features_of(ffmpeg)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("line", "found"), RUNS)
 def test_an_allowed_command_line_runs_and_changes_nothing_outside_its_session(
     line: Line, found: Found, samples: Samples, session: Path, port: tuple[int, list[bytes]]

@@ -88,6 +88,8 @@ def written(folder):
     return found
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
 @pytest.mark.parametrize("line", COMPARED, ids=lambda line: re.sub(r"\W+", "_", line)[-50:])
 def test_a_recipe_gives_the_same_result_with_and_without_the_gate(line, found, staged, tmp_path):

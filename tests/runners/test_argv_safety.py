@@ -188,6 +188,7 @@ REAL = [
 """Rows, each with the last major version of ffmpeg on which the bypass works."""
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("row", "last"), REAL, ids=[f"row{row.number}" for row, _ in REAL])
 def test_the_bypass_works_without_the_gate(
     row: Row, last: int, media: dict[str, bytes], tmp_path: Path, port: tuple[int, list[bytes]]

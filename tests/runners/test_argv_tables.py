@@ -47,6 +47,7 @@ def test_every_string_option_that_mentions_files_has_a_role(ffmpeg: Path) -> Non
 QUICK = [ffmpeg for _, ffmpeg, _ in TOOLS if ffmpeg.parent != Path("/usr/bin")] or [ffmpeg for _, ffmpeg, _ in TOOLS]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("ffmpeg", QUICK, ids=str)
 def test_the_gate_and_ffmpeg_agree_on_which_options_take_a_value(ffmpeg: Path) -> None:
     """If they disagreed, ffmpeg could take an option's value for an output that was never validated or pinned."""

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from typer.testing import CliRunner
 
 from rota.cli.main import app
@@ -90,6 +91,7 @@ def test_malformed_lines_are_reported_by_line_number() -> None:
     assert "more than 16,777,216 bytes" in answers[7]["reason"]
 
 
+@pytest.mark.ci
 def test_an_unreadable_input_file_is_reported(tmp_path: Path) -> None:
     for source in (tmp_path / "gone.jsonl", tmp_path):
         done = subprocess.run(
@@ -122,6 +124,7 @@ def test_a_missing_folder_is_reported(tmp_path: Path) -> None:
     assert "--folder" in err
 
 
+@pytest.mark.ci
 def test_a_closed_stdout_ends_the_command_quietly() -> None:
     with subprocess.Popen(
         [sys.executable, "-m", "rota.cli.main", "runner", "check-argv"],
@@ -138,6 +141,7 @@ def test_a_closed_stdout_ends_the_command_quietly() -> None:
         assert (program.wait(60), program.stderr.read()) == (0, b"")
 
 
+@pytest.mark.ci
 def test_an_unknown_tool_is_reported() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "rota.cli.main", "runner", "check-argv", "ffplay", "--", "in.mp4"],

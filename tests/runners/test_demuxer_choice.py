@@ -41,6 +41,7 @@ def ffmpeg(found: Found, argv: Sequence[str], folder: Path, *, gate: bool) -> tu
     return re.findall(r"^Input #\d+, (\S+), from '(?:\./)?(.+)':$", log, re.MULTILINE), packets
 
 
+@pytest.mark.soak
 def test_every_file_gets_the_demuxer_and_the_packets_of_plain_ffmpeg(found: Found, files: Path) -> None:
     names = sorted(path.name for path in files.iterdir() if path.is_file() and path.name not in DEPEND_ON_VERSION)
     if "png" not in features_of(found.ffmpeg):
@@ -62,6 +63,7 @@ def probed(found: Found, name: str, folder: Path, *, gate: bool) -> tuple[int, d
     return done.returncode, json.loads(done.stdout)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "demuxer"), [("animated.png", "apng"), ("cover.flac", "flac"), ("gain-map.jpg", "image2")]
 )
@@ -71,11 +73,13 @@ def test_ffprobe_gives_the_plain_answer(found: Found, files: Path, name: str, de
     assert answer == probed(found, name, files, gate=False)[1]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", DEPEND_ON_VERSION)
 def test_a_file_that_only_some_versions_read_gets_the_plain_answer(found: Found, files: Path, name: str) -> None:
     assert probed(found, name, files, gate=True) == probed(found, name, files, gate=False)
 
 
+@pytest.mark.matrix
 def test_stills_lists_sequences_and_movie_sources_give_the_plain_frames(
     found: Found, files: Path, tmp_path: Path
 ) -> None:

@@ -3,7 +3,6 @@
 A history is one run of a simulation, determined by its seed. `./dev sim` and the tests in this folder both use these.
 """
 
-import secrets
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Final
@@ -40,11 +39,6 @@ class Play:
                 self.run(seed)
             except InvariantViolation as error:
                 pytest.fail(self.failure_message(seed, error), pytrace=False)
-
-    def holds_for_random_seeds(self, count: int) -> None:
-        """Like `holds`, for `count` random seeds."""
-        first = secrets.randbelow(10**12)
-        self.holds(range(first, first + count))
 
     def catches_mutation(
         self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int, first: int | None = None

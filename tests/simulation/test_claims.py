@@ -50,6 +50,7 @@ def test_invariants_hold_if_prefetching_starts_early(monkeypatch):
     CLAIMS.holds(range(1000, 1040))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_each_mutation_violates_its_invariant(mutation, monkeypatch):
     mutation.patch(monkeypatch)

@@ -5,24 +5,21 @@
 
 import pytest
 
+from tests.levels import sized
 from tests.simulation.fleet_mutations import MUTATIONS
 from tests.simulation.mutations import Mutation
 from tests.simulation.plays import FLEETS, name_of
 
-FIXED = 120
-FRESH = 60
 CATCHES_WITHIN = 60
 """The number of histories within which a deliberate bug must be caught."""
 
 
-def test_invariants_hold_for_the_fixed_seeds() -> None:
-    FLEETS.holds(range(FIXED))
+@sized("count", 30, soak=180)
+def test_invariants_hold(count: int, seed: int) -> None:
+    FLEETS.holds(range(seed, seed + count))
 
 
-def test_invariants_hold_for_random_seeds() -> None:
-    FLEETS.holds_for_random_seeds(FRESH)
-
-
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     FLEETS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)

@@ -15,13 +15,13 @@ from rota.lease import Lease
 from rota.queue.job import NewJob, State
 from rota.queue.memory import leases
 from rota.worker.claiming import prefetch
+from tests.levels import sized
 from tests.simulation import history
 from tests.simulation.checks import Checks, InvariantViolation
 from tests.simulation.server import Server
 from tests.simulation.world import World
 
 JOBS = 80
-SEEDS = range(40)
 
 
 class PrefetchingServer(Server):
@@ -63,10 +63,10 @@ def prefetching(monkeypatch):
         monkeypatch.setattr(prefetch, name, value)
 
 
-def simulate():
+def simulate(seeds):
     """Runs one history for each seed, and counts the prefetched leases by what ended them and whether they started."""
     ends = Counter()
-    for seed in SEEDS:
+    for seed in seeds:
         world = World(Random(seed))
         checks = PrefetchChecks(world, ends)
         for _ in range(JOBS):
@@ -76,11 +76,18 @@ def simulate():
     return ends
 
 
-def test_invariants_hold_with_prefetching():
-    assert simulate().keys() >= {("finish", True), ("release", False), ("sweep", False), ("sweep", True)}
+@sized("histories", 10, soak=40)
+def test_invariants_hold_with_prefetching(histories):
+    assert simulate(range(histories)).keys() >= {
+        ("finish", True),
+        ("release", False),
+        ("sweep", False),
+        ("sweep", True),
+    }
 
 
+@pytest.mark.soak
 def test_a_sweep_that_counts_the_try_of_an_unstarted_job_is_caught(monkeypatch):
     monkeypatch.setattr(leases, "_may_be_unstarted", lambda _row: False)
     with pytest.raises(InvariantViolation, match=r"^tries"):
-        simulate()
+        simulate(range(40))

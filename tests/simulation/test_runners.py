@@ -5,26 +5,23 @@
 
 import pytest
 
+from tests.levels import sized
 from tests.simulation.mutations import Mutation
 from tests.simulation.plays import RUNNERS, name_of
 from tests.simulation.runner_mutations import MUTATIONS
 
-FIXED = 60
-FRESH = 30
 CATCHES_WITHIN = 150
 """The number of runs within which a deliberate bug must be caught."""
 RARE = {"ops trust an unconfirmed lease": 132, "a delete keeps the files beneath it": 43}
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
 
-def test_invariants_hold_for_fixed_seeds() -> None:
-    RUNNERS.holds([*range(FIXED), *RARE.values()])
+@sized("count", 20, soak=90)
+def test_invariants_hold(count: int, seed: int) -> None:
+    RUNNERS.holds([*range(seed, seed + count), *RARE.values()])
 
 
-def test_invariants_hold_for_random_seeds() -> None:
-    RUNNERS.holds_for_random_seeds(FRESH)
-
-
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     RUNNERS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN, first=RARE.get(mutation.name))

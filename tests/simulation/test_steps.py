@@ -7,13 +7,12 @@ from itertools import count, islice
 
 import pytest
 
+from tests.levels import sized
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.plays import STEPS, name_of
 from tests.simulation.step_mutations import STEP_MUTATIONS
 from tests.simulation.steps import WORKLOADS, workload_of
 
-FIXED = 40
-BATCH = 20
 CATCHES_WITHIN = 100
 """The number of histories within which a mutation must be caught."""
 RARE = {
@@ -35,11 +34,12 @@ RARE = {
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
 
-@pytest.mark.parametrize("first", range(0, FIXED, BATCH))
-def test_step_invariants_hold_for_fixed_seeds(first):
-    STEPS.holds(range(first, first + BATCH))
+@sized("histories", 12, soak=80)
+def test_step_invariants_hold(histories: int, seed: int) -> None:
+    STEPS.holds({*range(seed, seed + histories), *RARE.values()})
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("workload", "mutation"),
     [pytest.param(workload, one, id=name_of(one)) for workload, own in STEP_MUTATIONS.items() for one in own],

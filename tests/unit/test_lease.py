@@ -488,6 +488,7 @@ class HolderAndDatabase(RuleBasedStateMachine):
             assert self.table.overdue(now=self.now) == []
 
 
+@pytest.mark.ci
 def test_a_holder_never_relies_on_a_lease_that_the_database_could_reassign() -> None:
     run_state_machine_as_test(
         HolderAndDatabase, settings=settings(PROPERTY_SETTINGS, max_examples=150, stateful_step_count=60)

@@ -38,6 +38,7 @@ HOLD_GIL = """
 SHORT_LEASE = {"ROTA_LEASE_S": "3", "ROTA_HEARTBEAT_S": "0.3"}
 
 
+@pytest.mark.soak
 def test_waiting_for_a_cpu_does_not_count_against_a_timeout_but_computing_does(site):
     site.write(COMPUTE)
     site.run("""
@@ -49,6 +50,7 @@ def test_waiting_for_a_cpu_does_not_count_against_a_timeout_but_computing_does(s
     assert [state for state, _ in site.outcomes()] == ["done"] * 9 + ["failed"]
 
 
+@pytest.mark.soak
 def test_a_child_may_hold_the_gil_for_longer_than_its_lease(site):
     site.write(HOLD_GIL)
     site.run("hold.enqueue(5)")

@@ -46,6 +46,7 @@ def test_a_default_pool_grows_and_jobs_wait_for_one_of_a_chosen_size(site, pool,
     assert len(set(site.outcomes())) == connections
 
 
+@pytest.mark.soak
 def test_each_child_process_has_a_pool_of_its_own(site):
     start(site, True, together=2, flags=["--pool", "process", "-c", "2"])
     assert [state for state, _ in site.outcomes()] == ["done"] * 6

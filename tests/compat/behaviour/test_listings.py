@@ -28,6 +28,7 @@ def kinds(api, **params):
     return sorted(job["kind"] for job in api.get("/api/jobs", params=params).raise_for_status().json()["jobs"])
 
 
+@pytest.mark.soak
 @as_on("0.2.0")
 def test_the_api_ignores_empty_filters_and_stray_spaces_and_keeps_to_utc(site, console, api):
     site.sql("SELECT rota.enqueue('mail'), rota.enqueue('report', tenant => 'acme')")

@@ -33,6 +33,7 @@ def outcomes_after_a_crash(site, jobs, **environ):
     return site.outcomes()
 
 
+@pytest.mark.soak
 @as_on("0.2.0")
 def test_a_payment_is_not_repeated(site):
     site.write(f"""{PAY}
@@ -44,6 +45,7 @@ by_setting = app.task(pay, name="by_setting")
     assert outcomes_after_a_crash(site, 5, ROTA_MAX_TRIES="1") == [("failed", None)] * 4 + [("done", "again")]
 
 
+@pytest.mark.soak
 @as_on("0.3.0")
 def test_at_most_once_false_repeats_it(site):
     site.write(f"{PAY}pay = app.task(pay, max_tries=1, at_most_once=False)")

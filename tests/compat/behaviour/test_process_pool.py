@@ -54,6 +54,7 @@ SHOP = """
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("fork", "count"), [("true", 30), ("false", 6)])
 def test_any_plain_function_runs_alone_in_its_process(site, fork, count):
     random = Random(int(os.environ.get("ROTA_DEV_SEED", count)))
@@ -70,6 +71,7 @@ def test_any_plain_function_runs_alone_in_its_process(site, fork, count):
     assert site.outcomes("kind LIKE 'mail_'") == expected, site.sql("SELECT DISTINCT last_error FROM rota.jobs")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("flags", "size"), [((), cpu_count()), (("-c", "12"), 12)], ids=["default", "twelve"])
 def test_one_task_fills_the_pool_and_threads_and_coroutines_stay_in_the_worker(site, flags, size):
     site.write("""

@@ -31,6 +31,7 @@ def stop(worker):
     assert worker.status() == 0, worker.err
 
 
+@pytest.mark.soak
 @as_on("0.2.0")
 def test_each_child_has_its_own_temporary_folder(site):
     site.write(SCRATCH + REPORT)
@@ -39,6 +40,7 @@ def test_each_child_has_its_own_temporary_folder(site):
     assert site.outcomes() == [("done", "a"), ("done", "b")]
 
 
+@pytest.mark.soak
 def test_django_settings_are_observed_although_they_precede_the_command(site):
     site.write(SCRATCH + "INSTALLED_APPS = ['rota.contrib.django']; ROTA_APP = 'shop:app'", name="conf.py", header="")
     site.write("from conf import Scratch" + REPORT)
@@ -85,6 +87,7 @@ def add(site, kind, name):
     site.sql("SELECT rota.enqueue(%s, to_jsonb(%s::text))", kind, name)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("fork", "imports"), [("true", 1), ("always", 1), ("false", 4)])
 def test_every_process_saves_its_data_once_and_deletes_only_its_own_files(site, fork, imports):
     site.write(COLLECTOR)
@@ -102,6 +105,7 @@ def test_every_process_saves_its_data_once_and_deletes_only_its_own_files(site, 
     assert "Traceback" not in worker.err
 
 
+@pytest.mark.soak
 def test_a_hook_that_hangs_prevents_neither_the_flush_nor_recycling(site):
     site.write("""
         import atexit

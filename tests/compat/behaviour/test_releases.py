@@ -6,7 +6,7 @@ import rota
 from tests.compat.releases import as_on
 
 
-@as_on("0.2.0", "0.3.0")
+@as_on("0.2.0", "0.3.0", "0.4.0")
 def test_the_producer_the_worker_and_the_schema_are_those_of_the_release(site, release, environ_of):
     site.write("""
         @app.task(timeout_s=60)

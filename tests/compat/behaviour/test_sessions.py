@@ -57,6 +57,7 @@ def test_a_preview_may_come_first_and_a_file_is_found_in_either_unicode_form(out
     assert outcomes(source, "preview", "names") == [("done", ["ftyp", "ftyp"]), ("done", [True, True])]
 
 
+@pytest.mark.soak
 @as_on("0.3.0")
 def test_a_short_film_is_refused_and_two_unicode_forms_can_be_two_files(outcomes):
     source = r"""
@@ -88,6 +89,7 @@ def test_a_short_film_is_refused_and_two_unicode_forms_can_be_two_files(outcomes
     ]
 
 
+@pytest.mark.soak
 @as_on("0.2.0", "0.3.0")
 def test_side_files_durations_of_their_own_and_playlists_of_single_files_are_delivered(outcomes):
     source = r"""
@@ -163,6 +165,7 @@ def test_a_later_try_withdraws_a_short_film_and_does_not_skip_its_verdict(site):
     assert site.run("print(asyncio.run(app.objects.read('film.mp4')))", **environ) == "b'the last good film'"
 
 
+@pytest.mark.soak
 @as_on()
 def test_a_restart_is_judged_by_what_its_own_steps_publish(site):
     source = r"""

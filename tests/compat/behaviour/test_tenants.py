@@ -1,5 +1,7 @@
 """The tenants of jobs that jobs enqueue. Release 0.2.0 inherits none, and release 0.3.0 does."""
 
+import pytest
+
 from tests.compat.releases import as_on
 
 DIGEST = """
@@ -21,6 +23,7 @@ def digests(site, key):
     return [(tenant, sorted(payload["lines"])) for tenant, payload in rows]
 
 
+@pytest.mark.ci
 @as_on("0.2.0")
 def test_a_shared_digest_has_no_tenant(site):
     assert digests(site, "'shared'") == [(None, ["a", "a", "b"])]
@@ -31,6 +34,7 @@ def test_a_digest_for_each_tenant_inherits_it(site):
     assert digests(site, "tenant") == [("a", ["a", "a"]), ("b", ["b"])]
 
 
+@pytest.mark.soak
 @as_on("0.2.0")
 def test_a_job_pauses_its_tenant_and_enqueues_the_job_that_resumes_it(site):
     site.write("""
@@ -82,6 +86,7 @@ def test_a_job_pauses_its_tenant_and_enqueues_the_job_that_resumes_it(site):
     assert site.sql("SELECT name FROM rota.pauses") == []
 
 
+@pytest.mark.ci
 @as_on("0.2.0")
 def test_jobs_at_their_tenants_limit_wait_for_jobs_that_they_enqueue(site):
     site.write("""

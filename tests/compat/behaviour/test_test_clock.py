@@ -1,5 +1,7 @@
 """The tests that users wrote with the clock of `rota.testing` keep passing."""
 
+import pytest
+
 from tests.compat.releases import as_on
 
 PROGRAM = """
@@ -16,6 +18,7 @@ PROGRAM = """
 """
 
 
+@pytest.mark.ci
 @as_on("0.2.0")
 def test_a_due_time_may_count_from_the_clock_or_from_its_fixed_start(site):
     site.write(PROGRAM)

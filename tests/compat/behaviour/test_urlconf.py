@@ -23,6 +23,7 @@ def start_worker(site, urls):
     site.worker(DJANGO_SETTINGS_MODULE="settings")
 
 
+@pytest.mark.matrix
 @as_on("0.2.0")
 @pytest.mark.parametrize(
     "urls",
@@ -35,6 +36,7 @@ def test_a_urlconf_that_fails_in_a_worker_is_skipped(site, urls):
     assert site.outcomes() == [("done", 42)]
 
 
+@pytest.mark.soak
 @as_on("0.3.0")
 def test_a_task_that_only_the_urlconf_imports_runs(site):
     site.sql("SELECT rota.enqueue('viewed')")

@@ -1,5 +1,7 @@
 """Workflows, values, decorators and errors behave as in the releases that accepted them."""
 
+import pytest
+
 from tests.compat.releases import as_on
 
 
@@ -86,6 +88,7 @@ def test_bytes_that_are_read_as_text_fail_the_job(site):
     assert "type=bytes" in results(site)["count"]
 
 
+@pytest.mark.soak
 def test_a_timeout_fires_in_another_worker(site):
     site.write("""
         @app.job
@@ -106,6 +109,7 @@ def test_a_timeout_fires_in_another_worker(site):
     assert results(site) == {"approve": "late"}
 
 
+@pytest.mark.ci
 @as_on("0.2.0")
 def test_arguments(site):
     site.write("""
@@ -163,6 +167,7 @@ def test_a_database_error_has_the_class_of_each_release(site, release):
     assert printed == {"0.2.0": "ERROR False", "0.3.0": "False True"}.get(release, "ERROR True")
 
 
+@pytest.mark.ci
 @as_on("0.3.0")
 def test_plain_steps_and_the_timeout_of_their_job(site):
     site.write("""

@@ -83,6 +83,7 @@ def start_sentry(**_):
 """
 
 
+@pytest.mark.soak
 def test_sentry_gets_a_failure_once_and_no_retry_or_expected_error(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, SENTRY) as shop, shop.worker() as worker:
         for end in ("fail", "expected", "ignore", "ok"):
@@ -109,6 +110,7 @@ def start_tracing(**_):
 """
 
 
+@pytest.mark.soak
 def test_opentelemetry_links_a_run_to_its_sender(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, TRACING) as shop, shop.worker() as worker:
         shop.python("start_tracing(); echo.delay(1).get()")
@@ -118,6 +120,7 @@ def test_opentelemetry_links_a_run_to_its_sender(tmp_path, migrated_dsn):
         assert parent == sender
 
 
+@pytest.mark.soak
 async def test_the_console_neither_shows_nor_accepts_a_pickle(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, accept_content=["json", "pickle"]) as shop, shop.worker():
         result = shop.s("show", Fraction(1, 3)).apply_async(serializer="pickle")
@@ -142,6 +145,7 @@ async def test_the_console_neither_shows_nor_accepts_a_pickle(tmp_path, migrated
             assert outcome(shop.app.AsyncResult(copy.json()["id"])) == "((Fraction(1, 3),), {})"
 
 
+@pytest.mark.soak
 async def test_the_console_finds_a_dead_letter_by_its_celery_id(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn) as shop, shop.worker():
         job = shop.ended(result := shop.s("early", "flaky", "fail", value={"order": 7}).delay())

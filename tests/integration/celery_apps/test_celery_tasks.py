@@ -81,6 +81,7 @@ def test_retries_are_tries_of_one_job(shop, task, actions, expected, state, trie
     assert shop.events(result).count("on_success") == (state == "done")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("action", "first"), [("retry limited", "cancelled"), ("retry caught", "done")])
 def test_a_retry_that_cannot_be_a_try_is_a_new_job(shop, action, first):
     result = shop.s("early", action, "ok").delay()
@@ -141,6 +142,7 @@ def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(shop, t
     assert shop.events(result) == ["run"] * runs + [f"errback {expected}"]
 
 
+@pytest.mark.soak
 def test_a_crash_after_a_manual_retry_is_reported(shop):
     result = shop.s("early", "fail", "crash").apply_async(link_error=shop.s("errback"))
     shop.ended(result)
@@ -229,6 +231,7 @@ def test_routes_the_length_of_a_queue_and_purging(shop):
     assert outcome(result) == "TaskRevokedError"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("task_id", [None, "order-7"])
 def test_an_operator_finds_and_corrects_a_dead_letter_by_its_celery_id(shop, task_id):
     first = shop.s("early", "fail").set(**{"task_id": task_id} if task_id else {})
@@ -277,6 +280,7 @@ def test_a_chord_counts_a_repeated_part_once(shop):
     assert outcome(result) == ["a", "b"]
 
 
+@pytest.mark.soak
 @with_each_backend
 def test_a_large_chord_needs_no_stored_results(shop):
     header = (shop.s("echo", number).set(ignore_result=True, compression="gzip") for number in range(100))
@@ -284,6 +288,7 @@ def test_a_large_chord_needs_no_stored_results(shop):
     assert (outcome(result), len(shop.jobs(result))) == (list(range(100)), 1)
 
 
+@pytest.mark.matrix
 @with_each_backend
 def test_random_workflows_end_with_the_right_value_or_fail(shop):
     random, workflows = Random(50), []

@@ -34,6 +34,7 @@ def native(value: int):
 TICKS = {"tick": {"task": "echo", "schedule": 1.0, "args": ["tick"]}}
 
 
+@pytest.mark.ci
 def test_signals_and_a_warm_shutdown(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, RECEIVERS) as shop, shop.worker() as worker:
         result = shop.s("early", "wait").delay()
@@ -46,6 +47,7 @@ def test_signals_and_a_warm_shutdown(tmp_path, migrated_dsn):
         assert shop.app.control.ping() == []
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("flags", [(), ("--pool", "thread"), ("--max-jobs-per-worker", "1")], ids=" ".join)
 @pytest.mark.parametrize("fork", ["always", "false"])
 def test_rotas_tasks_run_beside_celerys(tmp_path, migrated_dsn, fork, flags):
@@ -56,6 +58,7 @@ def test_rotas_tasks_run_beside_celerys(tmp_path, migrated_dsn, fork, flags):
         assert (job.tries, job.last_error.partition(":")[0]) == (1, "ValueError")
 
 
+@pytest.mark.soak
 def test_an_idle_child_keeps_what_it_has_loaded(tmp_path, migrated_dsn):
     code = RECEIVERS + "from rota.worker.io.children import process_pool\nprocess_pool.IDLE_S = -60"
     with Shop(tmp_path, migrated_dsn, code) as shop, shop.worker():
@@ -63,6 +66,7 @@ def test_an_idle_child_keeps_what_it_has_loaded(tmp_path, migrated_dsn):
         assert shop.events("signal").count("worker_process_init") == 1
 
 
+@pytest.mark.soak
 def test_a_killed_worker_loses_no_task(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn) as shop:
         with shop.worker("-c", "2") as worker:
@@ -79,6 +83,8 @@ def test_a_killed_worker_loses_no_task(tmp_path, migrated_dsn):
         assert [shop.events(result).count("run") for result in results] == [1, 2, 1, 1, 1, 1, 1]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("conf", "order"),
     [({}, "0369"), ({"broker_url": "amqp://127.0.0.1:1"}, "9630"), ({"broker_url": None}, "3906"),
@@ -93,6 +99,7 @@ def test_priorities_keep_the_order_of_the_old_broker(tmp_path, migrated_dsn, con
         assert "".join(shop.events("echo")) == order
 
 
+@pytest.mark.soak
 def test_a_pool_of_one_runs_different_tasks_in_the_order_of_their_calls(tmp_path, any_migrated_dsn):
     names = Random(1).choices(["echo", "show", "early", "late"], weights=[6, 1, 1, 2], k=60)
     with Shop(tmp_path, any_migrated_dsn) as shop:
@@ -105,6 +112,7 @@ def test_a_pool_of_one_runs_different_tasks_in_the_order_of_their_calls(tmp_path
     assert starts == sorted(starts)
 
 
+@pytest.mark.soak
 def test_the_backlog_of_one_queue_does_not_hold_up_another(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn) as shop:
         bulk = [shop.s("show").apply_async(queue="bulk") for _ in range(50)]
@@ -160,6 +168,7 @@ def test_settings_apply_or_are_named(tmp_path, migrated_dsn):
     assert "s3cret" not in worker.err
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("conf", "message"),
     [
@@ -178,6 +187,7 @@ def test_a_worker_refuses_settings_that_would_lose_tasks(tmp_path, migrated_dsn,
     assert done.status == 2 and message in " ".join(done.err.split()), done.err
 
 
+@pytest.mark.soak
 def test_celerys_own_worker_is_refused(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn) as shop:
         done = shop.run(*CELERY, "worker", "--pool=solo")
@@ -189,6 +199,7 @@ def test_a_missing_internal_name_is_reported():
         versions.check({"celery.app.trace": "trace_task gone"})
 
 
+@pytest.mark.ci
 def test_a_chain_continues_after_an_outage(tmp_path, migrated_dsn, dsn, psql):
     with Shop(tmp_path, migrated_dsn) as shop, shop.worker() as worker:
         result, name = (
@@ -219,6 +230,7 @@ def lose_the_first_reply(job):
 """
 
 
+@pytest.mark.ci
 def test_a_send_that_loses_its_reply_adds_one_job(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, LOST_REPLY, broker_transport_options={"app": "shop:jobs"}) as shop, shop.worker():
         shop.python("(echo.s(1) | show.s())().get()")
@@ -232,6 +244,7 @@ def await_ticks(shop, count):
     until(lambda: len(shop.events("echo")) >= wanted, "more runs")
 
 
+@pytest.mark.ci
 def test_a_schedule_runs_once_across_workers_and_celery_beat(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, beat_schedule=TICKS) as shop, shop.worker() as first:
         await_ticks(shop, 1)
@@ -278,6 +291,7 @@ def add_entries(sender, **_):
 """
 
 
+@pytest.mark.ci
 def test_crontabs_follow_celerys_rules_and_a_missed_run_is_sent_once(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, CRONTABS, timezone="America/Lima", enable_utc=False) as shop:
         for expected in ([], ["'both days'", "'tokyo'"]):
@@ -289,6 +303,7 @@ def test_crontabs_follow_celerys_rules_and_a_missed_run_is_sent_once(tmp_path, m
             shop.sql("UPDATE rota.celery_schedules SET last_run_at = now() - interval '5 hours' RETURNING name")
 
 
+@pytest.mark.ci
 def test_a_custom_scheduler_is_left_to_celery_beat(tmp_path, migrated_dsn):
     code = "\nfrom celery.beat import Scheduler\nclass Own(Scheduler): ...\n"
     with Shop(tmp_path, migrated_dsn, code, beat_schedule=TICKS, beat_scheduler="shop:Own") as shop:

@@ -32,6 +32,7 @@ def test_version_help_and_no_command(rota: Rota) -> None:
     refused(unknown, "No such command 'work'", status=2)
 
 
+@pytest.mark.soak
 def test_a_character_that_the_terminal_cannot_show_is_escaped(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, "SELECT rota.enqueue('größe', '{\"name\": \"größe\"}')")
     listed = rota("jobs", "list", environ={"PYTHONIOENCODING": "ascii"})
@@ -69,6 +70,7 @@ def test_the_sql_script_creates_the_whole_schema(folder: Path, dsn: str, default
     assert (listed.status, listed.out) == (0, "No jobs yet.\n")
 
 
+@pytest.mark.soak
 def test_options_may_precede_the_subcommand(folder: Path, dsn: str) -> None:
     rota = Rota(folder, "postgresql://127.0.0.1:1/elsewhere")
     done = rota("migrate", "--dsn", dsn, "--schema", "mine", "up")
@@ -108,6 +110,7 @@ def test_an_unusable_dsn_is_reported_without_its_password(rota: Rota) -> None:
         assert SECRET not in done.err
 
 
+@pytest.mark.soak
 def test_without_a_database_each_command_says_how_to_name_one(rota: Rota) -> None:
     for command in (("jobs", "list"), ("migrate",), ("migrate", "status"), ("worker", "shop:app")):
         done = run([*ROTA, *command], folder=rota.folder)
@@ -165,6 +168,7 @@ def test_text_that_cannot_be_stored_is_rejected(rota: Rota) -> None:
         refused(rota("jobs", "list", *options), f"{options[0]} cannot be stored", "lone surrogate", status=1)
 
 
+@pytest.mark.soak
 def test_every_command_rejects_invalid_settings(rota: Rota) -> None:
     (rota.folder / "rota.toml").write_text("poll = 3")
     (rota.folder / "empty.toml").touch()
@@ -195,6 +199,7 @@ def test_every_command_rejects_invalid_settings(rota: Rota) -> None:
     refused(rota("jobs", "list"), f"Unknown setting poll in {rota.folder / 'rota.toml'}.", status=2)
 
 
+@pytest.mark.soak
 def test_a_full_disk_is_reported_in_one_line(rota: Rota) -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
@@ -204,6 +209,7 @@ def test_a_full_disk_is_reported_in_one_line(rota: Rota) -> None:
     assert (done.returncode, done.stderr) == (1, "rota: [Errno 28] No space left on device.\n")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("args", [("jobs", "list"), ("jobs", "list", "--json"), ("migrate", "--sql")])
 def test_a_closed_pipe_is_not_an_error(rota: Rota, psql: Psql, args: tuple[str, ...]) -> None:
     psql(rota.dsn, "SELECT count(rota.enqueue('page', '{}')) FROM generate_series(1, 3000)")

@@ -3,6 +3,7 @@
 import json
 
 import psycopg
+import pytest
 
 from rota.ids import Holder
 from rota.queue.failures import Failure, fingerprint
@@ -46,6 +47,7 @@ def test_a_bad_or_unknown_fingerprint_is_explained(rota):
         assert done.status != 0 and message in done.err
 
 
+@pytest.mark.soak
 def test_failed_jobs_of_the_first_release_are_grouped_by_the_upgrade(tmp_path, dsn):
     with psycopg.connect(dsn) as conn:
         conn.execute((RELEASE / "database.sql").read_bytes())

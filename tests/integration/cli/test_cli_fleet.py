@@ -131,6 +131,7 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
         refused(rota(*wrong), "Give exactly one of a kind, --queue Q, --tenant T and --all.", status=2)
 
 
+@pytest.mark.soak
 def test_a_worker_runs_only_the_kinds_of_its_role(rota: Rota, psql: Psql) -> None:
     refused(rota("worker", "shop:app", "--role", "bulids"), "'bulids'. Its roles: all, builds, default.", status=2)
     jobs = {kind: psql(rota.dsn, f"SELECT id FROM rota.enqueue('{kind}')") for kind in ("mail", "build")}
@@ -142,6 +143,7 @@ def test_a_worker_runs_only_the_kinds_of_its_role(rota: Rota, psql: Psql) -> Non
             until(lambda: state_of(rota, psql, jobs["mail"]) == "done", "the mail")
 
 
+@pytest.mark.soak
 def test_a_worker_that_hangs_at_its_start_is_replaced(rota: Rota, psql: Psql) -> None:
     (rota.folder / "hang").touch()
     job = psql(rota.dsn, "SELECT id FROM rota.enqueue('mail')")

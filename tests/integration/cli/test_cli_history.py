@@ -43,6 +43,7 @@ async def job_with_history(store: Store) -> JobId:
     return job_id
 
 
+@pytest.mark.ci
 def test_a_job_is_shown_with_its_tries(rota: Rota) -> None:
     job_id = at(rota.dsn, job_with_history)
     shown = rota("jobs", "show", str(job_id)).out
@@ -82,6 +83,7 @@ def test_a_job_is_shown_with_its_log(rota: Rota) -> None:
     assert whole["logs"][0]["fields"] == {"file": "a.mp4", "size": 7}
 
 
+@pytest.mark.ci
 def test_a_job_that_succeeded_at_once_has_no_history(rota: Rota) -> None:
     async def simple(store: Store) -> JobId:
         job_id = (await store.enqueue(NewJob("mail"))).id
@@ -146,6 +148,7 @@ def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     assert (nothing.status, nothing.out) == (0, "No matching failed jobs.\n")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("answer", "status", "left"), [("y\n", 0, 0), ("n\n", 1, 2)])
 def test_a_bulk_retry_asks_for_confirmation(rota: Rota, answer: str, status: int, left: int) -> None:
     async def two(store: Store) -> None:

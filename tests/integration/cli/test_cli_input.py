@@ -4,6 +4,8 @@ import json
 import re
 from datetime import datetime
 
+import pytest
+
 from tests.integration.cli.test_cli_jobs import add_sample_jobs, on_terminal, shown_ids
 from tests.integration.programs import ROTA, until
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
@@ -24,6 +26,7 @@ def test_pausing_an_unknown_kind_warns_and_pauses(rota: Rota, psql: Psql):
     assert "Did you mean send_email?" in rota("pause", "shop.tasks.SEND_EMAIL").err
 
 
+@pytest.mark.soak
 def test_kinds_of_workers_and_of_jobs_in_any_state_get_no_warning(rota: Rota):
     at(rota.dsn, add_sample_jobs)
     with rota.start("worker", "shop:app", "--alone") as worker:
@@ -45,6 +48,7 @@ def test_other_commands_suggest_the_kind_too(rota: Rota, psql: Psql):
     assert resumed.status == 1 and "Did you mean send_email?" in resumed.out
 
 
+@pytest.mark.soak
 def test_a_misspelled_pass_gets_a_suggestion(rota: Rota):
     (rota.folder / "nightly.py").write_text("import rota\napp = rota.App()\n@app.every(hours=1)\ndef clean_up(): ...")
     with rota.start("worker", "nightly:app", "--alone"):
@@ -53,6 +57,7 @@ def test_a_misspelled_pass_gets_a_suggestion(rota: Rota):
             refused(done, "There is no pass 'cleanup'. Did you mean clean_up?", status=1)
 
 
+@pytest.mark.soak
 def test_states_are_accepted_by_their_usual_names(rota: Rota):
     ids = at(rota.dsn, add_sample_jobs)
     expected = {
@@ -69,6 +74,7 @@ def test_states_are_accepted_by_their_usual_names(rota: Rota):
     refused(rota("jobs", "list", "--state", ""), "'' is not one of", status=2)
 
 
+@pytest.mark.soak
 def test_a_listed_id_identifies_its_job_among_jobs_of_the_same_microsecond(rota: Rota, psql: Psql):
     kind = "a_kind_with_a_name_that_fills_a_narrow_terminal"
     psql(rota.dsn, f"SELECT rota.enqueue('{kind}') FROM generate_series(1, 4)")
@@ -94,6 +100,7 @@ def test_an_id_may_be_quoted_as_jq_prints_it(rota: Rota, psql: Psql):
     assert rota.json("jobs", "show", f'"{job_id}"\r')[0]["id"] == job_id
 
 
+@pytest.mark.ci
 def test_options_for_a_time_take_units(rota: Rota):
     assert rota.json("runner", "code", "--org", "acme", "--minutes", "90s")["valid_s"] == 90
     assert rota.json("runner", "code", "--org", "acme", "--minutes", "2")["valid_s"] == 120

@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+import pytest
+
 from rota.ids import Holder, JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, open_key
@@ -76,6 +78,7 @@ def shown_ids(answer: Any) -> list[JobId]:
     return [JobId(UUID(job["id"])) for job in answer["jobs"]]
 
 
+@pytest.mark.soak
 def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
     ids = at(rota.dsn, add_sample_jobs)
     newest_first = [ids.waiting, ids.cancelled, ids.failed, ids.done, ids.leased, ids.queued]
@@ -204,6 +207,7 @@ def test_a_full_page_prints_the_option_for_the_next(rota: Rota, psql: Psql) -> N
     assert len(rest) == 6 and not rest[-1].startswith("More")
 
 
+@pytest.mark.soak
 def test_ids_are_not_wrapped_on_a_narrow_terminal(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, "SELECT count(rota.enqueue('page')) FROM generate_series(1, 2)")
     listed = on_terminal([*ROTA, "jobs", "list", "--limit", "1"], rota, columns=30).splitlines()
@@ -272,6 +276,7 @@ def test_an_ambiguous_unknown_or_invalid_id_is_rejected(rota: Rota, psql: Psql) 
 # --- jobs retry and cancel ---
 
 
+@pytest.mark.soak
 def test_retry_requeues_eligible_jobs_and_exits_with_1_for_others(rota: Rota) -> None:
     ids = at(rota.dsn, add_sample_jobs)
     for name, status, words in (

@@ -22,6 +22,7 @@ def write(rota, files):
         (rota.folder / name).write_text(text)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("name", "files"),
     [
@@ -52,6 +53,7 @@ def test_a_program_named_by_file_or_module_runs_jobs_in_child_processes(rota: Ro
     assert ended == "done|42|"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("line", "reason"),
     [

@@ -58,6 +58,7 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     refused(rota("dev", "shop:other"), "shop:other is not a rota.App.", status=2)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("options", [["--alone"], []])
 def test_a_child_process_adds_jobs_to_the_database_of_its_worker(rota: Rota, psql: Psql, options: list[str]) -> None:
     (rota.folder / "apart.py").write_text(
@@ -78,6 +79,7 @@ def job_of(rota: Rota, job_id: Any) -> Any:
     return at(rota.dsn, lambda store: store.show(JobId(UUID(str(job_id)))))[0]
 
 
+@pytest.mark.soak
 def test_a_worker_runs_jobs_and_exits_cleanly_on_a_signal(rota: Rota, psql: Psql) -> None:
     first = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"first\"}')")
     with rota.start("worker", "shop:app") as worker:
@@ -93,6 +95,7 @@ def test_a_worker_runs_jobs_and_exits_cleanly_on_a_signal(rota: Rota, psql: Psql
         assert worker.out == ""
 
 
+@pytest.mark.soak
 def test_several_worker_processes_share_the_jobs_and_stop_together(rota: Rota, psql: Psql) -> None:
     with rota.start("worker", "shop:app", "--processes", "3", environ={"ROTA_LIMIT": "1"}) as worker:
         worker.says("worker started", count=3)
@@ -114,6 +117,7 @@ def test_a_job_that_outlasts_the_grace_period_is_given_back(rota: Rota, psql: Ps
     assert (job_of(rota, job_id).state, job_of(rota, job_id).tries) == (State.QUEUED, 0)
 
 
+@pytest.mark.soak
 def test_the_dsn_option_overrides_the_programs_dsn(rota: Rota, psql: Psql) -> None:
     (rota.folder / "shop.py").write_text(SHOP.replace("rota.App()", "rota.App(dsn='postgresql://127.0.0.1:1/own')"))
     job_id = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"x\"}')")
@@ -123,6 +127,7 @@ def test_the_dsn_option_overrides_the_programs_dsn(rota: Rota, psql: Psql) -> No
         assert worker.status() == 0
 
 
+@pytest.mark.soak
 def test_a_worker_waits_for_an_unavailable_database(folder: Path) -> None:
     rota = Rota(folder, f"postgresql://app:{SECRET}@127.0.0.1:1/shop")
     with rota.start("worker", "shop:app") as worker:
@@ -148,6 +153,7 @@ def dev(folder: Path, *args: str, name: str = "dev") -> Any:
     return running([*ROTA, "dev", *args], folder=folder, name=name)
 
 
+@pytest.mark.soak
 def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql) -> None:
     (folder / "shop.py").write_text(SHOP.replace("rota.App()", "rota.App(dsn='postgresql://127.0.0.1:1/own')"))
     with dev(folder, "shop:app") as program:
@@ -181,6 +187,7 @@ def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql
     nothing_runs(folder)
 
 
+@pytest.mark.soak
 def test_dev_leaves_no_process_behind_even_when_killed(folder: Path, psql: Psql) -> None:
     with dev(folder, "shop:app", "--processes", "2") as program:
         program.says("worker started", count=2)
@@ -189,6 +196,7 @@ def test_dev_leaves_no_process_behind_even_when_killed(folder: Path, psql: Psql)
         nothing_runs(folder)
 
 
+@pytest.mark.soak
 def test_dev_with_a_dsn_starts_no_embedded_database(rota: Rota) -> None:
     with running([*ROTA, "dev", "shop:app", "--dsn", rota.dsn], folder=rota.folder) as program:
         program.says("worker started")
@@ -198,6 +206,7 @@ def test_dev_with_a_dsn_starts_no_embedded_database(rota: Rota) -> None:
     assert not (rota.folder / ".rota").exists()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("streams", ["<&- >&- 2>&-", "2>/dev/full"], ids=["closed", "full"])
 async def test_a_worker_runs_with_closed_or_full_standard_streams(
     migrated_dsn: str, tmp_path: Path, streams: str

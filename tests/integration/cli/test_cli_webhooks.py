@@ -59,6 +59,7 @@ def test_a_target_is_added_changed_and_removed(cli, receiver):
     refused(cli("webhooks", "show", target), "no webhook target", status=1)
 
 
+@pytest.mark.ci
 def test_events_are_signed_with_the_given_secret_and_then_with_the_rotated_one(cli, receiver):
     (cli.folder / "secret.txt").write_text(f"{SECRET}\r\n", encoding="utf-16")
     (cli.folder / "event.json").write_text('{\r\n "city": "Köln", "total": 1.10, "note": null}', encoding="utf-8-sig")
@@ -77,6 +78,7 @@ def test_events_are_signed_with_the_given_secret_and_then_with_the_rotated_one(c
         Webhook(SECRET).verify(*receiver.requests[1])
 
 
+@pytest.mark.ci
 def test_the_exit_status_of_a_test_event_is_its_result(cli, receiver):
     target = cli.json("webhooks", "add", receiver.url)["id"]
     waiting = cli("webhooks", "test", target, "--wait", "0.1")
@@ -88,6 +90,7 @@ def test_the_exit_status_of_a_test_event_is_its_result(cli, receiver):
     assert failed.status == 1 and "404" in failed.out
 
 
+@pytest.mark.ci
 def test_failed_and_held_deliveries_are_listed_and_replayed(cli, receiver):
     receiver.status, receiver.answer = 500, ESCAPE
     target = cli.json("webhooks", "add", receiver.url)["id"]
@@ -126,6 +129,7 @@ def test_headers_and_a_rate_are_set_and_deliveries_are_found_by_event(cli, recei
     assert (changed["header_names"], changed["rate_per_second"]) == ([], None)
 
 
+@pytest.mark.ci
 def test_a_long_replay_reports_its_progress(cli, receiver, psql):
     target = cli.json("webhooks", "add", receiver.url)["id"]
     psql(cli.dsn, "SELECT count(rota.emit_event('a', '{}')) FROM generate_series(1, 1001)")

@@ -4,6 +4,8 @@ import json
 import shutil
 import signal
 
+import pytest
+
 from tests.integration.cli.test_dev_reload import result_of
 from tests.integration.rota_calls import folder, rota
 from tests.workspace_image import environ_for
@@ -52,6 +54,7 @@ def enqueue(rota, psql, kind):
     return psql(rota.dsn, f"SELECT id FROM rota.enqueue('{kind}', tenant => 'acme')")
 
 
+@pytest.mark.soak
 def test_output_reaches_the_handler_and_the_log_while_the_command_runs(rota, psql):
     (rota.folder / "shop.py").write_text(PROGRAM)
     with rota.start("dev", "shop:app", "--compute", "--no-console", environ=environ_for("bubblewrap")) as dev:

@@ -74,6 +74,7 @@ async def test_row_level_security_is_detected(any_migrated_dsn: str) -> None:
         await database.stop()
 
 
+@pytest.mark.ci
 def test_the_command_prints_a_line_for_each_check(tmp_path: Path, migrated_dsn: str) -> None:
     done = doctor(tmp_path, migrated_dsn)
     assert done.err == ""
@@ -88,6 +89,7 @@ def test_the_command_prints_a_line_for_each_check(tmp_path: Path, migrated_dsn: 
     ]  # fmt: skip
 
 
+@pytest.mark.ci
 def test_a_finding_prints_advice_and_exits_with_1(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     psql(migrated_dsn, "DELETE FROM rota.migrations WHERE number = (SELECT max(number) FROM rota.migrations)")
     done = doctor(tmp_path, migrated_dsn)

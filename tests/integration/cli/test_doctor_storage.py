@@ -56,6 +56,7 @@ def test_a_reader_learns_that_it_cannot_check_every_sequence(granted):  # noqa: 
     assert sequences.words.startswith("1 of ") and sequences.level is indexes.level is Level.OK
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("jobs", "key_parts"), [(100_000, 0), (8_000, 25)], ids=["plain", "long keys"])
 def test_bloat_is_reported_after_a_spike_but_not_during_it(any_migrated_dsn, psql, jobs, key_parts):
     dsn, size = any_migrated_dsn, "SELECT pg_indexes_size('rota.open_jobs')"

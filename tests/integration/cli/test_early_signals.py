@@ -35,6 +35,7 @@ def assert_stops_cleanly(command, moment, folder, **environ):
     assert done.status == 0 and "Traceback" not in done.err, done.out + done.err
 
 
+@pytest.mark.soak
 def test_rota_dev_stops_its_database_at_every_stage(tmp_path, fast_place):
     (tmp_path / "shop.py").write_text(SHOP)
     data = fast_place / "stopped-early"
@@ -50,6 +51,7 @@ def test_rota_dev_stops_its_database_at_every_stage(tmp_path, fast_place):
         assert not (data / "data" / "postmaster.pid").exists()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("command", "moment"),
     [("console", "console at"), ("gateway", "gateway at"), ("execserver", "exec server at")],
@@ -60,6 +62,7 @@ def test_a_server_stops_at_its_announcement(command, moment, migrated_dsn, tmp_p
     assert_stops_cleanly(f"{command} --port 0", moment, tmp_path, ROTA_DSN=migrated_dsn, **secrets)
 
 
+@pytest.mark.soak
 def test_a_runner_stops_at_its_announcement(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as gateway:
         url = f"ws://127.0.0.1:{gateway.getsockname()[1]}"

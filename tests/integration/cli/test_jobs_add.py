@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.integration.programs import ROTA, run, run_rota
 from tests.integration.rota_calls import folder, refused, rota
 
@@ -126,6 +128,7 @@ def test_the_env_file_may_stand_anywhere(rota):
     refused(rota("worker"), "Missing argument APP", "ROTA_APP", status=2)
 
 
+@pytest.mark.soak
 def test_an_env_file_keeps_its_bytes_in_an_ascii_locale(rota):
     (rota.folder / ".env").write_text("CITY=Zürich", encoding="utf-8")
     (rota.folder / "city.py").write_text("import os\nprint(os.environb[b'CITY'])\nfrom shop import app")

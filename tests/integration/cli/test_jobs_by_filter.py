@@ -36,6 +36,7 @@ def test_only_the_matching_jobs_are_cancelled_and_deleted(rota, psql, counts):
     assert counts() == ["b|queued|2"]
 
 
+@pytest.mark.soak
 def test_the_next_run_of_a_periodic_task_matches_only_by_its_kind(rota, psql):
     (rota.folder / "daily.py").write_text("import rota\napp = rota.App()\n@app.every(hours=24)\ndef report(ctx): ...")
     queued = "SELECT kind FROM rota.jobs WHERE state = 'queued'"
@@ -65,6 +66,7 @@ def test_nothing_changes_without_a_clear_selection_and_a_confirmation(rota, coun
     assert counts() == before
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("answer", ["n", "y"])
 def test_a_terminal_is_asked_and_later_jobs_are_left_alone(rota, psql, counts, answer):
     status, left = (0, []) if answer == "y" else (1, ["b|queued|3"])

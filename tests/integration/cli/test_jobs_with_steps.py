@@ -46,6 +46,7 @@ async def test_waiting_jobs_say_what_they_wait_for_and_have_no_due_time(jobs, ro
     assert "kind part is holding up other jobs" in rota("doctor", status=1)
 
 
+@pytest.mark.ci
 async def test_a_signal_is_sent_once_and_a_misspelled_name_causes_a_warning(jobs, rota):
     job_id = await jobs.awaiting_approval()
     assert "Did you mean approval?" in rota("jobs", "signal", job_id, "aproval")
@@ -77,6 +78,7 @@ async def test_a_retry_from_a_step_checks_every_job_first(jobs, rota):
     assert (await jobs.step_names(run.id), await jobs.step_names(other)) == (["charge"], [])
 
 
+@pytest.mark.ci
 async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
     first, second = await jobs.start(), await jobs.start()
     assert "use --delay" in rota("jobs", "add", "order", "{}", "--after", "10m", status=2)
@@ -104,6 +106,7 @@ async def test_show_warns_if_the_role_cannot_read_steps(jobs, rota, psql):
     assert "Grant it SELECT on rota.steps" in shown
 
 
+@pytest.mark.ci
 async def test_a_sleep_is_ended_and_a_compensation_is_shown_and_forced(jobs, rota):
     run = await jobs.start()
     await jobs.store.steps.compensation_request(run.lease)

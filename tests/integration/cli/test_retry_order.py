@@ -59,6 +59,8 @@ async def failed_with_dependents(jobs, widths, **options):
     assert await run_all(jobs, Outcome.FAILED) == 1
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(("widths", "size"), [([500], 500), ([1] * 10, 3), ([4, 1, 4, 1], 3)])
 async def test_all_dependents_run_across_chunks(jobs, retry_all, widths, size):
     await failed_with_dependents(jobs, widths)
@@ -66,6 +68,7 @@ async def test_all_dependents_run_across_chunks(jobs, retry_all, widths, size):
     assert await run_all(jobs) == 1 + sum(widths)
 
 
+@pytest.mark.ci
 async def test_dependents_of_a_job_that_is_not_retried_are_counted_once_as_cancelled(jobs, retry_all):
     await failed_with_dependents(jobs, [2, 1, 1, 3], dedupe=open_key("k"))
     assert await retry_all(3, kinds=("later",)) == {"cancelled_again": 7}
@@ -81,6 +84,7 @@ async def test_a_child_that_runs_after_its_parent_is_retried_after_it(jobs, retr
     assert await retry_all() == {"retried": 2}
 
 
+@pytest.mark.ci
 async def test_the_command_retries_by_filter(jobs, rota):
     await failed_with_dependents(jobs, [500], tenant="acme")
     assert "first: 1 failed\nDry run" in rota("jobs", "retry", "--failed", "--tenant", "acme", "--dry-run")
@@ -90,6 +94,7 @@ async def test_the_command_retries_by_filter(jobs, rota):
     assert (report["outcomes"], await run_all(jobs)) == ({"retried": 501}, 501)
 
 
+@pytest.mark.ci
 async def test_commands_that_change_jobs_refuse_an_empty_filter(jobs, rota):
     for option in ("--kind", "--tenant", "--state", "--older", "--newer", "--payload"):
         rota("jobs", "delete", option, "", "--yes", status=2)
@@ -106,6 +111,7 @@ async def test_dependents_are_retried_after_the_jobs_that_they_wait_for(jobs, ca
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == list(map(str, chain))
 
 
+@pytest.mark.ci
 async def test_a_bulk_retry_requeues_parents_after_their_children(jobs, retry_all):
     top = await jobs.start()
     await top.spawn("middle", "middle")

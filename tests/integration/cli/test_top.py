@@ -10,6 +10,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.integration.programs import ROTA, clean_environment, run, running, until
 from tests.postgres_servers import Psql
 
@@ -31,6 +33,7 @@ def test_without_a_terminal_it_is_printed_once(tmp_path: Path, migrated_dsn: str
     assert (report["due"], report["kinds"][0]["kind"], report["kinds"][0]["due"]) == (1234, "film", 1234)
 
 
+@pytest.mark.soak
 def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     (tmp_path / "shop.py").write_text("import rota\napp = rota.App()\n@app.job(limit=4)\ndef film(ctx): ...\n")
     lost = psql(migrated_dsn, "SELECT id FROM rota.enqueue('flim')")

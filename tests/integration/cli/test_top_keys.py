@@ -49,6 +49,7 @@ def test_q_quits_without_waiting_for_the_next_refresh(tmp_path, migrated_dsn):
         assert program.wait(WAIT_S) == 0
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGINT, 0), (signal.SIGTERM, 143), (signal.SIGQUIT, 131)])
 def test_a_signal_restores_the_terminal(tmp_path, migrated_dsn, number, status):
     with top(migrated_dsn, tmp_path, every="3600") as (program, terminal):

@@ -186,6 +186,7 @@ def rota(shop: Shop, folder: Path, *args: str) -> Done:
     return run_rota(["jobs", "why", *args], folder=folder, environ={"ROTA_DSN": shop.dsn})
 
 
+@pytest.mark.soak
 async def test_terminal_control_characters_are_escaped(default_shop: Shop, tmp_path: Path) -> None:
     job_id = await default_shop.add("film\x1b[2J", tenant="acme\x1b]0;title\x07\u202e", dedupe=open_key("k\x1b[31m"))
     for arguments in ([str(job_id)], ["--key", "k\x1b[31m"]):
@@ -196,6 +197,7 @@ async def test_terminal_control_characters_are_escaped(default_shop: Shop, tmp_p
         assert first.startswith("film\\x1b[2J  ") and "tenant acme\\x1b]0;title\\x07\\x202e" in first
 
 
+@pytest.mark.ci
 async def test_an_explanation_is_printed_as_text_and_as_json(default_shop: Shop, tmp_path: Path) -> None:
     shop = default_shop
     await shop.serve()
@@ -212,6 +214,7 @@ async def test_an_explanation_is_printed_as_text_and_as_json(default_shop: Shop,
     assert [blocker["code"] for blocker in output["gates"]] == ["paused"]
 
 
+@pytest.mark.ci
 async def test_the_key_option_finds_the_job_that_holds_the_key(default_shop: Shop, tmp_path: Path) -> None:
     shop = default_shop
     for number, key in enumerate((open_key("o"), queued_key("q"), forever_key("f"))):
@@ -240,6 +243,7 @@ async def test_invalid_or_unknown_arguments_are_reported_in_one_line(default_sho
         assert (done.status, done.out) == (status, "") and message in done.err, done
 
 
+@pytest.mark.soak
 async def test_a_worker_registers_the_limits_of_its_program(default_shop: Shop, tmp_path: Path) -> None:
     (tmp_path / "shop.py").write_text(
         "import rota\napp = rota.App()\n"

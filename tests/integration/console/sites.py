@@ -4,14 +4,11 @@ import asyncio
 import contextlib
 import os
 import re
-import shutil
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import httpx
-from axe_playwright_python.async_playwright import Axe
-from playwright.async_api import async_playwright, expect
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
@@ -20,22 +17,15 @@ from rota.console import Console
 from rota.console.accounts.io.sessions import Sessions
 from rota.console.accounts.io.store import Accounts
 from rota.io.net.server import HttpServer, ListenAddress
-from tests.postgres_servers import unavailable
+from tests.integration.console.browser import WAIT_MS, accessibility_report, chromium
 
 PREFIX = "/ops/rota"
 """All tests run under a prefix, so that a link which forgets it fails."""
 PASSWORD = "correct horse battery"
 MARKUP = '<img src=x onerror="window.injected=1">\'"&'
 """A text that would run a script if a page did not escape it."""
-WAIT_MS = 60_000
 CLIENT_OPTIONS = {"timeout": WAIT_MS / 1000, "trust_env": False, "verify": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}
 """A client trusts no certificate, because loading the usual ones takes longer than most tests."""
-CHROMIUM_FLAGS = (
-    "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-    "--disable-component-update", "--disable-sync", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-)  # fmt: skip
-
-expect.set_options(timeout=WAIT_MS)
 
 
 class Client(httpx.AsyncClient):
@@ -113,18 +103,6 @@ async def serving(app: rota.App, *, prefix=PREFIX, accounts_app=None, **options)
         assert site.faults == []
 
 
-@contextlib.asynccontextmanager
-async def chromium():
-    """Starts the installed Chromium, or skips the test."""
-    path = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
-    if path is None:
-        unavailable("chromium", "Chromium is not installed")
-    async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=path, args=CHROMIUM_FLAGS)
-        yield browser
-        await browser.close()
-
-
 def record_faults(page, faults: list[str]) -> None:
     """Appends whatever must never happen in a page of the console."""
     page.on("pageerror", lambda error: faults.append(f"script error: {error}"))
@@ -148,8 +126,8 @@ async def check_page(page, name: str) -> None:
     for theme, rules in (("dark", {"runOnly": ["color-contrast"]}), ("light", {})):
         await page.emulate_media(color_scheme=theme)
         await _screenshot(page, f"{name}-{theme}")
-        results = await Axe().run(page, options={"resultTypes": ["violations"], "preload": False, **rules})
-        assert results.violations_count == 0, f"{theme} theme: {results.generate_report()}"
+        report = await accessibility_report(page, rules)
+        assert not report, f"{theme} theme: {report}"
     size = page.viewport_size
     await page.set_viewport_size({"width": 375, "height": 740})
     await _screenshot(page, f"{name}-phone")

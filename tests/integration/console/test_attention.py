@@ -4,12 +4,12 @@ import html
 import re
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.console.models.kind_table import KINDS_SHOWN
 from rota.queue.retry import Fixed
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import run_jobs, working
 from tests.integration.console.sites import MARKUP, PREFIX, check_page, eventually, update_now
 
@@ -58,6 +58,7 @@ async def kinds(client, query=""):
     return re.findall(r'<tr id="kind-([^"]+)"', (await client.get(f"/?{query}")).text)
 
 
+@pytest.mark.ci
 async def test_an_outage_is_listed_with_links_and_a_tenant_sees_only_its_own(app, site):
     target = await app.webhooks.add("https://crm.example/secret", tenant="globex")
     await app.webhooks.disable(target.id)
@@ -133,6 +134,7 @@ async def test_many_kinds_can_be_searched_and_sorted(app, site):
         assert (await kinds(client, f"q=99&sort={column}"))[0] == first, column
 
 
+@pytest.mark.soak
 async def test_search_and_order_work_without_scripts_and_survive_updates(app, site):
     await add_ended(app, [f"shop.{area}.tasks.job_{n}" for area in ("mail", "crm", "pay", "web") for n in range(50)])
     await add_ended(app, [f"shop.pay.tasks.job_{n}" for n in (7, 7, 7, 8, 9, 10)], "failed")

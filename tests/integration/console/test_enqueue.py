@@ -3,10 +3,10 @@
 from uuid import uuid4
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota import testing
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import check_page
 from tests.integration.queue.admin.seeding import query
 
@@ -25,6 +25,7 @@ def app(migrated_dsn):
     return app
 
 
+@pytest.mark.ci
 async def test_a_task_with_a_required_argument_is_added_and_runs(app, site):
     client = await site.client("operator")
     assert (await client.post("/api/jobs", json={"kind": "double"})).json()["field"] == "payload"
@@ -34,6 +35,7 @@ async def test_a_task_with_a_required_argument_is_added_and_runs(app, site):
     assert await app.result(added.json()["id"]) == 42
 
 
+@pytest.mark.soak
 async def test_the_form_adds_and_copies_a_job_with_options(app, site):
     first, second = await app.enqueue("other"), await app.enqueue("other")
     page = await site.page("/jobs/new?kind=double", "operator")

@@ -2,11 +2,12 @@
 
 import re
 
-from playwright.async_api import expect
+import pytest
 
 from rota.ids import Holder
 from rota.queue.failures import Failure, fingerprint
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, eventually, text_of, update_now
 
 TRACEBACK = f"""Traceback (most recent call last):
@@ -110,6 +111,7 @@ async def test_a_retry_of_a_group_changes_only_the_users_own_jobs_with_that_caus
     assert [answers[job_id].state for job_id in jobs] == [State.QUEUED, State.FAILED, State.FAILED, State.FAILED]
 
 
+@pytest.mark.soak
 async def test_an_operator_finds_a_group_reads_its_traceback_and_retries_it(site):
     page = await site.page("/errors", "operator")
     await expect(page.get_by_text("No errors", exact=True)).to_be_visible()

@@ -4,7 +4,6 @@ from typing import Annotated
 
 import pytest
 from msgspec import Meta, Struct
-from playwright.async_api import expect
 
 from rota.console import Role, User
 from rota.console.io import main, templates
@@ -13,6 +12,7 @@ from rota.console.io.section import Section
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, PREFIX, check_page, serving, text_of, update_now
 
 TEMPLATE = """
@@ -164,6 +164,7 @@ async def test_the_host_application_can_authenticate(app, notes):
         assert "host user" in page.text and "default-src 'none'" in page.headers["content-security-policy"]
 
 
+@pytest.mark.soak
 async def test_returning_to_a_tab_that_is_still_loading_causes_no_script_error(site, notes):
     async def switch_tab_before_the_body_is_parsed(route):
         response = await route.fetch()
@@ -177,6 +178,7 @@ async def test_returning_to_a_tab_that_is_still_loading_causes_no_script_error(s
     assert site.faults == []
 
 
+@pytest.mark.soak
 async def test_forms_and_live_updates_in_a_browser(site, notes):
     page = await site.page("/notes")
     await page.get_by_label("Text").fill(MARKUP)

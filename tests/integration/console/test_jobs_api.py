@@ -159,6 +159,7 @@ async def test_the_page_says_why_a_job_waits(site):
     assert (await client.get(f"/api/jobs/{runner_job}/why")).json()["gates"][0]["code"] == "place"
 
 
+@pytest.mark.ci
 async def test_large_values_and_long_logs_stay_off_the_page(site):
     app, client = site.app, await site.client()
     job_id = await one(app, "done", payload={"text": "x" * 12_000_000}, result=json.dumps("y" * 100_000))
@@ -173,6 +174,7 @@ async def test_large_values_and_long_logs_stay_off_the_page(site):
     assert "was not copied" in (await client.get("/jobs/new", params={"copy": str(job_id)})).text
 
 
+@pytest.mark.ci
 async def test_unusual_stored_values_are_shown(site):
     app, client = site.app, await site.client()
     sql = "SELECT id FROM rota.enqueue('odd', $1::jsonb)"
@@ -208,6 +210,7 @@ async def test_markup_stays_text_on_every_page(site):
 # Rights
 
 
+@pytest.mark.ci
 async def test_contents_need_the_payload_right_and_for_a_tenant_its_own_job(site):
     app, acme = site.app, await site.client(tenant="acme")
     for tenant, client in ((None, acme), ("acme", await site.client(payloads=False))):
@@ -276,6 +279,7 @@ async def test_a_tenant_learns_nothing_about_other_tenants(site):
     assert await states(app) == {"queued": 7}
 
 
+@pytest.mark.ci
 async def test_a_viewer_changes_nothing_and_is_offered_nothing(site):
     job_id, client = await one(site.app, "scheduled"), await site.client("viewer")
     for method, path in [
@@ -323,6 +327,7 @@ async def test_a_bulk_action_keeps_to_its_preview_and_needs_no_worker(site):
     assert (await other.get("/api/bulk-actions")).json()["bulk_actions"] == []
 
 
+@pytest.mark.ci
 async def test_a_misspelled_or_blank_filter_does_not_widen_a_bulk_action(site):
     client = await site.client()
     for field in {"kinds", *NewBulkAction.__struct_fields__} - {"action"}:

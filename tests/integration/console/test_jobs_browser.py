@@ -4,10 +4,10 @@ import asyncio
 import re
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.queue.admin.io import bulk_runner
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, eventually, update_now
 from tests.integration.queue.admin.seeding import add, one, query, state_of, states
 from tests.integration.worker.test_worker import working
@@ -67,6 +67,7 @@ async def test_finding_jobs_and_acting_on_selected_ones_by_keyboard(site):
     await expect(page.locator("h1")).to_have_text("build_index")
 
 
+@pytest.mark.soak
 async def test_a_live_update_keeps_typed_text_and_the_focus_on_a_button(site):
     page = await site.page("/jobs", "operator")
     await page.get_by_label("Job ID").fill("0192f0c1")
@@ -78,6 +79,7 @@ async def test_a_live_update_keeps_typed_text_and_the_focus_on_a_button(site):
     assert await page.evaluate("document.activeElement.textContent") == "Go"
 
 
+@pytest.mark.soak
 async def test_a_job_from_the_form_through_its_tries_to_its_deletion(site):
     app, proceed, runs = site.app, asyncio.Event(), []
 

@@ -3,11 +3,12 @@
 import asyncio
 import re
 
-from playwright.async_api import expect
+import pytest
 
 import rota
 from rota.queue.job import Finish, Outcome
 from rota.queue.monitor.io import keys
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page
 from tests.integration.console.test_start_conditions import blocked
 from tests.integration.programs import run_rota
@@ -77,6 +78,7 @@ async def test_the_commands_list_keys_and_change_a_limit_as_why_advises(site, tm
     assert "No queued or running job" in await command(app, tmp_path, "keys", "limit", "a", "--rate", "5/s")
 
 
+@pytest.mark.soak
 async def test_no_retry_is_advised_that_would_be_refused(site, tmp_path):
     app, options = site.app, {"order_key": "account", "dedupe": rota.open_key("post")}
     store, failed = await app.store(), await app.enqueue("post", **options)
@@ -93,6 +95,7 @@ async def test_no_retry_is_advised_that_would_be_refused(site, tmp_path):
     assert f"retried first: rota jobs why {failed.id}" in await command(app, tmp_path, "jobs", "why", str(dependent.id))
 
 
+@pytest.mark.ci
 async def test_an_operator_changes_a_limit_and_skips_a_job_in_the_browser(site):
     failed, _ = await blocked(site.app)
     await backlog(site.app, 5)
@@ -113,6 +116,7 @@ async def test_an_operator_changes_a_limit_and_skips_a_job_in_the_browser(site):
     await expect(page.locator("#summary")).to_contain_text("The account is closed")
 
 
+@pytest.mark.soak
 async def test_waiting_for_a_key_is_not_suspended(site, tmp_path):
     running, parked = await backlog(site.app, 2)
     after = await site.app.enqueue("mail", after=[parked])

@@ -5,13 +5,13 @@ import json
 import threading
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import examine_fleet
 from rota.queue.monitor.io.health import read_fleet
 from rota.queue.servers import Server
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually, text_of
 from tests.integration.programs import run_rota
@@ -59,6 +59,7 @@ async def applied(worker, kind, **limits):
     await eventually(check)
 
 
+@pytest.mark.ci
 async def test_a_new_limit_counts_the_running_jobs_and_a_reset_lifts_it(site, gate):
     app, operator = site.app, await site.client("operator")
     async with working(app) as worker:
@@ -85,6 +86,7 @@ async def test_a_new_limit_counts_the_running_jobs_and_a_reset_lifts_it(site, ga
     ]
 
 
+@pytest.mark.ci
 async def test_a_worker_that_starts_later_applies_the_limits_before_its_first_claim(site):
     app, operator = site.app, await site.client("operator")
     await operator.put("/api/limits", json={"kind": "narrow", "fleet_limit": 3})
@@ -99,6 +101,7 @@ async def test_a_worker_that_starts_later_applies_the_limits_before_its_first_cl
         await applied(worker, "narrow", fleet=1)
 
 
+@pytest.mark.soak
 async def test_a_rate_stops_the_prefetching_of_short_jobs(site):
     app, operator = site.app, await site.client("operator")
     await query(app, "SELECT count(rota.enqueue('quick')) FROM generate_series(1, 500)")
@@ -155,6 +158,7 @@ async def test_invalid_limits_and_the_users_of_a_tenant_are_refused(site):
     assert (await operator.get("/api/limits")).json() == {"limits": []}
 
 
+@pytest.mark.ci
 async def test_the_page_sets_and_resets_limits_and_names_an_old_worker(site):
     database = await site.app.database()
     old = Server(

@@ -48,6 +48,7 @@ async def site(migrated_dsn):
         yield running
 
 
+@pytest.mark.timeout(900)
 async def test_the_api_conforms_to_its_openapi_document(site, tmp_path):
     things, spare = (await fill(site)).values()
     database = await site.app.database()

@@ -6,10 +6,10 @@ import json
 import re
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import run_jobs, working
 from tests.integration.console.sites import MARKUP, PREFIX, check_page, eventually, serving, text_of, update_now
 from tests.integration.programs import run_rota
@@ -52,6 +52,7 @@ def nonzero(jobs):
     return {state: count for state, count in jobs.items() if count and state != "oldest_waiting_s"}
 
 
+@pytest.mark.ci
 async def test_the_deployment_sees_all_jobs_workers_and_findings(site, busy):
     client = await site.client("viewer", payloads=False)
     overview = (await client.get("/api/overview")).json()
@@ -91,6 +92,7 @@ async def test_a_tenant_sees_nothing_of_other_tenants(site, busy):
     assert [(await client.get(path)).status_code for path in ("/api/workers", "/api/doctor")] == [403, 403]
 
 
+@pytest.mark.soak
 async def test_the_settings_in_which_workers_differ_are_named(app, site, migrated_dsn):
     other = rota.App(settings=Settings(dsn=migrated_dsn, poll_s=0.2, exec_token="hunter2"))
 
@@ -106,6 +108,7 @@ async def test_the_settings_in_which_workers_differ_are_named(app, site, migrate
     assert re.search(r"settings: exec_token is secret #\w{4} on \S+ and the default on \S+; poll_s is 0.1 on", page)
 
 
+@pytest.mark.soak
 async def test_the_admin_endpoint_returns_what_the_command_prints(site, busy, migrated_dsn, tmp_path):
     for tenant, options in ((None, []), ("acme", ["--tenant", "acme"])):
         body = (await (await site.client(tenant=tenant)).get("/api/admin/jobs")).json()
@@ -118,6 +121,7 @@ async def test_the_admin_endpoint_returns_what_the_command_prints(site, busy, mi
     assert (await (await site.anonymous()).get("/api/admin/jobs")).status_code == 401
 
 
+@pytest.mark.soak
 async def test_every_number_links_to_that_many_jobs(site, busy):
     client = await site.client()
     page = (await client.get("/")).text
@@ -144,6 +148,7 @@ async def test_the_page_works_when_the_health_checks_cannot_run(migrated_dsn, tm
     assert response.status_code == 200 and "the checks could not run" in response.text
 
 
+@pytest.mark.soak
 async def test_the_page_follows_the_queue_and_pauses_it(app, site):
     page = await site.page("/", "operator")
     await expect(page.get_by_text("No jobs yet")).to_be_visible()

@@ -5,9 +5,9 @@ import json
 from typing import Literal
 
 import pytest
-from playwright.async_api import expect
 
 import rota
+from tests.integration.console.browser import expect
 from tests.integration.console.routes import GET_PATHS
 from tests.integration.console.running_worker import run_jobs, working
 from tests.integration.console.sites import check_page
@@ -115,6 +115,7 @@ async def test_a_hidden_value_does_not_reach_another_kind_or_an_error_message(si
     assert response.status_code == 400 and "$.pin" in response.text and SECRET not in response.text
 
 
+@pytest.mark.soak
 async def test_the_forms_keep_hidden_values_and_every_digit(site):
     app, stored = site.app, f'{{"n": {NUMBERS}, "to": "ann", "pin": "{SECRET}"}}'
     job_id = await failed_with(app, stored, dedupe=rota.open_key("order:7"))
@@ -137,6 +138,7 @@ async def test_the_forms_keep_hidden_values_and_every_digit(site):
     assert await query(app, "SELECT FROM rota.steps") == []
 
 
+@pytest.mark.ci
 def test_the_commands_keep_every_digit(migrated_dsn, tmp_path):
     def run(*arguments, status=0):
         done = run_rota([*arguments, "--json"], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})

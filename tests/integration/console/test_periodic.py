@@ -1,10 +1,10 @@
 """The Periodic pages and their operations, with a real worker."""
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import run_jobs, working
 from tests.integration.console.sites import MARKUP, check_page, eventually, text_of, update_now
 

@@ -4,13 +4,13 @@ import asyncio
 import json
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.queue.monitor.io import search, statistics
 from rota.queue.monitor.io.metrics import DATABASE_METRICS, QueueSnapshot
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually
 from tests.integration.programs import run_rota
@@ -85,6 +85,7 @@ async def test_figures_and_lists_by_queue(app, site, monkeypatch, is_long):
     assert await depths(app) == {"globex": 1, "video": 3}
 
 
+@pytest.mark.soak
 async def test_the_first_worker_of_a_paused_role_runs_only_other_queues(app, site, command):
     await app.pause(queue="video")
     held, free = await app.enqueue("transcode"), await app.enqueue("transcode", queue="urgent")
@@ -144,6 +145,7 @@ async def test_moving_with_the_command_and_the_api(app, site, command):
     assert await sql(app, "SELECT id FROM rota.bulk_actions") == []
 
 
+@pytest.mark.soak
 async def test_pausing_and_moving_in_the_browser(app, site):
     await fill(app)
     await app.pause("mail")

@@ -5,12 +5,12 @@ import shlex
 from dataclasses import replace
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.console.io.sections import runners as section
 from rota.runners.gateway.io.devices import Devices
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, eventually, serving, text_of, update_now
 from tests.integration.programs import ROTA, run_rota, running
 from tests.integration.runners.gateways import TOKEN, Engine, connected, gateway, pair
@@ -54,6 +54,7 @@ async def all_have_connected(replica):
     return all(device.seen_at for device in await replica.driver.devices.devices())
 
 
+@pytest.mark.ci
 async def test_the_deployment_sees_devices_the_pool_and_sessions(site, fleet):
     client = await site.client("viewer")
     runners = (await client.get("/api/runners")).json()
@@ -147,6 +148,7 @@ async def test_invalid_input_names_the_field(site):
         assert (response.status_code, response.json()["field"]) == (400, field)
 
 
+@pytest.mark.ci
 async def test_a_real_runner_is_paired_renamed_disabled_and_revoked(site, tmp_path):
     page = await site.page("/runners")
     await expect(page.get_by_text("No device is paired")).to_be_visible()

@@ -1,9 +1,9 @@
 """Stored schedules in the console and its API."""
 
 import pytest
-from playwright.async_api import expect
 
 import rota
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page
 
 FIELDS = {"name": "daily", "kind": "digest", "cron": "@daily"}
@@ -48,6 +48,7 @@ async def test_an_edit_keeps_the_values_that_the_user_cannot_see(app, site):
     assert (stored.payload, stored.metadata, stored.priority) == ({"user_id": 8, "token": "t0p"}, {"by": "ann"}, 3)
 
 
+@pytest.mark.ci
 async def test_the_pages_add_pause_and_edit_a_schedule(app, site):
     await app.schedules.set(MARKUP, "sync", cron="0 8 * * mon-fri", tz="Europe/Berlin", tenant="acme")
     page = await site.page("/periodic/schedules/new", "operator")

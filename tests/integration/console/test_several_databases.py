@@ -6,7 +6,6 @@ import re
 from uuid import uuid4
 
 import pytest
-from playwright.async_api import expect
 
 from rota.console import User
 from rota.console.accounts.io import known_logins
@@ -15,6 +14,7 @@ from rota.console.accounts.io.tokens import Tokens
 from rota.console.hosting.io.development import development_console
 from rota.io.clock import lease_clock
 from tests.faults.proxy import proxy
+from tests.integration.console.browser import expect
 from tests.integration.console.history import OTHER, OWN, PRIVATE, fill, shop
 from tests.integration.console.hosting.servers import client as plain_client
 from tests.integration.console.hosting.servers import console_process
@@ -96,6 +96,7 @@ async def token_client(site, account):
     return client
 
 
+@pytest.mark.soak
 async def test_what_needs_attention_is_listed_for_each_database(site):
     await add(site, "us", tenant="acme")
     await site.app.on("eu").pause(everything=True, paused_by="ann")
@@ -155,6 +156,7 @@ async def test_a_job_that_two_databases_have_is_not_guessed(site, dsns, psql):
     assert refused.status_code == 409 and "/db/eu or /db/us" in refused.json()["error"]
 
 
+@pytest.mark.ci
 async def test_every_page_works_and_a_tenant_sees_nothing_of_another(site):
     owned = await fill(site, database="us")
     admin = await site.client(tenant=OWN)
@@ -181,6 +183,7 @@ async def test_a_tenant_with_a_declared_database_sees_and_uses_only_that(dsns):
         assert (await (await site.client(tenant="unknown")).get("/")).status_code == 200
 
 
+@pytest.mark.ci
 async def test_no_totals_are_shown_while_all_of_a_users_databases_are_down(site, down):
     site.app.tenant_database({OWN: "us"}.__getitem__)
     own = await site.client(tenant=OWN)
@@ -208,6 +211,7 @@ async def test_the_openapi_document_has_the_routes_of_all_and_of_one(site):
     assert (await client.get("/db/us/api/openapi.json")).json()["servers"] == [{"url": f"{PREFIX}/db/us"}]
 
 
+@pytest.mark.ci
 async def test_a_database_that_is_down_is_marked_and_recovers(site, down):
     near, far, client = await add(site, "eu"), await add(site, "us"), await site.client()
     with down("us"):
@@ -223,6 +227,7 @@ async def test_a_database_that_is_down_is_marked_and_recovers(site, down):
     await succeeds(client, "GET", f"/api/jobs/{far}")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ["eu", "us"])
 async def test_a_database_that_hangs_is_left_out(dsns, name):
     with proxy(dsns[name]) as link:
@@ -266,6 +271,7 @@ async def test_without_the_accounts_database_valid_logins_read_and_revoked_ones_
     await succeeds(scripts, "POST", f"/api/jobs/{job}/cancel")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("grace_s", [0, 0.5])
 async def test_that_access_ends_after_the_grace_period(dsns, down, grace_s):
     async with console_of(dsns, console_accounts_grace_s=grace_s) as site:
@@ -280,6 +286,7 @@ async def test_that_access_ends_after_the_grace_period(dsns, down, grace_s):
             await eventually(is_refused)
 
 
+@pytest.mark.ci
 async def test_that_access_ends_when_a_session_or_a_token_expires(site, dsns, down, psql, monkeypatch):
     session, token = await site.client(), await token_client(site, "ada")
     psql(dsns["eu"], "UPDATE rota.console_tokens SET expires_at = now() + '10 minutes'")
@@ -300,6 +307,7 @@ async def test_the_hosts_users_act_and_are_audited_while_the_first_database_is_d
         assert (entry["actor"], entry["details"]["database"]) == ("ada", "us")
 
 
+@pytest.mark.ci
 def test_the_commands_share_the_accounts_database_and_one_database_is_enough_to_be_ready(dsns, down, tmp_path, psql):
     environ = {f"ROTA_DSN_{name.upper()}": dsn for name, dsn in dsns.items()}
     environ |= {"ROTA_CONSOLE_ACCOUNTS_DATABASE": "us", "ROTA_CONSOLE_DATABASE_TIMEOUT_S": "60"}
@@ -325,6 +333,7 @@ async def test_the_development_console_needs_no_database_for_accounts(dsns):
         assert page.status_code == 200 and 'id="database-us"' in page.text
 
 
+@pytest.mark.soak
 async def test_the_pages_in_a_browser(site, down):
     await fill(site, database="us")
     job = await add(site, "eu", delay_s=600)

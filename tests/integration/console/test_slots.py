@@ -4,12 +4,12 @@ import asyncio
 import socket
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.console.io.sections import slots as section
 from rota.settings import Settings
 from rota.slots.runtimes import RunTimes
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import MARKUP, check_page, eventually, serving, text_of, update_now
 from tests.integration.slots.real_exec_server import real_exec_server, running
@@ -89,6 +89,7 @@ async def test_without_exec_servers_the_page_says_how_to_add_one(site):
     assert "ROTA_EXEC_ADDRESSES" in text_of(await (await site.client()).get("/slots"))
 
 
+@pytest.mark.soak
 async def test_the_page_follows_the_calls(queue):
     site, jobs = queue
     page = await site.page("/slots", "viewer")

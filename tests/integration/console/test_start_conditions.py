@@ -2,11 +2,12 @@
 
 import asyncio
 
-from playwright.async_api import expect
+import pytest
 
 import rota
 from rota.queue.job import Finish, Outcome
 from rota.queue.monitor.io.conditions import check_conditions
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import MARKUP, eventually
 from tests.integration.programs import run_rota
@@ -52,6 +53,7 @@ async def test_a_blocked_key_and_a_queue_without_a_worker_are_explained(site, tm
         assert [one.kind for one in await (await app.store()).orphan_kinds()] == ["post"]
 
 
+@pytest.mark.soak
 async def test_the_pages_show_the_conditions_and_a_copy_keeps_them(site):
     _, behind = await blocked(site.app)
     page = await site.page("/", "operator")

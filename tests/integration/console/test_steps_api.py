@@ -77,6 +77,7 @@ async def test_a_long_timeline_shows_its_waiting_step_and_has_pages(site):
     assert await shown("/steps", start=9000) == ([], {"First": 1, "← Earlier": 151})
 
 
+@pytest.mark.soak
 async def test_pages_and_lists_say_what_a_job_waits_for(site):
     app, client = site.app, await site.client()
     job = await suspended(app)
@@ -138,6 +139,7 @@ async def test_an_invalid_signal_names_its_field(site):
     assert await query(site.app, "SELECT FROM rota.steps") == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("body", "calls"), [({}, [1, 1, 2]), ({"from_step": " cut "}, [1, 2, 2]), ({"restart": True}, [2, 2, 2])]
 )
@@ -158,6 +160,7 @@ async def test_a_retry_continues_or_runs_steps_again(site, studio, body, calls):
     assert (await client.post(url, json=body)).status_code == 409
 
 
+@pytest.mark.soak
 async def test_results_and_signals_need_the_right_to_see_payloads(site):
     job = await suspended(site.app, "film", {"parts": 2})
     await site.app.signal(job, "stray", f"{PRIVATE}-value")

@@ -1,9 +1,9 @@
 """The timeline, the graph and their forms in a browser."""
 
 import pytest
-from playwright.async_api import expect
 
 import rota
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import WAIT_S, working
 from tests.integration.console.sites import MARKUP, check_page
 from tests.integration.console.test_jobs_browser import button, confirm
@@ -20,6 +20,7 @@ def app(studio):
     return studio.app
 
 
+@pytest.mark.soak
 async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(site, studio):
     app = site.app
     studio.broken.update({"part-3", "publish"})
@@ -66,6 +67,7 @@ async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(sit
     await check_page(page, "job-related")
 
 
+@pytest.mark.soak
 async def test_the_page_of_a_job_shows_the_end_of_its_stream(site):
     app = site.app
 
@@ -106,6 +108,7 @@ async def test_cancelling_a_saga_ending_its_sleep_and_forcing_its_end(site, stud
             await app.result(job, timeout_s=WAIT_S)
 
 
+@pytest.mark.soak
 async def test_sending_messages(site):
     app = site.app
 

@@ -24,6 +24,7 @@ def test_the_limit_is_exact_for_what_postgresql_returns(dsn):
                 encode([value], bytes_max=size - 1, stored_max=size - 1)
 
 
+@pytest.mark.ci
 def test_sql_refuses_a_payload_whose_text_is_too_large(migrated_dsn):
     with psycopg.connect(migrated_dsn) as conn, pytest.raises(psycopg.DataError, match="payload over 32 MiB"):
         conn.execute("SELECT rota.enqueue('work', %s::jsonb)", [f"[{','.join(['1e131071'] * 260)}]"])
@@ -35,6 +36,7 @@ def test_a_signal_is_stored_as_text_with_its_negative_exponents():
         encode_signal("go", [1e308] * 5000)
 
 
+@pytest.mark.soak
 async def test_the_api_refuses_numbers_that_cannot_be_stored(site, app):
     client, job = await site.client(), await app.enqueue("work")
     jobs, events = ("/api/jobs", '"kind":"work","payload"'), ("/api/webhooks/events", '"type":"a","data"')
@@ -56,6 +58,7 @@ async def test_the_api_refuses_numbers_that_cannot_be_stored(site, app):
         assert response.is_client_error and reason in response.text, (path, number[:20], response.text)
 
 
+@pytest.mark.ci
 async def test_the_api_reads_no_number_beyond_the_limit(site, app):
     client, job = await site.client(), await app.enqueue("work")
     for path, fields, count, status in [

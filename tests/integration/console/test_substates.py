@@ -4,7 +4,6 @@ import asyncio
 import json
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.ids import Holder
@@ -13,6 +12,7 @@ from rota.queue.job import ClaimRequest, Finish, Outcome
 from rota.queue.monitor.io import search, statistics
 from rota.queue.monitor.io.metrics import DATABASE_METRICS, QueueSnapshot
 from rota.queue.monitor.io.queries import MonitorQueries
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import MARKUP, eventually
 from tests.integration.programs import ROTA, run
@@ -69,6 +69,7 @@ async def retrying(app, *, kind="mail", count=1, error="Boom", **options):
     return ids
 
 
+@pytest.mark.soak
 async def test_counts_filters_lists_and_charts_agree_on_each_way_to_wait(site, monkeypatch, tmp_path):
     app, client = site.app, await site.client("viewer")
     delayed = await app.enqueue("work", "delayed", delay_s=HOUR_S)
@@ -121,6 +122,7 @@ async def test_a_job_is_retrying_whoever_released_it_until_it_is_due_or_replaced
     assert [job["id"] for job in (await get(client, "/api/jobs", state="retrying"))["jobs"]] == [str(old)]
 
 
+@pytest.mark.soak
 async def test_bulk_actions_select_by_substate_and_worker(site, monkeypatch, tmp_path):
     app, client = site.app, await site.client("operator")
     await retrying(app, count=2)
@@ -150,6 +152,7 @@ async def test_bulk_actions_select_by_substate_and_worker(site, monkeypatch, tmp
     await eventually(finished)
 
 
+@pytest.mark.soak
 async def test_a_phone_shows_errors_and_a_delete_warns_of_queued_jobs(site):
     app, error = site.app, f"ConnectionError: the mail server refused the connection {MARKUP}"
     await retrying(app, count=2, error=error)

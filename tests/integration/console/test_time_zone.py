@@ -3,10 +3,10 @@
 from datetime import UTC, datetime
 
 import pytest
-from playwright.async_api import expect
 
 from rota.console import viewer_time
 from rota.console.charts import Timeline
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import check_page, text_of
 
 ENQUEUED = datetime(2026, 7, 1, 12, tzinfo=UTC)
@@ -19,6 +19,7 @@ async def job_id(site):
     return job.id
 
 
+@pytest.mark.soak
 async def test_the_first_page_of_a_browser_is_in_its_zone(site, job_id):
     page = await site.page("/jobs", timezone_id="Asia/Kolkata")
     await expect(page.locator("html")).not_to_have_attribute("data-zone", "UTC")

@@ -5,9 +5,9 @@ import re
 from uuid import uuid4
 
 import pytest
-from playwright.async_api import expect
 from standardwebhooks import Webhook, WebhookVerificationError
 
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, text_of, update_now
 from tests.integration.webhooks.receivers import make_app, sql
 from tests.integration.webhooks.threaded_receiver import deliver, receiving
@@ -55,6 +55,7 @@ def routes(target, delivery):
     ]
 
 
+@pytest.mark.soak
 async def test_each_operation_and_page_needs_its_role(site, app):
     roles = ["viewer", "operator", "admin"]
     every = routes(*await target_with_delivery(app))
@@ -86,6 +87,7 @@ async def test_a_tenants_admin_reaches_only_that_tenants_targets(site, app):
         assert "foreign-marker" not in (await admin.get(path)).text
 
 
+@pytest.mark.ci
 async def test_bodies_and_responses_need_the_payload_right(site, app, receiver):
     receiver.status, receiver.answer = 500, "response-marker"
     target, delivery = await target_with_delivery(app, receiver.url)
@@ -161,6 +163,7 @@ async def test_pages_show_whatever_sql_can_store(site, app, migrated_dsn, psql):
     assert page.status_code == 200 and "http://[malformed/…" in page.text
 
 
+@pytest.mark.soak
 async def test_lists_are_paged(site, app, receiver):
     target = await app.webhooks.add(receiver.url, event_types="order.*")
     await app.webhooks.add(receiver.url, event_types="other", description="second")
@@ -176,6 +179,7 @@ async def test_lists_are_paged(site, app, receiver):
         assert 'rel="next"' not in following.text
 
 
+@pytest.mark.ci
 async def test_headers_and_a_rate_are_set_and_no_value_is_shown(site, app, receiver, migrated_dsn, psql):
     admin, receiver.status, receiver.answer = await site.client(), 401, "Unknown key header-marker"
     added = await ok(admin.post(TARGETS, json={"url": receiver.url, "headers": {"X-Key": "header-marker"}}))
@@ -230,6 +234,7 @@ async def follow(page, name):
     await page.locator("main").get_by_role("link", name=name).first.click()
 
 
+@pytest.mark.ci
 async def test_an_admin_manages_a_target_in_the_browser(site, app, receiver):
     page = await site.page("/webhooks")
     main = page.locator("main")
@@ -299,6 +304,7 @@ async def test_an_admin_manages_a_target_in_the_browser(site, app, receiver):
     await expect(main).to_contain_text("No webhook targets yet")
 
 
+@pytest.mark.soak
 async def test_the_deliveries_of_a_target_that_was_turned_off_are_replayed_in_the_browser(site, app, receiver):
     receiver.status, receiver.answer = 503, MARKUP
     target = await app.webhooks.add(receiver.url, tenant=MARKUP, description="Billing", owners=[MARKUP])

@@ -3,10 +3,10 @@
 import threading
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually, text_of
 

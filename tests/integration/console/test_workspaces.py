@@ -2,8 +2,7 @@
 
 import asyncio
 
-from playwright.async_api import expect
-
+from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import MARKUP, check_page, eventually
 from tests.integration.console.test_runners import all_have_connected, app, replica  # noqa: F401 - fixtures

@@ -60,12 +60,14 @@ def _schema(monkeypatch):
 DRIVERS = [("psycopg", "generic"), ("psycopg2", "generic"), ("asyncpg", "async"), ("psycopg", "async")]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("driver", "template"), DRIVERS)
 def test_an_empty_database_gets_the_whole_schema(tmp_path, site, expected, driver, template):
     command.upgrade(Project(tmp_path, site, driver, template).config, "head")
     assert site.dump() == expected
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("driver", "template"), DRIVERS)
 def test_a_revision_stops_at_its_number_and_the_next_upgrades_online(
     tmp_path, site, expected, caplog, *, driver, template
@@ -87,6 +89,7 @@ async def test_a_program_can_upgrade_inside_its_event_loop(tmp_path, site, expec
     assert site.dump() == expected
 
 
+@pytest.mark.ci
 def test_an_upgrade_stays_in_a_transaction_that_is_not_alembics(tmp_path, site, expected):
     site.install(14)
     project = Project(tmp_path, site)
@@ -95,12 +98,14 @@ def test_an_upgrade_stays_in_a_transaction_that_is_not_alembics(tmp_path, site, 
     assert site.dump() == expected
 
 
+@pytest.mark.soak
 def test_revisions_leave_a_newer_schema_alone(tmp_path, site, expected):
     asyncio.run(migrate.up(site.target))
     command.upgrade(Project(tmp_path, site).config, "head")
     assert site.dump() == expected
 
 
+@pytest.mark.ci
 def test_the_offline_script_upgrades(tmp_path, site, expected):
     site.install(14)
     project = Project(tmp_path, site, "psycopg2")
@@ -118,6 +123,7 @@ def test_an_unknown_migration_is_refused_and_nothing_is_kept(tmp_path, site, num
     assert site.sql(f"SELECT count(*) FROM pg_namespace WHERE nspname = '{SCHEMA}'") == "0"
 
 
+@pytest.mark.ci
 def test_autogenerate_leaves_the_schema_alone(tmp_path, site):
     project = Project(tmp_path, site)
     command.upgrade(project.config, "head")

@@ -37,6 +37,7 @@ def running_worker(dsn: str, psql, log: Path, *options: str, **database: object)
         assert worker.wait(30) == 0, log.read_text()
 
 
+@pytest.mark.soak
 def test_migrate_creates_rotas_schema_and_no_migration_is_missing(dsn: str, psql) -> None:
     run(dsn, "manage.py", "migrate", "-v", "0")
     applied = psql(dsn, "SELECT number FROM rota.migrations ORDER BY number").split()
@@ -45,12 +46,14 @@ def test_migrate_creates_rotas_schema_and_no_migration_is_missing(dsn: str, psql
     run(dsn, "manage.py", "migrate", "-v", "0")
 
 
+@pytest.mark.ci
 def test_migrate_skips_what_rota_migrate_has_applied(migrated_dsn: str, psql) -> None:
     before = psql(migrated_dsn, "SELECT number, applied_at FROM rota.migrations ORDER BY number")
     run(migrated_dsn, "manage.py", "migrate", "-v", "0")
     assert psql(migrated_dsn, "SELECT number, applied_at FROM rota.migrations ORDER BY number") == before
 
 
+@pytest.mark.ci
 def test_sqlmigrate_prints_a_migrations_sql(dsn: str) -> None:
     assert 'CREATE TABLE "rota".open_jobs' in run(dsn, "manage.py", "sqlmigrate", "rota", "0001")
 
@@ -75,6 +78,7 @@ def test_a_view_enqueues_jobs_that_the_worker_runs_and_the_admin_shows(shop: str
     assert seen["after cancel"] == "cancelled"
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("checks", "failed"), [(True, "0"), (False, "3")], ids=["health checks", "none"])
 def test_a_connection_that_the_server_closed_is_replaced(shop: str, psql, tmp_path: Path, checks, failed) -> None:
     """Without health checks the first job on each connection fails, and no later one."""
@@ -120,6 +124,7 @@ async def test_a_service_names_the_database(dsn: str, tmp_path: Path, monkeypatc
         await conn.close()
 
 
+@pytest.mark.ci
 async def test_the_worker_assumes_the_role_that_django_does(dsn: str) -> None:
     database = json.loads(environment(dsn)["SHOP_DATABASE"]) | {"OPTIONS": {"assume_role": "pg_monitor"}}
     printed = run(dsn, "-c", "from shop.jobs import app; print(app.target.dsn)", SHOP_DATABASE=json.dumps(database))
@@ -130,6 +135,7 @@ async def test_the_worker_assumes_the_role_that_django_does(dsn: str) -> None:
         await conn.close()
 
 
+@pytest.mark.soak
 def test_jobs_in_a_database_and_a_schema_of_their_own(dsn: str, psql, tmp_path: Path) -> None:
     apart = partial(run, dsn, SHOP_APART=str(tmp_path / "shop.db"))
     apart("manage.py", "migrate", "-v", "0")
@@ -140,6 +146,7 @@ def test_jobs_in_a_database_and_a_schema_of_their_own(dsn: str, psql, tmp_path: 
     assert ">elsewhere<" in seen["list"] and "1 jobs are cancelled" in seen["after action"]
 
 
+@pytest.mark.ci
 def test_the_schema_comes_from_the_django_settings_even_with_rota_dsn(dsn: str, tmp_path: Path) -> None:
     print_schema = partial(
         run, dsn, "-c", "from shop.jobs import app; print(app.target.schema)", SHOP_APART=str(tmp_path / "shop.db")
@@ -149,6 +156,7 @@ def test_the_schema_comes_from_the_django_settings_even_with_rota_dsn(dsn: str, 
         print_schema(ROTA_SCHEMA="other")
 
 
+@pytest.mark.soak
 def test_the_admin_retries_dependents_and_counts_those_that_stay_queued(shop: str, psql) -> None:
     psql(
         shop,
@@ -162,6 +170,7 @@ def test_the_admin_retries_dependents_and_counts_those_that_stay_queued(shop: st
     assert psql(shop, "SELECT count(*) FROM rota.open_jobs") == "501"
 
 
+@pytest.mark.soak
 def test_the_admin_escapes_job_data(shop: str, psql) -> None:
     """Names, payloads, errors and results are untrusted input."""
     evil = "<img src=x onerror=alert(1)>'\"</script>{{7*7}}{% debug %}"
@@ -181,6 +190,7 @@ def test_the_admin_escapes_job_data(shop: str, psql) -> None:
         assert "&lt;img src=x onerror=alert(1)&gt;" in seen[name], name
 
 
+@pytest.mark.soak
 def test_the_admin_shows_a_job_even_if_python_cannot_parse_its_payload(shop: str, psql) -> None:
     psql(
         shop,

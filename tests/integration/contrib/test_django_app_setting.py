@@ -21,6 +21,7 @@ def project(folder, *, name, jobs):
     (folder / "settings.py").write_text(SETTINGS.format(name=name, host=str(folder)))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["shop/jobs.py:app", "shop.jobs"])
 def test_the_setting_may_name_a_file_or_omit_the_attribute(tmp_path, name):
     project(tmp_path, name=name, jobs="import rota\napp = rota.App()")
@@ -29,6 +30,7 @@ def test_the_setting_may_name_a_file_or_omit_the_attribute(tmp_path, name):
     assert (done.out, done.err) == ("True\n", "")
 
 
+@pytest.mark.soak
 def test_an_import_error_of_the_jobs_module_shows_its_file_and_line(tmp_path):
     project(tmp_path, name="shop.jobs:app", jobs="\n1 / 0")
     argv = [sys.executable, "-m", "django", "rota_worker", "--processes", "2"]

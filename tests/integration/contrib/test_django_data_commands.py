@@ -37,6 +37,7 @@ def manage(dsn: str, *args: str | Path, **variables: str) -> str:
     return run(dsn, "manage.py", *map(str, args), **variables)
 
 
+@pytest.mark.soak
 def test_a_dump_restores_jobs_and_their_keys_after_a_flush(shop: str, psql, tmp_path: Path) -> None:
     run(shop, "-c", ADD_JOBS)
     psql(shop, "UPDATE rota.open_jobs SET queue = 'mail', expires_at = '2100-06-01'")
@@ -51,6 +52,7 @@ def test_a_dump_restores_jobs_and_their_keys_after_a_flush(shop: str, psql, tmp_
     assert psql(shop, JOBS) == jobs, "the restored jobs hold their keys"
 
 
+@pytest.mark.soak
 def test_loading_a_dump_does_not_bring_back_a_job_that_has_ended_since(shop: str, psql, tmp_path: Path) -> None:
     run(shop, "-c", ADD_JOBS)
     manage(shop, "dumpdata", "--all", "--format", "xml", "-o", tmp_path / "all.xml")
@@ -74,6 +76,7 @@ def test_a_dump_of_release_0_1_0_loads_without_open_runner_sessions(shop: str, p
     assert found.splitlines() == ["done 7", "leased t"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("routers", ["[]", '["shop.routers.Everywhere"]'], ids=["no router", "router"])
 def test_only_the_database_that_holds_the_jobs_dumps_and_flushes_them(dsn: str, psql, tmp_path: Path, routers) -> None:
     apart = partial(manage, dsn, SHOP_APART=str(tmp_path / "shop.db"), SHOP_ROUTERS=routers)
@@ -96,6 +99,7 @@ def test_flush_covers_every_table_of_rota_but_its_migrations(migrated_dsn: str, 
     assert deletes == {f'DELETE FROM "rota"."{name}";' for name in names.split()}
 
 
+@pytest.mark.soak
 def test_flush_leaves_other_tables_in_rotas_schema(dsn: str, psql) -> None:
     manage(dsn, "migrate", SHOP_SCHEMA="public")
     psql(dsn, "CREATE TABLE notes AS SELECT 'kept' AS note; SELECT enqueue('count', '{}')")
@@ -103,6 +107,7 @@ def test_flush_leaves_other_tables_in_rotas_schema(dsn: str, psql) -> None:
     assert (psql(dsn, "SELECT note FROM notes"), psql(dsn, "SELECT count(*) FROM jobs")) == ("kept", "0")
 
 
+@pytest.mark.soak
 def test_migrate_check_and_a_declined_flush_keep_the_jobs(shop: str, psql) -> None:
     run(shop, "-c", ADD_JOBS)
     jobs = psql(shop, JOBS)
@@ -121,6 +126,7 @@ call_command("flush")
     assert psql(shop, JOBS) == jobs
 
 
+@pytest.mark.soak
 def test_a_superuser_cannot_delete_jobs_in_the_admin(shop: str, psql) -> None:
     run(shop, "-c", ADD_JOBS)
     jobs = psql(shop, JOBS)
@@ -154,6 +160,7 @@ for path in ("", f"{Job.objects.get(kind='publish').pk}/change/"):
     assert run(shop, "-c", visit).splitlines() == ["True False", "True False"]
 
 
+@pytest.mark.soak
 def test_a_dump_restores_a_blocked_order_key(shop: str, psql, tmp_path: Path) -> None:
     psql(shop, "SELECT rota.enqueue_with('count', order_key => 'k') FROM generate_series(1, 2)")
     psql(shop, "SELECT rota.admit_jobs(NULL)")

@@ -73,6 +73,7 @@ def project(tmp_path, default_server, dsn):
         yield {**environ, "DJANGO_SETTINGS_MODULE": "settings", "PYTHONWARNINGS": "default"}, dsns
 
 
+@pytest.mark.soak
 def test_a_task_stays_in_the_database_of_the_job_that_enqueues_it(project, tmp_path, psql):
     environ, dsns = project
     for alias in dsns:

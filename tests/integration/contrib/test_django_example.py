@@ -32,6 +32,7 @@ def manage(environ, tmp_path):
     return manage
 
 
+@pytest.mark.ci
 def test_a_worker_confirms_and_invoices_an_order(manage, environ, dsn, psql, tmp_path):
     def request(call):
         return json.loads(manage("shell", "-v0", "-c", f"{CLIENT}; print(client.{call}.content.decode())"))

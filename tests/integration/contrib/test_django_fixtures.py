@@ -47,6 +47,8 @@ def test_every_table_with_rows_of_a_job_is_dumped(migrated_dsn, psql):
     assert {name for name in psql(migrated_dsn, tables).split() if not name.startswith(NOT_DUMPED)} <= RELATED.keys()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("form", ["json", "xml"])
 async def test_workflows_dependents_batches_and_keys_continue(app, shop, psql, tmp_path, form):
     calls = []

@@ -46,6 +46,7 @@ def store(default_server, template):
         yield dsn
 
 
+@pytest.mark.ci
 def test_enqueueing(store, tmp_path):
     succeed([sys.executable, "-m", "unittest", "suites.without_worker"], tmp_path, environ(store))
 
@@ -60,6 +61,7 @@ def test_tasks_on_a_worker(store, tmp_path):
         assert worker.status() == 0
 
 
+@pytest.mark.soak
 def test_a_worker_without_a_program_runs_only_its_queues(store, psql, tmp_path):
     code = (
         "from store.tasks import add, send_mail; add.enqueue(1); send_mail.using(queue_name='default').enqueue(); "
@@ -72,6 +74,7 @@ def test_a_worker_without_a_program_runs_only_its_queues(store, psql, tmp_path):
     assert queued.split() == ["store.tasks.add", "store.tasks.send_mail"]
 
 
+@pytest.mark.soak
 def test_rota_dev_uses_the_projects_database_and_tasks(store, psql, tmp_path):
     psql(store, """SELECT rota.enqueue('store.tasks.add', '{"args": [1, 2]}')""")
     with running([*ROTA, "dev", "--no-console"], folder=tmp_path, environ=environ(store)) as dev:
@@ -80,6 +83,7 @@ def test_rota_dev_uses_the_projects_database_and_tasks(store, psql, tmp_path):
     assert not (tmp_path / ".rota").exists()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("command", "variable", "kind"),
     [
@@ -95,6 +99,7 @@ def test_which_database_a_command_uses(store, migrated_dsn, psql, tmp_path, comm
     assert kind in succeed([*command, "jobs", "list", "--json"], tmp_path, environ(store) | {variable: migrated_dsn})
 
 
+@pytest.mark.soak
 def test_a_command_uses_the_projects_schema(dsn, psql, tmp_path):
     succeed([*ROTA, "migrate", "up"], tmp_path, environ(dsn, ROTA_SCHEMA="work"))
     assert psql(dsn, "SELECT count(*) FROM work.jobs") == "0"
@@ -125,6 +130,8 @@ def test_an_import_error_in_a_tasks_module_stops_the_worker(store, tmp_path, mor
     assert done.err.endswith("extra.tasks cannot be imported: it needs the module 'celery_that_is_missing'.\n")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("command", "named"),
     [((*MANAGE, "rota_worker"), {"ROTA_APP": "extra.jobs:app"}), ((*ROTA, "worker", "--alone", "extra.jobs:app"), {})],
@@ -147,6 +154,7 @@ def test_a_named_app_runs_although_a_tasks_module_cannot_be_imported(store, psql
         assert psql(store, "SELECT result FROM rota.jobs") == "42", worker.err
 
 
+@pytest.mark.soak
 def test_a_worker_without_the_backend_has_the_tasks_that_only_the_urlconf_imports(store, psql, tmp_path):
     add_app(tmp_path, "from rota.contrib.django import make_app\napp = make_app()")
     (tmp_path / "extra/urls.py").write_text("from extra.tasks import app\n@app.task\ndef answer(): return 42")
@@ -157,6 +165,7 @@ def test_a_worker_without_the_backend_has_the_tasks_that_only_the_urlconf_import
         until(lambda: psql(store, "SELECT result FROM rota.jobs") == "42", "the job is done")
 
 
+@pytest.mark.ci
 def test_a_project_without_tasks_is_told_what_to_set(store, tmp_path):
     variables = environ(store, INSTALLED_APPS=["rota.contrib.django"], TASKS={}, ROTA_TASK_MODULES=[])
     done = run([*ROTA, "worker"], folder=tmp_path, environ=variables)
@@ -168,6 +177,7 @@ TWO_APPS = "from rota.contrib.django import make_app\none, two = make_app(), mak
 SQLITE = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("folder", "tasks", "settings", "expected"),
     [
@@ -194,6 +204,7 @@ def test_the_system_checks(tmp_path, folder, tasks, settings, expected):
     assert expected in done.out + done.err
 
 
+@pytest.mark.ci
 def test_a_task_that_crashes_its_worker_fails_alone(store, psql, tmp_path):
     variables = environ(store, ROTA_TASK_MODULES=["store.crashes"])
     code = (

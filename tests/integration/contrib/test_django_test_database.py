@@ -36,10 +36,12 @@ def manage_test(dsn: str, *args: str, **variables: str) -> None:
     run(dsn, "manage.py", "test", "--noinput", *args, **variables)
 
 
+@pytest.mark.soak
 def test_calls_and_workers_use_the_test_database_and_leave_nothing_for_the_next_test(real: str) -> None:
     manage_test(real, "suites.everyday", ROTA_DSN=real)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("start_method", ["fork", "spawn"])
 def test_each_parallel_process_uses_its_own_clone(real: str, start_method: str) -> None:
     manage = (
@@ -50,12 +52,14 @@ def test_each_parallel_process_uses_its_own_clone(real: str, start_method: str) 
     run(real, "-c", manage, "test", "--noinput", "--parallel", "2", *WITHOUT_WORKERS, worker, ROTA_DSN=real)
 
 
+@pytest.mark.soak
 def test_a_kept_database_is_empty_in_the_next_run(real: str, tmp_path: Path) -> None:
     (tmp_path / "rota.toml").write_text(f"dsn = {json.dumps(real)}\n")
     for _ in range(2):
         manage_test(real, "--keepdb", "suites.everyday.RolledBack", ROTA_CONFIG=str(tmp_path / "rota.toml"))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("options", [[], ["--no-migrations"]], ids=["migrations", "no migrations"])
 def test_pytest_django_uses_the_test_database(real: str, options: list[str]) -> None:
     arguments = ["-c", "/dev/null", "--rootdir", ".", "--confcutdir", ".", "-p", "no:cacheprovider", *options]
@@ -64,6 +68,7 @@ def test_pytest_django_uses_the_test_database(real: str, options: list[str]) -> 
     assert "12 passed" in run(real, "-m", "pytest", *arguments, *selected, ROTA_DSN=real, **only_django)
 
 
+@pytest.mark.soak
 def test_the_test_database_is_dropped_after_an_async_task_has_used_the_orm(real: str) -> None:
     manage_test(real, "suites.async_orm")
 
@@ -72,10 +77,12 @@ def test_a_job_that_runs_inline_leaves_the_callers_connection_open(real: str) ->
     manage_test(real, "suites.inline")
 
 
+@pytest.mark.soak
 def test_serialized_rollback_removes_jobs(real: str) -> None:
     manage_test(real, "suites.serialized")
 
 
+@pytest.mark.soak
 def test_pools_that_were_opened_at_start_move_to_the_test_database(real: str) -> None:
     manage_test(real, "suites.early", SHOP_MORE_APPS='["shop.early.EarlyConfig"]')
 
@@ -93,6 +100,7 @@ def test_the_test_database_has_rotas_tables_when_a_router_skips_their_migrations
     manage_test(real, "suites.everyday.Flushed", SHOP_ROUTERS='["shop.routers.WithoutRota"]')
 
 
+@pytest.mark.soak
 def test_outside_of_tests_only_rota_dsn_comes_before_djangos_database(shop: str, default_server) -> None:
     other = default_server.dsn_of("postgres")
     connect = (

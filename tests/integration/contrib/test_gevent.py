@@ -49,6 +49,7 @@ def gunicorn(dsn: str, site: str, options: list[str], log: Path) -> Iterator[Cal
     assert status == 0 and "Traceback" not in log.read_text() and "SIGKILL" not in log.read_text()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("framework", "options"),
     [
@@ -82,6 +83,7 @@ def test_requests_are_served_while_others_wait_for_results(shop: str, psql, tmp_
     assert psql(shop, "SELECT count(*) FROM rota.jobs") == "41"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("patch", ["patch_all()", "patch_all(thread=False)"])
 def test_a_script_resolves_a_host_name_sees_errors_and_exits(dsn: str, patch: str) -> None:
     script = f"""
@@ -105,6 +107,7 @@ except KeyError as error:
     assert run(dsn, "-c", script).strip() == "'inside' 127.0.0.1 None"
 
 
+@pytest.mark.soak
 def test_tls_works_when_gevent_patches_after_rota_was_imported(tls, dsn: str) -> None:
     """Under `gunicorn --preload`, Rota is imported before gevent patches the standard library."""
     script = f"""

@@ -211,6 +211,7 @@ TEST = """
 """
 
 
+@pytest.mark.soak
 def test_the_pytest_fixtures_provide_a_fresh_queue_per_test(tmp_path: Path) -> None:
     conftest = """
         import pytest
@@ -233,6 +234,7 @@ def test_the_pytest_fixtures_provide_a_fresh_queue_per_test(tmp_path: Path) -> N
     assert done.returncode == 0 and "2 passed" in done.stdout, done.stdout
 
 
+@pytest.mark.soak
 def test_the_tests_of_the_guide_pass(tmp_path: Path) -> None:
     programs = {block.program: block.text for block in blocks_of(ROOT / "docs/guide/testing.md") if block.program}
     (tmp_path / "shop.py").write_text(programs["shop.py"])
@@ -240,6 +242,7 @@ def test_the_tests_of_the_guide_pass(tmp_path: Path) -> None:
     assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout
 
 
+@pytest.mark.soak
 def test_a_missing_rota_app_fixture_is_reported(tmp_path: Path) -> None:
     done = run_pytest(tmp_path, conftest='pytest_plugins = ["rota.testing.fixtures"]', test=TEST)
     assert done.returncode == 1 and "Define a fixture `rota_app`" in done.stdout, done.stdout
@@ -284,6 +287,7 @@ DJANGO = """
 """
 
 
+@pytest.mark.soak
 def test_handlers_run_inside_the_transaction_of_a_django_test(tmp_path: Path) -> None:
     (tmp_path / "it.py").write_text(textwrap.dedent(DJANGO))
     done = subprocess.run(

@@ -97,6 +97,7 @@ def test_commands_ask_for_a_database_and_use_the_selected_one(rota, stored):
     assert stored() == {"eu": ["in_thread"], "us": ["a"]}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("health", [{}, {"ROTA_HEALTH_PORT": "0"}], ids=["restarting", "waiting"])
 def test_a_supervisor_serves_every_database_that_is_up(folder, dsns, down_dsn, *, psql, stored, health):
     psql(dsns["us"], "SELECT rota.enqueue('in_thread', 'null'), rota.enqueue('in_child', 'null')")
@@ -126,6 +127,7 @@ def test_a_worker_with_a_selected_database_leaves_the_others_alone(folder, dsns,
         assert psql(dsns["us"], "SELECT count(*) FROM rota.servers") == "0"
 
 
+@pytest.mark.soak
 def test_the_child_of_a_worker_inside_a_program_uses_its_database(folder, dsns, psql, stored):
     psql(dsns["us"], "SELECT rota.enqueue('in_child', 'null')")
     (folder / "main.py").write_text(EMBEDDED_WORKER)

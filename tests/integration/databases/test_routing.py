@@ -154,6 +154,7 @@ async def test_pauses_and_webhooks_follow_the_tenant(app, stored):
     assert stored() == {"eu": [], "us": ["rota.webhook"] * 2}
 
 
+@pytest.mark.soak
 async def test_workers_in_one_process_keep_their_jobs_in_their_own_databases(app, stored):
     @app.job
     async def on_loop(ctx):
@@ -169,6 +170,7 @@ async def test_workers_in_one_process_keep_their_jobs_in_their_own_databases(app
     assert stored() == {"eu": ["from_loop"], "us": ["from_thread"]}
 
 
+@pytest.mark.ci
 async def test_lifespan_hooks_use_the_database_of_their_worker(app, stored):
     @app.job
     async def noop(ctx): ...
@@ -193,6 +195,7 @@ def test_a_process_with_a_selected_database_runs_no_worker_for_another(dsns):
         make_app(dsns, database="eu").on("us").worker()
 
 
+@pytest.mark.ci
 async def test_a_follow_up_for_a_tenant_of_another_database_is_refused(app, stored):
     @app.job(max_tries=1)
     async def fan_out(ctx, tenant: str):
@@ -229,6 +232,8 @@ async def test_the_in_memory_queue_stands_in_for_all_databases(databases):
     assert [event.type for event in queue.events] == ["mail.sent"] * 2
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("tenant", ["globex", "unknown"])
 async def test_an_inherited_tenant_does_not_send_a_job_to_another_database(app, stored, tenant):
     @app.job(max_tries=1)

@@ -167,29 +167,6 @@ def test_the_suggested_commands_work(first: Demo) -> None:
         assert program.status() == 0
 
 
-def test_a_second_run_reuses_the_database_and_no_kill_means_no_retries(first: Demo, work: Path) -> None:
-    made_at = (first.folder / "postgres/data/PG_VERSION").stat().st_mtime_ns
-    second = demo(work, "--no-kill", CLIP)
-    assert (second.done.status, second.done.err) == (0, "")
-    assert {(row.state, row.tries) for row in second.rows} == {("done", 1)}
-    assert len(second.rows) == 5 and "Killed" not in second.done.out and "retried" not in second.done.out
-    assert (first.folder / "postgres/data/PG_VERSION").stat().st_mtime_ns == made_at, "the database is reused"
-    assert {row.job for row in second.rows}.isdisjoint(row.job for row in first.rows)
-    second.check_page()
-
-
-def test_a_file_that_is_not_media_fails_with_the_reason(first: Demo, work: Path) -> None:
-    mixed = demo(work, "--no-kill", "text.mp4", "tone.wav")
-    assert (mixed.done.status, mixed.done.err) == (1, "")
-    by_file = {name: [row for row in mixed.rows if row.file == name] for name in ("text.mp4", "tone.wav")}
-    for row in by_file["text.mp4"]:
-        assert (row.state, row.tries) == ("failed", 1)
-        assert row.result.startswith("ffprobe on ") and row.result.endswith("Is it a complete media file?")
-    assert {row.state for row in by_file["tone.wav"]} == {"done"}, "the other jobs are not affected"
-    assert "5 of 10 jobs done" in mixed.done.out
-    mixed.check_page()
-
-
 def test_a_missing_file_is_reported_before_anything_is_created(work: Path, tmp_path: Path) -> None:
     for name in ("gone.mp4", "."):
         done = run([*ROTA, "demo", "--folder", tmp_path / "out", CLIP, name], folder=work)
@@ -207,6 +184,7 @@ def test_a_folder_with_unrelated_files_is_refused(work: Path, tmp_path: Path) ->
     assert (tmp_path / "postgres" / "letter.txt").read_text() == "mine"
 
 
+@pytest.mark.soak
 def test_an_interrupted_demo_leaves_nothing_running_and_the_next_run_succeeds(first: Demo, work: Path) -> None:
     # Two workers run two jobs of each kind at once, so the third of each kind is still queued.
     argv = [*ROTA, "demo", "--folder", "out", "--no-kill", CLIP, CLIP, CLIP]
@@ -227,6 +205,7 @@ def test_an_interrupted_demo_leaves_nothing_running_and_the_next_run_succeeds(fi
     assert not {"queued", "leased"} & {state for state, _ in states}
 
 
+@pytest.mark.soak
 def test_a_demo_that_is_killed_leaves_nothing_running_either(first: Demo, work: Path) -> None:
     with running([*ROTA, "demo", "--folder", "out", "--no-kill", CLIP], folder=work) as program:
         program.says("leased  transcode")

@@ -138,6 +138,7 @@ def is_gone(pid: int) -> bool:
 # Results
 
 
+@pytest.mark.soak
 async def test_probe(clips: Path, tools: Tools) -> None:
     fractions: list[float] = []
 
@@ -216,6 +217,7 @@ async def test_audio_longer_than_the_video_is_not_treated_as_damage(clips: Path,
     assert (await media.transcode(path, tmp_path / "out.mp4", tools=tools))["duration_s"] == pytest.approx(6, abs=0.2)
 
 
+@pytest.mark.soak
 async def test_long_still_frames_are_not_treated_as_damage(tools: Tools, tmp_path: Path) -> None:
     path = tmp_path / "slides.mp4"
     slides = "testsrc2=size=320x180:rate=1:duration=3,setpts=if(eq(N\\,0)\\,0\\,10/TB)"  # one at 0 s, one at 10 s
@@ -253,6 +255,7 @@ async def test_loudness_of_silence_can_be_stored_as_json(clips: Path, tools: Too
     assert result == {"integrated_lufs": None, "range_lu": None, "true_peak_dbtp": None}
 
 
+@pytest.mark.soak
 async def test_transcode(clips: Path, tools: Tools, tmp_path: Path) -> None:
     out = tmp_path / "new folder" / "out.mp4"
     fractions: list[float] = []
@@ -274,6 +277,7 @@ async def test_transcode(clips: Path, tools: Tools, tmp_path: Path) -> None:
     assert fractions[-1] == 1.0
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("name", "size"), [("wide.mp4", (1280, 720)), ("odd.mkv", (320, 180)), ("stretched.mkv", (426, 180))]
 )
@@ -283,6 +287,7 @@ async def test_transcode_sizes(name: str, size: tuple[int, int], clips: Path, to
     assert (result["width"], result["height"]) == size
 
 
+@pytest.mark.soak
 async def test_transcode_of_audio_only(clips: Path, tools: Tools, tmp_path: Path) -> None:
     result = await media.transcode(clips / "tone.wav", tmp_path / "out.mp4", tools=tools)
 
@@ -310,6 +315,7 @@ async def test_a_missing_stream_is_skipped_without_output(clips: Path, tools: To
     assert names(tmp_path) == []
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", ["contact_sheet", "transcode", "waveform"])
 async def test_a_second_run_produces_the_same_output(name: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
     out = tmp_path / "out"
@@ -349,6 +355,7 @@ async def test_samples_are_generated_once_with_the_declared_properties(
 # Unusual names and misleading files
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     "name",
     [
@@ -378,6 +385,7 @@ async def test_special_characters_in_file_names_are_not_interpreted(
     assert os.listdir(".") in (["out", name], [name, "out"])
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", FUNCTIONS)
 @pytest.mark.parametrize("content", ["just text\n", "", "ftypisom" * 500, b"\x00\x00\x00\x18ftypmp42" + bytes(5000)])
 async def test_a_malformed_file_raises_an_error_that_names_it(
@@ -601,6 +609,7 @@ async def test_a_leftover_child_does_not_block_the_end_of_the_run(
     assert is_gone(int((tmp_path / "pid").read_text()))
 
 
+@pytest.mark.soak
 async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) -> None:
     source = tmp_path / "long.mkv"
     args = ["-f", "lavfi", "-i", "testsrc2=size=1280x720:rate=25:duration=8", "-c:v", "mjpeg"]
@@ -629,6 +638,7 @@ def test_probe_works_on_an_event_loop_in_another_thread(clips: Path, tools: Tool
     assert [result["width"] for result in results] == [320]
 
 
+@pytest.mark.matrix
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux ends a child with its parent")
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
 def test_a_killed_worker_leaves_no_ffmpeg_and_no_partial_output(
@@ -675,6 +685,7 @@ def test_a_killed_worker_leaves_no_ffmpeg_and_no_partial_output(
     assert names(tmp_path) == []
 
 
+@pytest.mark.soak
 async def test_many_runs_at_once(clips: Path, tools: Tools) -> None:
     work: list[Awaitable[media.ProbeResult]] = [media.probe(clips / "clip.mp4", tools=tools) for _ in range(20)]
 

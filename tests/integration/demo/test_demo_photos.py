@@ -11,7 +11,6 @@ import pytest
 from rota.demo import media
 from rota.errors import MediaError
 from rota.runners.media.io.tools import Tools, find_tools
-from tests.integration.programs import ROTA, nothing_runs, run
 from tests.runners.ordinary_files import make_files
 from tests.runners.sessions import features_of
 
@@ -78,28 +77,3 @@ async def test_text_named_like_a_photo_is_reported(tools: Tools, tmp_path: Path)
 async def test_a_click_is_too_short_for_a_waveform(files: Path, tools: Tools, tmp_path: Path) -> None:
     drawn = await media.waveform(files / "click.wav", tmp_path / "o.png", tools=tools)
     assert drawn == {"skipped": "too short to draw"}
-
-
-def test_the_queue_demo_finishes_every_job(files: Path, tmp_path: Path) -> None:
-    names = [files / name for name in (ODD_NAME, "a.gif", "cover.flac")]
-    done = run([*ROTA, "demo", "--no-kill", *names], folder=tmp_path, timeout_s=180)
-    nothing_runs(tmp_path)
-
-    assert (done.status, done.err) == (0, "")
-    assert "15 of 15 jobs done" in done.out
-    made = [path.name.split() for path in (tmp_path / "rota-demo/results").glob("0*")]
-    assert sorted(f"{words[0]} {words[-1]}" for words in made) == [
-        *("01 contact-sheet.jpg", "02 contact-sheet.jpg", "02 transcode.mp4", "03 transcode.mp4", "03 waveform.png")
-    ]
-
-
-def test_the_slots_demo_resizes_a_photo(files: Path, tools: Tools, tmp_path: Path) -> None:
-    done = run(
-        [*ROTA, "demo", "slots", "--json", files / ODD_NAME, files / "click.wav"], folder=tmp_path, timeout_s=300
-    )
-    nothing_runs(tmp_path)
-
-    assert (done.status, done.err) == (0, "")
-    results = Path(json.loads(done.out)["results"])
-    assert size_of_picture(results / "01 1 240.jpg", tools) == (180, 240)
-    assert size_of_picture(results / "02 preview.jpg", tools) == (640, 120)

@@ -79,6 +79,7 @@ class Gate:
                 await asyncio.sleep(0.01)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("name", "output"),
     [
@@ -99,6 +100,7 @@ def test_an_example_runs_on_its_own(name, output, migrated_dsn, tmp_path):
     assert re.search(rf"^{output}\Z", done.out, flags=re.MULTILINE), done.out
 
 
+@pytest.mark.soak
 async def test_changes_during_a_write_back_share_one_later_write(load, db):
     example = await load("write_back")
     host = example.post_comment = Gate()
@@ -132,6 +134,7 @@ async def test_a_write_back_includes_a_change_that_commits_after_it_has_started(
     assert host.calls == [(7, "a is done")]
 
 
+@pytest.mark.soak
 async def test_a_refresh_keeps_one_job_for_each_tenant_and_no_connection_during_the_model(load, db):
     example = await load("embedding_refresh")
     model = example.embed = Gate(example.embed)
@@ -158,6 +161,7 @@ async def add_repository(db, name, *, files):
     )
 
 
+@pytest.mark.soak
 async def test_a_first_build_yields_to_a_requested_one_and_then_resumes(load, db):
     example = await load("index_build")
     paths = []
@@ -181,6 +185,7 @@ async def test_a_first_build_yields_to_a_requested_one_and_then_resumes(load, db
     assert await db.fetchval("SELECT array_agg(tries) FROM rota.jobs") == [1, 1]
 
 
+@pytest.mark.soak
 async def test_a_build_whose_worker_is_killed_ends_as_failed_and_opens_the_breaker(
     load, db, migrated_dsn, tmp_path, monkeypatch
 ):
@@ -211,6 +216,7 @@ async def test_a_build_whose_worker_is_killed_ends_as_failed_and_opens_the_break
     assert summaries == ["before the crash", "text"]
 
 
+@pytest.mark.soak
 async def test_each_role_runs_only_its_own_kinds(db, migrated_dsn, tmp_path):
     def start(name, *argv):
         return running(argv, folder=tmp_path, environ={"ROTA_DSN": migrated_dsn, "ROTA_POLL_S": "0.1"}, name=name)

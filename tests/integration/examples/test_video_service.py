@@ -66,7 +66,6 @@ def check_video(tools, url, video, sizes, *, has_sound):
     assert played(tools, f"{url}/{video['thumbnail']}", "0:v")[1]["dimensions 0"] == "{}x{}".format(*sizes[1])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("tools", found_tools(), ids=lambda found: found.name)
 def test_uploads_become_playable_renditions_and_signed_events(tools, migrated_dsn, tmp_path):
     if "libx264" not in features_of(tools.ffmpeg):

@@ -39,6 +39,7 @@ def declare_exec_server(folder, *, host="127.0.0.1", more=""):
     (folder / "hold.sh").write_text(f"cd {folder}; touch holding; while [ -e holding ]; do sleep 0.05; done")
 
 
+@pytest.mark.ci
 def test_a_gateway_waits_for_its_database_and_is_unready_in_an_outage(folder, postgres):
     with service(folder, *GATEWAY, ROTA_DSN=postgres.dsn, ROTA_SCHEMA="gateway", **KEYS) as gateway:
         gateway.logged(WAITING)
@@ -65,6 +66,7 @@ def test_a_waiting_gateway_stops_on_sigterm_and_one_without_a_health_port_exits(
     refused(run_rota(GATEWAY, folder=folder, environ={"ROTA_DSN": postgres.dsn, **KEYS}), "does not answer", status=1)
 
 
+@pytest.mark.soak
 def test_a_console_is_ready_while_its_database_answers(folder, postgres):
     with service(folder, "console", "--port", "0", ROTA_SCHEMA="console", ROTA_DSN=postgres.dsn) as console:
         console.becomes(UNAVAILABLE)
@@ -90,6 +92,7 @@ async def test_one_of_several_databases_makes_a_console_ready(migrated_dsn, tmp_
     await app.stop()
 
 
+@pytest.mark.soak
 def test_a_runner_is_ready_while_it_is_connected(folder, migrated_dsn):
     made = run_rota(["runner", "credential"], folder=folder, environ={"ROTA_DSN": migrated_dsn})
     credential = next(word.rpartition("=")[2] for word in made.out.split() if "rpool_" in word)
@@ -105,6 +108,7 @@ def test_a_runner_is_ready_while_it_is_connected(folder, migrated_dsn):
             runner.stop()
 
 
+@pytest.mark.ci
 async def test_a_runner_is_unready_while_its_sessions_finish(folder):
     job = "0197c0de-0000-7000-8000-000000000001"
     async with stand_in() as gateway:
@@ -127,6 +131,7 @@ async def test_a_runner_is_unready_while_its_sessions_finish(folder):
             assert await asyncio.to_thread(runner.program.status) == 0
 
 
+@pytest.mark.soak
 def test_an_exec_server_is_unready_for_the_whole_drain(folder):
     declare_exec_server(folder, more="drain_s = 600")
     with service(folder, "execserver") as server:
@@ -163,6 +168,7 @@ def test_the_probe_command_checks_a_health_port_and_a_port_with_tls(folder):
     refused(run_rota(["probe", "live"], folder=folder, environ={}), "ROTA_HEALTH_PORT", status=2)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("args", "environ", "variable"),
     [

@@ -68,6 +68,7 @@ def reaches(folder, step):
     until((folder / f"in-{step}").exists, f"the worker is in its {step}")
 
 
+@pytest.mark.soak
 @MODES
 def test_a_worker_waits_for_its_database_and_schema_and_survives_an_outage(folder, postgres, mode):
     schema = mode.strip("-").replace("=", "")
@@ -91,6 +92,7 @@ def test_a_worker_waits_for_its_database_and_schema_and_survives_an_outage(folde
         assert "a process ended" not in worker.program.err and "Traceback" not in worker.program.err
 
 
+@pytest.mark.ci
 @MODES
 def test_a_waiting_worker_logs_one_line_and_stops_on_sigterm(folder, postgres, mode):
     with service(folder, "worker", "shop", mode, ROTA_DSN=postgres.dsn) as worker:
@@ -99,6 +101,7 @@ def test_a_waiting_worker_logs_one_line_and_stops_on_sigterm(folder, postgres, m
         assert [event["event"] for event in worker.events()] == ["health probes are served", WAITING]
 
 
+@pytest.mark.ci
 @MODES
 def test_without_a_health_port_a_worker_exits(folder, postgres, mode):
     refused(run_rota(["worker", "shop", mode], folder=folder, environ={}), "ROTA_DSN", status=2)
@@ -107,6 +110,7 @@ def test_without_a_health_port_a_worker_exits(folder, postgres, mode):
         refused(done, "does not answer", status=1)
 
 
+@pytest.mark.soak
 @ONE_PROCESS
 def test_a_worker_is_live_while_its_code_blocks(folder, migrated_dsn, mode):
     for step in ("import", "hook", "job"):
@@ -124,6 +128,8 @@ def test_a_worker_is_live_while_its_code_blocks(folder, migrated_dsn, mode):
         worker.stop()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @ONE_PROCESS
 def test_both_ports_answer_503_during_the_drain(folder, migrated_dsn, mode):
     (folder / "shop.py").write_text(SHOP.replace("async def work", "def work"))
@@ -171,6 +177,7 @@ def test_a_recycled_worker_stays_ready_and_still_reports_an_outage(folder, postg
         worker.stop()
 
 
+@pytest.mark.soak
 def test_a_supervisor_is_ready_while_any_worker_is(folder, migrated_dsn):
     with service(folder, "worker", "shop", "--processes=2", ROTA_DSN=migrated_dsn) as worker:
         worker.program.says("worker started", count=2)
@@ -186,6 +193,7 @@ def test_a_supervisor_is_ready_while_any_worker_is(folder, migrated_dsn):
         worker.stop()
 
 
+@pytest.mark.soak
 async def test_an_embedded_worker_waits_for_the_schema_and_notices_a_partition(dsn, monkeypatch):
     monkeypatch.setattr(database, "SILENT_S", 0.5)
 

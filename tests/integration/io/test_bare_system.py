@@ -78,6 +78,7 @@ timeout_s = 2
 """
 
 
+@pytest.mark.soak
 def test_an_exec_server_runs_commands_and_kills_their_process_groups(folder):
     (folder / "exec.toml").write_text(SERVICES % (folder / "pid"))
     command = [*BARE, *ROTA, "execserver", "--config", "exec.toml", "--address-file", "address"]
@@ -120,6 +121,7 @@ def add(ctx, payload):
 """
 
 
+@pytest.mark.soak
 def test_a_worker_runs_jobs_and_kills_what_a_crashed_one_leaves(folder, migrated_dsn):
     (folder / "tasks.py").write_text(APP)
     environ = {"ROTA_DSN": migrated_dsn}
@@ -149,6 +151,7 @@ def crash(ctx):
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("mode", ["--processes=1", "--alone"])
 def test_the_job_and_the_subprocesses_of_a_crashed_worker_are_cleaned_up(folder, migrated_dsn, psql, mode):
     (folder / "tasks.py").write_text(CRASH)

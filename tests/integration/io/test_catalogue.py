@@ -31,6 +31,7 @@ WITHOUT_IDENTITY = """
 TABLES = "SELECT tablename FROM pg_tables WHERE schemaname = 'rota'"
 
 
+@pytest.mark.soak
 def test_every_table_has_a_replica_identity(any_migrated_dsn, psql):
     assert psql(any_migrated_dsn, WITHOUT_IDENTITY) == "", "Add a primary key."
     deletes = "".join(f"DELETE FROM rota.{table};" for table in psql(any_migrated_dsn, TABLES).split())
@@ -51,6 +52,8 @@ def test_the_rule_finds_the_usual_mistakes(migrated_dsn, psql):
     assert psql(migrated_dsn, WITHOUT_IDENTITY).split() == ["bare", "deferred", "generated", "part", "queued_counts"]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("installed", [0, 14, 26], ids=["empty", "0.1.0", "0.2.0"])
 async def test_a_published_database_is_migrated_and_pruned(any_dsn, installed):
     database = Database(Target(any_dsn), size=1)
@@ -71,6 +74,7 @@ async def test_a_published_database_is_migrated_and_pruned(any_dsn, installed):
         conn.execute("SELECT rota.enqueue('mail'); SELECT rota.count_queued()")
 
 
+@pytest.mark.soak
 async def test_the_console_and_webhooks_work_in_a_published_database(migrated_dsn, psql, monkeypatch):
     monkeypatch.setattr("rota.queue.monitor.io.statistics.UNCOUNTED_MAX", 0)
     monkeypatch.setattr("rota.queue.monitor.io.statistics.QUEUED_LIVE_MAX", 0)

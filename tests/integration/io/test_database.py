@@ -114,6 +114,8 @@ async def test_an_idle_connection_that_the_server_closed_causes_no_error(dsn: st
     await observer.stop()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("pooler", ["none", "transaction"])
 async def test_defaults_of_the_role_or_the_database_are_overridden(any_dsn: str, pooler: Pooler) -> None:
     """Under a stricter isolation level, one of two enqueues with the same key would fail instead of waiting."""
@@ -170,6 +172,7 @@ async def test_a_read_only_user_is_not_reported_as_a_failover(dsn: str, psql: Ps
         psql(dsn, f"DROP OWNED BY {user}; DROP ROLE {user}")
 
 
+@pytest.mark.ci
 def test_a_standby_is_reported_as_such(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "pg", fsync=False) as server:
         asyncio.run(migrate.up(Target(server.dsn)))

@@ -252,6 +252,7 @@ def rows(psql: Psql, dsn: str) -> str:
 # Starting and stopping
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ALL_SERVERS)
 def test_data_outlives_a_stop(root: Path, psql: Psql, name: str) -> None:
     binaries = server_binaries(name)
@@ -268,6 +269,7 @@ def test_data_outlives_a_stop(root: Path, psql: Psql, name: str) -> None:
     assert {path.name for path in (root / "pg").iterdir()} == {"data", "lock", "postgres.log", "postgres.log.1"}
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", ALL_SERVERS)
 def test_existing_data_is_opened_by_its_own_major_version(
     root: Path, templates: Callable[[str], Path], psql: Psql, name: str
@@ -277,6 +279,7 @@ def test_existing_data_is_opened_by_its_own_major_version(
         assert psql(server.dsn, "SHOW server_version").startswith(name.removeprefix("postgres"))
 
 
+@pytest.mark.ci
 def test_server_is_private_and_set_up(initialized: Path, psql: Psql) -> None:
     initialized.chmod(0o755)
     with EmbeddedPostgres(initialized, settings={"work_mem": "5MB", "max_connections": "17"}) as server:
@@ -298,12 +301,14 @@ def test_server_is_private_and_set_up(initialized: Path, psql: Psql) -> None:
         assert rules.splitlines() == ["host|reject", "local|trust"]
 
 
+@pytest.mark.ci
 def test_without_fsync(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized, fsync=False) as server:
         shown = ("fsync", "synchronous_commit", "full_page_writes")
         assert [psql(server.dsn, f"SHOW {name}") for name in shown] == ["off", "off", "off"]
 
 
+@pytest.mark.ci
 def test_start_and_stop_may_be_called_at_any_time(initialized: Path) -> None:
     server = EmbeddedPostgres(initialized)
     server.stop()
@@ -321,6 +326,7 @@ def test_start_and_stop_may_be_called_at_any_time(initialized: Path) -> None:
     server.stop()
 
 
+@pytest.mark.ci
 def test_stop_does_not_wait_for_clients(initialized: Path, psql: Psql) -> None:
     server = EmbeddedPostgres(initialized)
     dsn = server.start()
@@ -339,6 +345,7 @@ def test_stop_does_not_wait_for_clients(initialized: Path, psql: Psql) -> None:
     assert "database system is shut down" in (initialized / "postgres.log").read_text()
 
 
+@pytest.mark.ci
 def test_a_hung_server_is_killed_without_losing_data(
     initialized: Path, psql: Psql, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -353,6 +360,7 @@ def test_a_hung_server_is_killed_without_losing_data(
     server.stop()
 
 
+@pytest.mark.ci
 def test_server_that_crashed_is_started_again(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
         psql(server.dsn, "CREATE TABLE kept AS SELECT 'a' AS name")
@@ -385,6 +393,7 @@ def test_only_the_main_thread_starts_but_any_attaches(initialized: Path) -> None
         assert not attached.owner
 
 
+@pytest.mark.ci
 @pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")  # an earlier test may have left a thread
 def test_a_forked_child_does_not_stop_the_server(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
@@ -396,6 +405,7 @@ def test_a_forked_child_does_not_stop_the_server(initialized: Path, psql: Psql) 
         assert psql(server.dsn, "SELECT 1") == "1"
 
 
+@pytest.mark.ci
 def test_environment_of_the_program_does_not_matter(
     initialized: Path, psql: Psql, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -409,6 +419,7 @@ def test_environment_of_the_program_does_not_matter(
     assert "of the program" not in environment
 
 
+@pytest.mark.ci
 def test_ctrl_c_reaches_the_program_and_not_the_server(initialized: Path, run: Run, psql: Psql) -> None:
     program = run(initialized).wait_for_start()
     os.killpg(program.process.pid, signal.SIGINT)
@@ -417,6 +428,7 @@ def test_ctrl_c_reaches_the_program_and_not_the_server(initialized: Path, run: R
     program.end()
 
 
+@pytest.mark.soak
 def test_ctrl_c_does_not_reach_initdb(folder: Path, run: Run, psql: Psql) -> None:
     program = run(folder)
     # initdb is now waiting for a child that SIGINT would end
@@ -431,6 +443,7 @@ def test_ctrl_c_does_not_reach_initdb(folder: Path, run: Run, psql: Psql) -> Non
 # Programs that are killed
 
 
+@pytest.mark.soak
 def test_killed_program_leaves_no_server_and_loses_nothing(
     folder: Path, root: Path, run: Run, psql: Psql, mode: str
 ) -> None:
@@ -452,6 +465,7 @@ def test_killed_program_leaves_no_server_and_loses_nothing(
         assert {folder.stat().st_uid, (folder / "data").stat().st_uid, (folder / "lock").stat().st_uid} == {NOBODY}
 
 
+@pytest.mark.ci
 def test_start_right_after_a_kill_waits_for_the_old_server(initialized: Path, run: Run, psql: Psql) -> None:
     program = run(initialized).wait_for_start()
     psql(program.dsn, "CREATE TABLE kept AS SELECT 'a' AS name")
@@ -475,6 +489,7 @@ def in_title(process: psutil.Process, word: str) -> bool:
     return word in " ".join(process.cmdline())
 
 
+@pytest.mark.soak
 def test_a_program_killed_during_initdb_leaves_no_partial_data(folder: Path, root: Path, run: Run, psql: Psql) -> None:
     for depth in ("data.new", "data.new/base", "data.new/global/pg_control"):
         program = run(folder)
@@ -486,6 +501,7 @@ def test_a_program_killed_during_initdb_leaves_no_partial_data(folder: Path, roo
     assert not (folder / "data.new").exists()
 
 
+@pytest.mark.soak
 def test_data_is_not_created_while_an_orphaned_initdb_still_runs(folder: Path, run: Run) -> None:
     program = run(folder)
     assert until((folder / "data.new/base").exists)
@@ -499,6 +515,7 @@ def test_data_is_not_created_while_an_orphaned_initdb_still_runs(folder: Path, r
         assert server.owner
 
 
+@pytest.mark.ci
 def test_kill_of_all_processes_is_recovered(initialized: Path, run: Run, psql: Psql) -> None:
     program = run(initialized).wait_for_start()
     psql(program.dsn, "CREATE TABLE kept AS SELECT 'a' AS name")
@@ -514,6 +531,7 @@ def test_kill_of_all_processes_is_recovered(initialized: Path, run: Run, psql: P
 # Two programs on one folder
 
 
+@pytest.mark.ci
 def test_second_program_attaches(initialized: Path, run: Run, psql: Psql) -> None:
     owner = run(initialized).wait_for_start()
     with EmbeddedPostgres(initialized) as attached:
@@ -528,6 +546,7 @@ def test_second_program_attaches(initialized: Path, run: Run, psql: Psql) -> Non
     attached.stop()
 
 
+@pytest.mark.soak
 def test_programs_started_together_share_one_server(folder: Path, run: Run) -> None:
     programs = [run(folder) for _ in range(3)]
     for program in programs:
@@ -550,6 +569,7 @@ def test_lock_without_a_server_is_an_error_that_names_its_holder(initialized: Pa
     assert str(initialized) in str(caught.value)
 
 
+@pytest.mark.ci
 def test_a_reused_pid_in_the_pid_file_does_not_prevent_a_start(initialized: Path, psql: Psql) -> None:
     with subprocess.Popen(["sleep", "60"]) as other:
         try:
@@ -590,6 +610,7 @@ def test_foreign_server_on_the_data_is_left_alone(
 # Folders that cannot be used
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("data", "programs"), list(itertools.permutations(ALL_SERVERS, 2)))
 def test_data_of_another_major_version_is_rejected_untouched(
     root: Path, templates: Callable[[str], Path], data: str, programs: str
@@ -636,6 +657,7 @@ def test_a_path_that_cannot_be_a_folder_is_rejected(root: Path) -> None:
         EmbeddedPostgres(root / "a\nb").start()
 
 
+@pytest.mark.ci
 def test_an_unwritable_folder_is_reported(root: Path, run: Run) -> None:
     root.chmod(0o511)
     if os.geteuid() == 0 and (plain_user_python() is None or plain_user_binaries() is None):
@@ -672,6 +694,7 @@ def test_a_server_that_starts_too_slowly_is_stopped(initialized: Path, monkeypat
     assert processes_in(initialized) == []
 
 
+@pytest.mark.ci
 def test_a_dropped_database_is_reported(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
         psql(server.dsn.replace("/rota?", "/postgres?"), "DROP DATABASE rota")
@@ -692,6 +715,8 @@ def test_fixed_settings_are_refused(folder: Path) -> None:
 # Paths and addresses
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "socket_is_inside"),
     [
@@ -745,6 +770,7 @@ def test_a_path_that_is_not_utf_8_works(root: Path, psql: Psql, templates: Calla
         assert psql(server.dsn, "SELECT 1") == "1"
 
 
+@pytest.mark.ci
 def test_the_private_socket_folder_is_reused_after_a_kill_and_rejected_if_not_private(
     root: Path, run: Run, psql: Psql
 ) -> None:
@@ -768,6 +794,7 @@ def test_the_private_socket_folder_is_reused_after_a_kill_and_rejected_if_not_pr
     assert not sockets.exists()
 
 
+@pytest.mark.ci
 def test_paths_may_be_relative_or_links(initialized: Path, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (root / "link").symlink_to(initialized)
     monkeypatch.chdir(root)
@@ -783,6 +810,7 @@ def test_paths_may_be_relative_or_links(initialized: Path, root: Path, monkeypat
 # Data
 
 
+@pytest.mark.ci
 def test_template_is_copied_only_while_no_server_runs_on_it(initialized: Path, root: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
         psql(server.dsn, "CREATE TABLE kept AS SELECT 'a' AS name")
@@ -814,6 +842,7 @@ def test_for_root_the_server_runs_as_the_folders_owner(
     assert {path.stat().st_uid for path in folder.rglob("*")} == {NOBODY}
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(os.geteuid() != 0, reason="an ordinary user runs PostgreSQL as itself")
 def test_in_a_namespace_the_server_has_no_capabilities_and_files_stay_roots(initialized: Path) -> None:
     if not embedded_binaries.namespaces_work():

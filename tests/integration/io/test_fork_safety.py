@@ -83,6 +83,7 @@ CASES = {
 }
 
 
+@pytest.mark.ci
 def test_only_what_a_fork_would_lose_or_share_is_unsafe(tmp_path):
     output = subprocess.check_output([sys.executable, "-c", PROGRAM, *CASES], cwd=tmp_path, timeout=120)
     reasons = dict(zip(CASES, map(json.loads, output.splitlines()), strict=True))

@@ -95,6 +95,8 @@ async def test_neon_gets_the_users_options_too(dsn):
             await conn.close()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("like", ["neon", "supavisor", "rds"])
 async def test_a_locked_row_does_not_block_other_completions(dsn, like, monkeypatch):
     monkeypatch.setitem(database._SESSION_SETTINGS, "lock_timeout", "200")
@@ -146,6 +148,7 @@ def test_a_refused_parameter_of_the_user_is_reported_in_one_line(dsn, tmp_path):
 # A pooler that is full or restarting
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("like", "text"), [("supavisor", FULL), ("neon", NO_COMPUTE)])
 async def test_steps_messages_streams_and_completions_outlast_a_pooler(migrated_dsn, like, text):
     writes = ("step", "sleep", "receive", "emit", "follow-up", "result")
@@ -209,6 +212,7 @@ async def test_a_handler_waits_for_a_connection_of_a_full_pooler(migrated_dsn):
                 assert (await bench.ends(job.id)).state is State.DONE
 
 
+@pytest.mark.ci
 async def test_migrate_up_waits_for_a_pooler(dsn):
     with Proxy(dsn, like="neon") as proxy:
         proxy.go_down(NO_COMPUTE)
@@ -225,6 +229,7 @@ CREATE TRIGGER refuse BEFORE INSERT ON rota.{table} FOR EACH ROW WHEN ({conditio
 """
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("table", "column", "event"),
     [("ended_jobs", "id", "ends of jobs"), ("steps", "job_id", "a step"), ("stream_items", "job_id", "stream items")],

@@ -61,6 +61,7 @@ async def execute(target: Target, command: str) -> None:
         await conn.close()
 
 
+@pytest.mark.ci
 async def test_many_processes_migrate_at_once(any_dsn: str) -> None:
     target = Target(any_dsn)
     done = await asyncio.gather(*(up(target) for _ in range(6)))
@@ -81,6 +82,7 @@ async def test_steps_are_numbered_without_a_gap() -> None:
     assert [step.number for step in migrations("rota")] == list(range(1, len(migrations("rota")) + 1))
 
 
+@pytest.mark.ci
 async def test_an_older_program_stops_at_a_newer_schema(dsn: str) -> None:
     target = Target(dsn)
     await up(target)
@@ -90,6 +92,7 @@ async def test_an_older_program_stops_at_a_newer_schema(dsn: str) -> None:
             await operation(target)
 
 
+@pytest.mark.ci
 async def test_an_older_schema_is_rejected_with_advice(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     await up(Target(dsn))
     steps = migrations("rota")
@@ -102,6 +105,7 @@ async def test_an_older_schema_is_rejected_with_advice(dsn: str, monkeypatch: py
     await require_current(Target(dsn))
 
 
+@pytest.mark.soak
 async def test_the_script_creates_the_same_schema_as_up(any_dsn: str, server: Server, tmp_path: Path) -> None:
     await up(Target(any_dsn))
     by_up = await content(Target(any_dsn))
@@ -114,6 +118,7 @@ async def test_the_script_creates_the_same_schema_as_up(any_dsn: str, server: Se
     assert len(by_up) > 50
 
 
+@pytest.mark.soak
 async def test_a_second_schema_is_identical_and_independent(any_dsn: str) -> None:
     first, second = Target(any_dsn), Target(any_dsn, schema="jobs_2")
     await up(first)
@@ -133,6 +138,7 @@ async def test_a_second_schema_is_identical_and_independent(any_dsn: str) -> Non
             await database.stop()
 
 
+@pytest.mark.soak
 async def test_schemas_migrate_at_the_same_time(dsn: str) -> None:
     targets = [Target(dsn, schema=f"s{number}") for number in range(3)]
     done = await asyncio.gather(*(up(target) for target in targets for _ in range(2)))
@@ -175,6 +181,7 @@ async def test_a_user_without_the_create_privilege_gets_advice(dsn: str, psql: C
         psql(dsn, "DROP ROLE test_poor")
 
 
+@pytest.mark.soak
 async def test_a_failed_migration_is_rolled_back_completely(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     steps = migrations("rota")
     broken = Migration(len(steps) + 1, "broken", "CREATE TABLE rota.half (id integer); SELECT 1 / 0;")
@@ -199,6 +206,7 @@ async def test_a_database_whose_encoding_cannot_store_all_text_is_rejected(defau
         default_server.psql(f"DROP DATABASE {name} WITH (FORCE)")
 
 
+@pytest.mark.ci
 async def test_the_schema_can_be_shared_with_an_applications_usual_tables(dsn, psql):
     tables = ("accounts", "api_tokens", "audit_log", "sessions", "users", "webhook_deliveries", "webhook_events")
     psql(dsn, "".join(f"CREATE TABLE public.{name} (id integer PRIMARY KEY);" for name in tables))

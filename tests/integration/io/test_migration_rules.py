@@ -64,6 +64,7 @@ async def conn(dsn):
         await conn.close()
 
 
+@pytest.mark.soak
 async def test_each_migration_keeps_the_rules(conn):
     found = {step.label: await violations(conn, step) for step in STEPS[FIRST - 1 :]}
     assert found == {label: [] for label in found}, "See 'A migration' in docs/HACKING.md."

@@ -81,6 +81,7 @@ async def test_a_worker_runs_through_a_migration_that_adds_columns_and_everythin
         assert (status["program"], status["oldest_program"], status["missing"]) == (LAST, LAST, [])
 
 
+@pytest.mark.soak
 async def test_a_console_serves_on_a_newer_schema(migrated_dsn, tmp_path):
     await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ADD_COLUMNS)
     with service(tmp_path, "console", "--port", "0", ROTA_DSN=migrated_dsn) as console:
@@ -88,6 +89,7 @@ async def test_a_console_serves_on_a_newer_schema(migrated_dsn, tmp_path):
         assert get(console.own_port(), "/login")[0] == 200
 
 
+@pytest.mark.soak
 async def test_django_migrates_and_passes_its_checks_on_a_newer_schema(migrated_dsn):
     pytest.importorskip("django")
     await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ADD_COLUMNS)

@@ -74,6 +74,8 @@ def impatient(monkeypatch):
     monkeypatch.setattr(upgrade, "BUILD_START_S", WAIT_S)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("installed", "statement", "step"),
     [
@@ -96,6 +98,7 @@ async def test_the_queue_works_while_a_long_transaction_holds_up_the_upgrade(dsn
     assert [step.number for step in upgrading.result()] == list(range(installed + 1, LAST + 1))
 
 
+@pytest.mark.soak
 async def test_the_command_gives_up_in_time_and_keeps_the_earlier_migrations(dsn, tmp_path):
     await install(dsn, 20)
     async with connected(dsn) as holder, holder.transaction():
@@ -107,6 +110,7 @@ async def test_the_command_gives_up_in_time_and_keeps_the_earlier_migrations(dsn
     assert (await migrate.status(Target(dsn)))[0][-1].number == 21
 
 
+@pytest.mark.ci
 async def test_an_interrupted_build_is_repaired_and_the_schema_equals_a_new_one(dsn, migrated_dsn, monkeypatch):
     monkeypatch.setattr(upgrade, "OLD_CALLS_S", WAIT_S)
     await install(dsn)
@@ -122,6 +126,8 @@ async def test_an_interrupted_build_is_repaired_and_the_schema_equals_a_new_one(
     assert await content(Target(dsn)) == await content(Target(migrated_dsn))
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("pooler", ["none", "transaction"])
 async def test_several_processes_upgrade_at_once(any_dsn, tmp_path, pooler):
     await install(any_dsn)
@@ -133,6 +139,7 @@ async def test_several_processes_upgrade_at_once(any_dsn, tmp_path, pooler):
         assert await conn.fetchval(INVALID) == 0
 
 
+@pytest.mark.soak
 async def test_a_pooler_with_one_connection_is_enough_and_keeps_its_settings(dsn, tmp_path, monkeypatch):
     monkeypatch.setattr(upgrade, "BUILD_START_S", 0.1)
     await install(dsn)
@@ -145,6 +152,7 @@ async def test_a_pooler_with_one_connection_is_enough_and_keeps_its_settings(dsn
     await migrate.require_current(Target(dsn))
 
 
+@pytest.mark.soak
 async def test_an_enqueue_that_waits_for_the_locks_of_a_migration_succeeds(dsn, monkeypatch):
     """Migration 22 replaces the function that the enqueue is running."""
     await install(dsn, 21)
@@ -183,6 +191,7 @@ async def test_django_lets_the_queue_work_while_it_waits(dsn, tmp_path):
     await migrate.require_current(Target(dsn))
 
 
+@pytest.mark.ci
 def test_the_command_waits_for_a_database_that_is_not_there_yet(dsn, tmp_path, default_server):
     sockets, later = parse_qs(urlsplit(dsn).query)["host"][0], tmp_path / "later"
     address = f"host={later} dbname={urlsplit(dsn).path[1:]} user=rota"

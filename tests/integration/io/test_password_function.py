@@ -107,6 +107,7 @@ def stay() -> None:
 """
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("django", [False, True], ids=["function", "Django backend"])
 def test_every_connection_of_a_worker_gets_a_new_token(migrated_dsn, psql, tmp_path, django):
     used = set()

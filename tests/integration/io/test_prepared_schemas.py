@@ -29,6 +29,7 @@ def as_role(dsn: str, role: str) -> str:
     return f"{dsn}{'&' if '?' in dsn else '?'}options=-c%20role%3D{role}"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "prepare", ["CREATE SCHEMA rota AUTHORIZATION {0}", "CREATE SCHEMA rota; GRANT USAGE, CREATE ON SCHEMA rota TO {0}"]
 )
@@ -50,6 +51,7 @@ async def test_a_missing_schema_names_what_an_administrator_can_do(team) -> None
         await up(Target(as_role(*team)))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("migrated", [False, True], ids=["empty schema", "script applied by the administrator"])
 async def test_django_migrates_without_the_right_to_create_schemas(team, server, migrated) -> None:
     dsn, role = team

@@ -119,6 +119,8 @@ async def test_children_run_concurrently_and_stop_on_request(folder: Path) -> No
     assert tree.pid("one") is None and tree.pid("other") is None
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("how", ["exits 1", "exits 3", "kills itself"])
 async def test_a_crashed_child_is_restarted(folder: Path, how: str) -> None:
     tree = ProcessTree([child("crashes", how), child("other")], grace_s=30)

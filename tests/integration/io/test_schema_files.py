@@ -2,12 +2,15 @@
 
 import re
 
+import pytest
+
 from tests.pages import ROOT
 from tools import schema
 
 FILES = {path.name: path.read_text() for path in schema.FOLDER.glob("*.sql")}
 
 
+@pytest.mark.ci
 async def test_the_files_are_current(any_migrated_dsn):
     assert await schema.files(any_migrated_dsn) == FILES, "run ./dev docs"
 

@@ -52,6 +52,7 @@ async def busy(dsn):
         yield proxy.dsn + TWO_SECONDS
 
 
+@pytest.mark.soak
 async def test_rows_are_sent_to_a_busy_server(busy):
     async def by_a_handler(send, pooler):
         pool = JobPool(Target(busy, pooler=pooler), size=1)

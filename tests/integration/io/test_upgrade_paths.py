@@ -108,6 +108,7 @@ def expected(default_server):
     return dump
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("installed", "one_connection"), [(0, True), (14, True), (14, False), (18, False), (22, False)]
 )
@@ -120,6 +121,7 @@ async def test_the_command_ends_in_the_same_schema(site, expected, installed, on
     assert site.dump() == expected
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("installed", [14, 26])
 def test_the_script_upgrades_to_the_same_schema_and_can_be_repeated(site, expected, installed):
     site.install(installed)
@@ -127,6 +129,7 @@ def test_the_script_upgrades_to_the_same_schema_and_can_be_repeated(site, expect
     assert site.dump() == expected
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("one_connection", [True, False])
 def test_django_upgrades_to_the_same_schema(site, expected, one_connection):
     site.install(14)
@@ -136,6 +139,7 @@ def test_django_upgrades_to_the_same_schema(site, expected, one_connection):
     assert site.dump() == expected
 
 
+@pytest.mark.soak
 def test_django_installs_the_same_schema_without_waiting_for_other_transactions(site, expected):
     site.allow_one_connection()
     with psycopg.connect(site.admin) as other:
@@ -144,6 +148,7 @@ def test_django_installs_the_same_schema_without_waiting_for_other_transactions(
     assert site.dump() == expected
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     "code",
     [

@@ -64,6 +64,7 @@ async def assert_reported_until_fixed(database, conn, task, process):
     await eventually(is_over)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("task", "statement"),
     [
@@ -111,6 +112,7 @@ async def test_only_a_lasting_failure_is_stored(monkeypatch):
     reporting.cancel()
 
 
+@pytest.mark.soak
 async def test_the_rows_of_many_tenants_go_with_their_jobs_except_for_their_charts(database, conn):
     tenants = 400
     conn.execute(TENANTS.format(tenants=tenants))

@@ -120,6 +120,7 @@ async def all_pages(jobs: JobSearch, wanted: SearchFilter, limit: int) -> list[U
     return found
 
 
+@pytest.mark.soak
 @pytest.mark.usefixtures("small_bounds")
 async def test_pages_and_counts_agree_with_a_plain_filter(filled: Database, filled_dsn: str) -> None:
     with psycopg.connect(filled_dsn, row_factory=namedtuple_row) as conn:
@@ -140,6 +141,7 @@ async def test_pages_and_counts_agree_with_a_plain_filter(filled: Database, fill
     assert with_matches > 60
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("small_bounds")
 async def test_payload_search_stops_at_its_bound_and_says_how_far_it_got(filled: Database) -> None:
     jobs, wanted = JobSearch(filled, EVERYTHING), SearchFilter(payload=(PayloadMatch.parse("n=300"),))
@@ -150,6 +152,7 @@ async def test_payload_search_stops_at_its_bound_and_says_how_far_it_got(filled:
     assert found.created_at == START + timedelta(minutes=300)
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("small_bounds")
 @pytest.mark.parametrize(
     ("wanted", "count"),
@@ -165,6 +168,7 @@ async def test_rare_old_jobs_are_on_the_first_page(filled: Database, wanted: Sea
     assert (len(page.jobs), page.next, page.partial) == (count, None, False)
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("small_bounds")
 async def test_a_tenant_learns_nothing_from_how_far_a_search_got(filled: Database, filled_dsn: str) -> None:
     page = await JobSearch(filled, Viewer("tiny")).page(SearchFilter(payload=(PayloadMatch.parse("n=0"),)))
@@ -173,6 +177,7 @@ async def test_a_tenant_learns_nothing_from_how_far_a_search_got(filled: Databas
         assert page.partial and (page.next,) == conn.execute(visible).fetchall()[page.examined - 1]
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("small_bounds")
 @pytest.mark.parametrize("tenant", [None, "acme", "tiny"])
 async def test_jobs_are_found_by_the_fingerprint_of_their_error(
@@ -196,6 +201,7 @@ async def empty(migrated_dsn: str) -> AsyncIterator[Database]:
     await database.stop()
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("small_bounds")
 async def test_a_time_range_is_complete_if_the_ids_are_random(empty: Database) -> None:
     await empty.fetch(

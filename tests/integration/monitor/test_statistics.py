@@ -75,6 +75,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("change", CHANGES)
 async def test_counts_follow_changes_by_hand(database: Database, conn: psycopg.Connection, change: str) -> None:
     add(conn)
@@ -153,6 +154,7 @@ async def test_counts_are_exact_between_small_steps(database: Database, conn: ps
     assert steps > 5 and rolled_up(conn) == 56
 
 
+@pytest.mark.soak
 async def test_concurrent_writers_and_rollups_lose_nothing(
     database: Database, conn: psycopg.Connection, any_migrated_dsn: str
 ) -> None:
@@ -177,6 +179,7 @@ async def test_concurrent_writers_and_rollups_lose_nothing(
     await assert_exact(database, conn)
 
 
+@pytest.mark.soak
 async def test_a_reader_rolls_up_the_history_of_an_upgrade(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(statistics, "UNCOUNTED_MAX", 10)
     monkeypatch.setattr(statistics, "ROLLUP_ROWS", 8)
@@ -210,6 +213,7 @@ async def test_the_rollup_starts_over_after_the_clock_was_set_back(
     assert conn.execute("SELECT count(*) FROM rota.ended_changes").fetchone() == (0,)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("span", Span)
 async def test_charts_are_the_same_before_and_after_a_rollup(
     database: Database, conn: psycopg.Connection, span: Span

@@ -40,6 +40,8 @@ def prefix():
     return f"project-{uuid4()}"
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_ordinary_keys_round_trip(app, prefix, tmp_path):
     names = ["a b.mp4", "a+b.mp4", "100%.mp4", "a%20b.mp4", "動画 ü.mp4", "<a>&'?#=.mp4", " two  spaces .mp4"]
     keys = sorted(f"{prefix}/{name}" for name in names)
@@ -56,6 +58,7 @@ async def test_ordinary_keys_round_trip(app, prefix, tmp_path):
     assert await app.objects.list(prefix) == [] and await app.objects.stat(keys[0]) is None
 
 
+@pytest.mark.ci
 async def test_every_kind_of_source_is_uploaded(app, prefix, tmp_path):
     async def chunks():
         yield b"con"
@@ -74,6 +77,7 @@ async def test_every_kind_of_source_is_uploaded(app, prefix, tmp_path):
     assert await app.objects.read(f"{prefix}/empty") == b""
 
 
+@pytest.mark.ci
 async def test_a_failed_transfer_changes_nothing(app, prefix, tmp_path):
     def stop(*_):
         raise KeyError("stopped")
@@ -98,6 +102,8 @@ async def test_a_failed_transfer_changes_nothing(app, prefix, tmp_path):
     assert list(path.parent.iterdir()) == [path] and path.read_bytes() == b"local"
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_a_large_object_is_streamed(app, prefix, monkeypatch):
     monkeypatch.setattr("rota.objects.io.s3_upload.PARTS_IN_FLIGHT", 1)
     await app.objects.put(f"{prefix}/first", b"")  # the first use imports libraries
@@ -124,6 +130,7 @@ async def test_an_error_document_is_not_taken_for_the_object(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.ci
 def test_synchronous_code_and_several_event_loops_share_an_app(app, prefix):
     app.sync.objects.put(f"{prefix}/x", bytes(3 * MIB))
     assert asyncio.run(app.objects.read(f"{prefix}/x")) == b"".join(app.sync.objects.stream(f"{prefix}/x"))
@@ -154,6 +161,7 @@ def test_the_commands_put_list_get_and_delete(tmp_path, environ):
     assert (missing.status, missing.err) == (1, "rota: There is no object 'in/a  b.mp4'.\n")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("end", ["end of input", "signal"])
 def test_standard_input_is_stored_only_if_it_ends_and_a_terminal_shows_progress(tmp_path, environ, end):
     ours, theirs = pty.openpty()

@@ -107,6 +107,7 @@ async def object_lock(request):
     return await unsigned_md5(request)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("size", [0, 1000, s3_upload.PART_BYTES + 1000])
 async def test_a_bucket_with_object_lock_accepts_a_put(bucket, objects_at, size):
     server, endpoint = bucket
@@ -116,6 +117,7 @@ async def test_a_bucket_with_object_lock_accepts_a_put(bucket, objects_at, size)
     assert await objects.read(key) == content
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("size", [0, 12 * MIB + 1])
 @pytest.mark.parametrize("rule", [object_lock, unsigned_md5])
 async def test_a_runner_publishes_with_and_without_object_lock(bucket, objects_at, tmp_path, *, rule, size):
@@ -128,6 +130,7 @@ async def test_a_runner_publishes_with_and_without_object_lock(bucket, objects_a
     assert await objects_at(endpoint).read(key) == content
 
 
+@pytest.mark.soak
 async def test_a_gateway_passes_on_the_checksum_of_a_refused_upload(migrated_dsn, tmp_path):
     s3 = MinimalS3()
     s3.objects["in"], s3.fault = b"content", object_lock

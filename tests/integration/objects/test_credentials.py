@@ -40,6 +40,7 @@ def query_of(url):
     return dict(parse_qsl(urlsplit(url).query))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("virtual_host", "start"), [(False, "https://s3.example/media/a%20b"), (True, "https://media.s3.example/a%20b")]
 )

@@ -47,6 +47,7 @@ async def strict_bucket(s3_server, keys="*"):
         await client.close()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("size", [1000, PART_BYTES + 1000])
 async def test_a_put_and_a_copy_are_encrypted(s3_server, size):
     content = os.urandom(size)
@@ -64,7 +65,8 @@ async def test_a_put_and_a_copy_are_encrypted(s3_server, size):
             assert b"".join([chunk async for chunk in store.read(key)]) == content
 
 
-@pytest.mark.parametrize(("release", "keys"), [(None, "*"), ("0.3.0", "films/*")])
+@pytest.mark.soak
+@pytest.mark.parametrize(("release", "keys"), [(None, "*"), pytest.param("0.3.0", "films/*", marks=pytest.mark.soak)])
 async def test_a_runner_publishes_through_a_gateway(s3_server, migrated_dsn, tmp_path, release, keys):
     """An older runner requests encryption in the query, which SeaweedFS ignores, so its policy exempts the upload."""
     environ = {"PYTHONPATH": str(source_of(release))} if release else {}

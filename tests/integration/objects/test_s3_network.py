@@ -30,6 +30,7 @@ async def read(endpoint):
         await objects.stop()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("variable", ["HTTPS_PROXY", "ALL_PROXY"])
 @pytest.mark.parametrize(
     ("host", "proxy"),

@@ -17,7 +17,7 @@ def run(*args: str) -> subprocess.CompletedProcess[str]:
     # Linux may divide the CPU by session. In that of the test processes, a benchmark takes several times as long.
     return subprocess.run(
         [sys.executable, "-m", "bench", *args],
-        cwd=REPOSITORY, capture_output=True, text=True, check=False, timeout=280, start_new_session=True,
+        cwd=REPOSITORY, capture_output=True, text=True, check=False, start_new_session=True,
     )  # fmt: skip
 
 

@@ -8,7 +8,6 @@ from tests.integration.project.test_bench import run
 from tests.workspace_image import environ_for
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("s3_server")  # skips the test without SeaweedFS
 def test_the_benchmark_measures_rota_and_the_bare_tools(tmp_path):
     environ_for("podman")

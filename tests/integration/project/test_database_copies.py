@@ -96,7 +96,7 @@ def two_servers(server, fast_place):
         yield urls
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_cutover_moves_every_row_and_sequence(two_servers, server, tmp_path, psql, wait_for):
     old, new = two_servers
     copy, finish = (block.text for block in blocks_of(PAGE, heading="### Moving to another server"))
@@ -143,7 +143,6 @@ def receiver():
         http.shutdown()
 
 
-@pytest.mark.slow
 def test_a_sanitized_dump_runs_nothing_of_production(
     *, any_migrated_dsn, any_dsn, server, receiver, tmp_path, psql, wait_for
 ):
@@ -234,7 +233,8 @@ def test_a_physical_copy_does_not_own_the_journals_of_production(migrated_dsn, t
     assert len(set(seen)) == 3
 
 
-@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+@pytest.mark.soak
+@pytest.mark.parametrize("release", ["0.2.0", "0.4.0"])
 def test_a_migrated_dump_of_a_release_counts_as_a_fresh_copy(release, dsn, default_server, tmp_path, psql):
     dump = ROOT / "tests/compat" / release / "database.sql"
     shell('psql "$URL" -f "$DUMP"', default_server, tmp_path, URL=dsn, DUMP=str(dump))
@@ -249,6 +249,7 @@ def test_sanitize_knows_every_table(migrated_dsn, psql):
     assert KEPT < set(migrate.table_names()) == set(tables) - {"migrations"}
 
 
+@pytest.mark.soak
 async def test_a_step_whose_changes_are_missing_from_a_dump_does_not_count_as_done(
     any_migrated_dsn, any_dsn, server, tmp_path, psql
 ):

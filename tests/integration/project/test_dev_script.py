@@ -45,6 +45,7 @@ def test_an_unusable_python_in_the_variable_is_an_error(clone: Path) -> None:
     assert not (clone / ".venv").exists()
 
 
+@pytest.mark.soak
 def test_an_environment_without_pip_is_created_again(clone: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", clone / ".venv"], check=True)
     done = dev(clone, "check", ROTA_DEV_PYTHON=sys.executable)

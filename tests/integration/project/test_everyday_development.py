@@ -87,15 +87,18 @@ def output_of(program, *arguments):
     return done.stdout.split()
 
 
+@pytest.mark.ci
 def test_declaring_enqueueing_and_the_test_queue_need_nothing_of_posix(migrated_dsn):
     with Proxy(migrated_dsn) as proxy:
         assert output_of(WITHOUT_POSIX, proxy.dsn) == ["2", "3", "queued"]
 
 
+@pytest.mark.soak
 def test_a_real_worker_is_drained_under_freezegun(migrated_dsn):
     assert output_of(FROZEN, migrated_dsn) == ["3"]
 
 
+@pytest.mark.soak
 def test_a_cell_that_runs_again_replaces_its_task():
     start = "import rota, rota.testing; app = rota.App(dsn='postgresql://localhost/none')"
     run = "with rota.testing.in_memory(app) as queue: print(queue.sync.run_one(answer).result, len(app.passes))"

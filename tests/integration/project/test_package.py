@@ -96,7 +96,7 @@ def test_the_wheel_declares_its_name_dependencies_and_entry_point(built: Built) 
     fields = built.metadata
     assert (fields["Name"], fields["Version"], fields["License-Expression"]) == ("rota", rota.__version__, "Apache-2.0")
     assert fields["Requires-Python"] == ">=3.11"
-    extras = {"aws", "celery", "embedded", "media", "oidc", "otel", "all", "docs", "dev"}
+    extras = {"aws", "celery", "embedded", "media", "oidc", "otel", "all", "docs", "test", "dev"}
     assert set(fields.get_all("Provides-Extra", [])) == extras
     assert fields.get_payload().startswith("# Rota\n")
     assert "Apache License" in built.dist_info("licenses/LICENSE")
@@ -211,6 +211,7 @@ print(len(names), rota.__file__)
 """
 
 
+@pytest.mark.soak
 def test_every_module_imports_without_the_development_dependencies(installed: Installation) -> None:
     done = installed("python", "-I", "-c", IMPORT_ALL)
     assert (done.status, done.err) == (0, "")
@@ -225,6 +226,7 @@ def test_the_command_is_installed(installed: Installation) -> None:
     assert (done.status, done.out, done.err) == (0, f"rota {rota.__version__}\n", "")
 
 
+@pytest.mark.soak
 def test_the_demo_runs_from_the_installed_wheel(installed: Installation) -> None:
     tools = find_tools(os.environ.get("ROTA_FFMPEG"))
     tone = installed.folder / "tone.wav"

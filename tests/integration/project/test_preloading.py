@@ -20,6 +20,8 @@ sys.exit(3)
 """
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.skipif(sys.platform != "linux", reason="programs are preloaded only on Linux")
 @pytest.mark.parametrize("args", [["main.py"], ["-P", "main.py"], ["-c", PROGRAM]], ids=["script", "-P", "-c"])
 def test_a_forked_program_sees_what_a_new_one_sees(args, tmp_path):

@@ -23,6 +23,7 @@ def test_the_example_runs_both_jobs_and_schedules_the_periodic_task(tmp_path: Pa
         assert reader.query_value("SELECT to_char(due_at AT TIME ZONE 'UTC', 'HH24:MI') FROM rota.passes") == "03:00"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_sql_runs(page: Path, migrated_dsn: str, psql: Psql) -> None:
     for block in blocks_of(page):

@@ -60,6 +60,7 @@ def commands(command, *words):
         yield from commands(below, *words, name)
 
 
+@pytest.mark.slow
 def test_every_command_shows_its_help():
     results = {words: CliRunner().invoke(app, [*words, "--help"]) for words in commands(get_command(app))}
     assert {("worker",), ("jobs", "list"), ("runner", "run")} <= set(results)
@@ -100,6 +101,7 @@ def serving(command: str, folder: Path, **environ: str) -> Iterator[str]:
         assert server.status() == 0, server.err
 
 
+@pytest.mark.slow
 def test_invalid_arguments_are_a_usage_error(folder):
     for words in (["worker", "--no-such-flag"], ["jobs", "show"], ["no-such-command"]):
         done = run([*ROTA, *words], folder=folder)
@@ -117,6 +119,7 @@ def test_a_job_is_enqueued_and_run_on_a_new_database(dsn, folder):
     assert "add" in output_of([*ROTA, "jobs", "list", "--state", "done"], folder, ROTA_DSN=dsn)
 
 
+@pytest.mark.slow
 def test_the_console_serves_a_page(migrated_dsn, folder):
     with running([*ROTA, "console", "--port", "0"], folder=folder, environ={"ROTA_DSN": migrated_dsn}) as console:
         url = re.search(r"console at (\S+)", console.says("console at"))[1]
@@ -133,6 +136,7 @@ def test_a_service_asks_for_the_uvicorn_that_it_needs(folder):
 
 
 @serves_websockets
+@pytest.mark.slow
 def test_an_exec_server_runs_a_command(folder):
     (folder / "exec.toml").write_text(EXEC_CONFIG)
     with serving("execserver", folder) as address:
@@ -140,6 +144,7 @@ def test_an_exec_server_runs_a_command(folder):
 
 
 @serves_websockets
+@pytest.mark.slow
 def test_a_gateway_becomes_ready(migrated_dsn, folder):
     secrets = {"ROTA_GATEWAY_KEY": "k" * 64, "ROTA_GATEWAY_TOKEN": "t" * 64}
     with (

@@ -54,6 +54,7 @@ async def add_history(app, connect, key):
     return conn
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", KEYS)
 async def test_an_admission_skips_the_dead_rows_of_an_old_snapshot(app, connect, key):
     conn = await add_history(app, connect, key)

@@ -178,6 +178,7 @@ async def test_first_use_without_a_dsn_raises() -> None:
 # --- enqueueing ---
 
 
+@pytest.mark.ci
 async def test_job_exists_only_once_the_callers_transaction_commits(app: rota.App, conn: asyncpg.Connection) -> None:
     class Undone(Exception): ...
 
@@ -194,6 +195,7 @@ async def test_job_exists_only_once_the_callers_transaction_commits(app: rota.Ap
     assert await payload_of(app, added.id) == {"path": "b.mp4", "width": 320}
 
 
+@pytest.mark.ci
 async def test_failed_savepoint_removes_only_its_jobs(app: rota.App, conn: asyncpg.Connection) -> None:
     async with conn.transaction():
         kept = await app.enqueue("mail", conn=conn)
@@ -204,6 +206,7 @@ async def test_failed_savepoint_removes_only_its_jobs(app: rota.App, conn: async
     assert [row.id for row in await jobs(app)] == [kept.id]
 
 
+@pytest.mark.ci
 async def test_job_without_a_connection_is_committed_at_once(app: rota.App) -> None:
     due = datetime.now(UTC) + timedelta(hours=1)
     added = await app.enqueue(
@@ -215,6 +218,7 @@ async def test_job_without_a_connection_is_committed_at_once(app: rota.App) -> N
     assert await payload_of(app, added.id) == {"to": ["a", "b"], "n": 1.5}
 
 
+@pytest.mark.ci
 async def test_enqueue_by_handler_uses_its_kind_and_max_tries(app: rota.App) -> None:
     @app.job("thumbnail", max_tries=5)
     async def make(ctx: Any, job: Thumbnail) -> None: ...
@@ -258,6 +262,7 @@ async def test_one_open_job_holds_its_key(app: rota.App, conn: asyncpg.Connectio
     assert await app.enqueue("mail", dedupe=rota.forever_key("k")) == rota.Enqueued(once.id, created=False)
 
 
+@pytest.mark.ci
 async def test_enqueue_many_is_atomic(app: rota.App, conn: asyncpg.Connection) -> None:
     held = await app.enqueue("mail", dedupe=rota.open_key("held"))
     new = [
@@ -285,6 +290,7 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
 # --- validation ---
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -345,6 +351,7 @@ async def test_an_id_may_be_given_as_text(app: rota.App) -> None:
     assert await app.cancel(str(added.id)) is rota.State.CANCELLED  # type: ignore[arg-type]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("jobs", [[5], ["mail"], [None], [("mail", {})]])
 async def test_enqueue_many_accepts_only_new_jobs(app: rota.App, jobs: list[Any]) -> None:
     mixed = [app.new("mail"), *jobs]
@@ -361,6 +368,7 @@ class Widget:
     """A class that JSON cannot represent."""
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("payload", "path", "message"),
     [
@@ -406,6 +414,7 @@ async def test_invalid_connection_is_rejected(app: rota.App) -> None:
 # --- cancel ---
 
 
+@pytest.mark.ci
 async def test_cancel_returns_the_new_state(app: rota.App) -> None:
     added = await app.enqueue("mail")
     assert await app.cancel(added.id, reason="not wanted") is rota.State.CANCELLED
@@ -415,6 +424,7 @@ async def test_cancel_returns_the_new_state(app: rota.App) -> None:
     assert await app.cancel(JobId(uuid4())) is None
 
 
+@pytest.mark.ci
 async def test_running_job_is_stopped_and_ends_cancelled(app: rota.App) -> None:
     started = asyncio.Event()
 
@@ -441,6 +451,7 @@ async def test_running_job_is_stopped_and_ends_cancelled(app: rota.App) -> None:
 # --- start and stop ---
 
 
+@pytest.mark.ci
 async def test_start_and_stop_are_idempotent(migrated_dsn: str) -> None:
     app = rota.App(dsn=migrated_dsn)
     await app.stop()
@@ -484,6 +495,7 @@ async def test_a_start_that_fails_leaves_no_connection(dsn: str) -> None:
     await conn.close()
 
 
+@pytest.mark.ci
 async def test_a_missing_schema_is_refused_at_the_start_and_at_use(dsn: str) -> None:
     app = rota.App(dsn=dsn)
     with pytest.raises(
@@ -506,6 +518,7 @@ async def test_a_newer_schema_is_refused(migrated_dsn: str, psql: Psql) -> None:
     await app.stop()
 
 
+@pytest.mark.soak
 async def test_apps_with_different_schemas_are_independent(dsn: str) -> None:
     await migrate.up(Target(dsn, schema="jobs_a"))
     await migrate.up(Target(dsn, schema="jobs_b"))
@@ -523,6 +536,7 @@ async def test_unavailable_database_raises_on_every_call(tmp_path: Path) -> None
     await app.stop()
 
 
+@pytest.mark.soak
 async def test_app_recovers_after_a_database_restart(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "server", fsync=False) as server:
         await migrate.up(Target(server.dsn))
@@ -541,6 +555,7 @@ async def test_app_recovers_after_a_database_restart(tmp_path: Path) -> None:
             assert [row.id for row in await jobs(app)] == [second.id, first.id]
 
 
+@pytest.mark.soak
 def test_app_starts_and_stops_an_embedded_database(tmp_path: Path) -> None:
     folder = tmp_path / "program"
     folder.mkdir()

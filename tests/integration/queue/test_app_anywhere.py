@@ -36,6 +36,7 @@ def test_consecutive_event_loops_leave_no_connection(migrated_dsn: str, psql: Ps
     until(lambda: psql(migrated_dsn, OTHERS) == "0", "all connections are closed")
 
 
+@pytest.mark.soak
 def test_concurrent_event_loops_share_an_app(migrated_dsn: str, psql: Psql) -> None:
     app = app_of(migrated_dsn)
 
@@ -127,6 +128,7 @@ def test_sync_api_raises_without_a_database() -> None:
         rota.App(settings=rota.Settings()).sync.pauses()
 
 
+@pytest.mark.soak
 def test_an_embedded_database_is_started_by_the_caller(tmp_path: Path) -> None:
     """The server stops when the thread that started it exits, so the main thread must start it."""
     code = "import rota\ntry: rota.App(dsn='embedded:pg').sync.enqueue('mail')\nexcept rota.SchemaError: print('there')"

@@ -47,6 +47,7 @@ async def claimed(store: Store, count: int) -> list[ClaimedJob]:
     return jobs
 
 
+@pytest.mark.ci
 async def test_batch_block_enqueues_jobs_and_their_follow_up(bench: Bench) -> None:
     reports: list[Report] = []
 
@@ -128,6 +129,7 @@ async def test_the_last_two_jobs_end_in_transactions_that_overlap(bench: Bench) 
     assert await follow_ups(bench) == 1
 
 
+@pytest.mark.ci
 async def test_two_last_jobs_that_end_together_add_exactly_one_follow_up(bench: Bench) -> None:
     dsn = bench.app.settings.require_dsn()
     databases = [Database(Target(dsn), size=1) for _ in range(2)]
@@ -146,6 +148,7 @@ async def test_two_last_jobs_that_end_together_add_exactly_one_follow_up(bench: 
             await database.stop()
 
 
+@pytest.mark.ci
 async def test_a_batch_whose_last_worker_died_is_closed_by_another(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -86,6 +86,7 @@ async def test_a_job_ends_done_when_each_attempt_meets_a_new_duplicate(store: Co
     assert len(follow_ups) == (len(modes) if "follow-up" in way else 0)
 
 
+@pytest.mark.soak
 async def test_a_worker_completes_every_job_beside_a_busy_producer(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, poll_s=0.02) as bench:
         seen = set()

@@ -81,6 +81,7 @@ async def leave_dead_entries(store: Store, *, priority: int = 0) -> None:
     assert datetime.now(UTC) - now < timedelta(minutes=5)
 
 
+@pytest.mark.soak
 async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
     store: Measured, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -127,6 +128,7 @@ async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
     assert store.pages < PAGES_MAX
 
 
+@pytest.mark.soak
 async def test_cursors_of_different_priorities_hide_no_jobs(store: Measured) -> None:
     """Several priorities have dead entries and a cursor, with live jobs in and between them."""
     for priority in (0, 5):

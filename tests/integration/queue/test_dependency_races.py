@@ -125,6 +125,8 @@ def way(request):
     return request.param
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_the_last_two_jobs_end_at_once(jobs, way):
     first, second = await jobs.running("work", 2)
     await jobs.dependent(way, first, second)
@@ -147,6 +149,7 @@ async def test_an_open_transaction_that_has_ended_one_job_does_not_delay_the_oth
     assert len(await jobs.claim("later")) == 1
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("is_awaited", [False, True])
 async def test_a_dependency_is_added_while_its_job_ends(jobs, way, is_awaited):
     (awaited,) = await jobs.running("work")
@@ -172,6 +175,7 @@ async def test_a_job_ends_while_a_dependency_on_it_commits(jobs, is_awaited):
     assert len(await jobs.claim("later")) == 1
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("outcome", [Outcome.DONE, Outcome.FAILED])
 @pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 async def test_an_open_enqueue_does_not_lock_the_job_that_it_waits_for(jobs, isolation, outcome):
@@ -297,6 +301,7 @@ async def test_a_job_that_is_deleted_by_hand_counts_as_cancelled(jobs):
     assert [one.error for one in await jobs.store.steps.dependencies(parent, "all")] == ["The job was deleted"]
 
 
+@pytest.mark.ci
 async def test_batches_of_completions_for_many_dependents_start_each_once(jobs):
     random = Random(1)
     children = await jobs.running("work", 400)
@@ -313,6 +318,7 @@ async def test_batches_of_completions_for_many_dependents_start_each_once(jobs):
     assert sorted(lease.job_id for lease in await jobs.claim("later")) == sorted(dependents)
 
 
+@pytest.mark.soak
 async def test_a_cascade_that_is_too_long_for_one_commit_is_continued_by_a_sweep(jobs):
     first = await jobs.add("work")
     await jobs.database.fetch(
@@ -329,6 +335,7 @@ async def test_a_cascade_that_is_too_long_for_one_commit_is_continued_by_a_sweep
     assert dict(rows) == {"cancelled": 1101}
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("statistics", ["empty", "only dead rows", "current"])
 async def test_the_rows_read_for_a_child_do_not_grow_with_its_siblings(jobs, statistics):
     tables = "rota.dependencies, rota.dependency_changes, rota.steps, rota.open_jobs"

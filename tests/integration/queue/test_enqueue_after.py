@@ -33,6 +33,7 @@ async def app(dsn):
         yield started
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("library", CALLERS, ids=lambda library: library.__name__)
 def test_jobs_wait_for_one_of_the_same_transaction(library, dsn, psql):
     app, caller = rota.App(dsn=dsn), library(dsn)
@@ -103,6 +104,7 @@ async def test_middleware_keeps_and_may_change_the_dependencies(app):
     assert [(await app.status(job)).state for job in (kept, changed)] == ["queued", "cancelled"]
 
 
+@pytest.mark.ci
 async def test_a_worker_runs_follow_ups_and_dependents_in_order(app, dsn):
     ran, finished = [], asyncio.Event()
 
@@ -142,6 +144,7 @@ async def test_a_worker_runs_follow_ups_and_dependents_in_order(app, dsn):
     assert ran == ["first", "second", "last"]
 
 
+@pytest.mark.ci
 async def test_the_sql_function_checks_its_arguments(any_migrated_dsn, psql):
     conn = await asyncpg.connect(any_migrated_dsn)
     try:

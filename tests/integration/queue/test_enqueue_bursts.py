@@ -86,6 +86,7 @@ def test_jobs_are_committed_from_the_callers_thread(bursting, sent_directly, mig
     assert sent_directly == [threading.current_thread()] * 2
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "options", [{}, {"priority": -3, "tenant": "acme"}, {"max_tries": 2}, {"delay_s": 60}, {"parent": uuid.UUID(int=1)}]
 )
@@ -196,6 +197,7 @@ def test_a_role_that_may_only_use_the_sql_function_stays_on_the_pool(monkeypatch
     assert psql(migrated_dsn, JOBS) == str(len(added))
 
 
+@pytest.mark.ci
 def test_behind_a_pooler_the_pool_takes_all_calls(migrated_dsn, fast_place):
     with pgbouncer(migrated_dsn, fast_place / uuid.uuid4().hex, connections=2) as pooled:
         app = app_of(pooled, pooler="transaction")
@@ -311,6 +313,7 @@ def test_an_interruption_while_the_statement_is_sent_reaches_the_caller(migrated
     assert conn.closed
 
 
+@pytest.mark.soak
 def test_a_statement_runs_over_tls(fast_place):
     with (
         tcp_server(fast_place / uuid.uuid4().hex, tls=True) as server,
@@ -321,6 +324,7 @@ def test_a_statement_runs_over_tls(fast_place):
         assert conn.fetch("SELECT 2", ())[0][0] == 2
 
 
+@pytest.mark.soak
 def test_a_fork_leaves_the_parents_connection_alone_and_the_exit_is_clean(migrated_dsn, tmp_path):
     program = Path(__file__).with_name("bursting_program.py")
     done = run([sys.executable, "-P", "-Xdev", program], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})

@@ -39,6 +39,7 @@ async def holding(bench: Bench, *ids: JobId) -> AsyncIterator[None]:
         await conn.close()
 
 
+@pytest.mark.ci
 async def test_locked_row_does_not_block_other_heartbeats(bench: Bench) -> None:
     ends = asyncio.Event()
 
@@ -71,6 +72,8 @@ async def test_locked_row_does_not_block_other_heartbeats(bench: Bench) -> None:
             assert (row.state, row.lease_epoch) == (State.DONE, 1)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("alone", [False, True])
 async def test_locked_row_does_not_block_other_completions(bench: Bench, alone: bool) -> None:
     go_on = asyncio.Event()
@@ -177,6 +180,7 @@ async def test_sweep_without_timeouts_restarts_from_the_first_job(bench: Bench) 
         assert len(swept) == count
 
 
+@pytest.mark.ci
 async def test_sweep_gives_up_on_locked_keys_and_reaches_other_jobs_later(bench: Bench) -> None:
     holder = Holder("gone:1:aa")
     for n in range(1, 32):

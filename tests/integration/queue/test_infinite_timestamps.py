@@ -65,6 +65,7 @@ async def test_other_jobs_still_run(bench: Bench) -> None:
     assert (await bench.row(parked)).state is State.QUEUED and len(bench.ran) == 2
 
 
+@pytest.mark.soak
 async def test_commands_show_the_job(tmp_path: Path, migrated_dsn: str) -> None:
     database = Database(Target(migrated_dsn), size=1)
     job_id = (await Store(database).enqueue(NewJob("odd"))).id

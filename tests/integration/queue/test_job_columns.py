@@ -60,6 +60,7 @@ async def test_the_paths_cover_everything_that_moves_a_job(store):
     assert having(r"INSERT INTO \S+\.open_jobs") & having(r"DELETE FROM \S+\.ended_jobs") == set(RETRIES.values())
 
 
+@pytest.mark.ci
 async def test_the_stored_options_reach_every_claim_and_list(store):
     await store.enqueue_many([NewJob("work", timeout_s=JOB.timeout_s)] * 4)
     first = await store.enqueue(JOB)

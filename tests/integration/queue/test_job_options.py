@@ -112,6 +112,7 @@ async def app(migrated_dsn):
         yield started
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("way", WAYS)
 async def test_every_option_is_stored(app, way):
     store, other, expected = await app.store(), await app.enqueue("other"), {}
@@ -148,6 +149,7 @@ async def test_every_option_is_stored(app, way):
         assert [row[0] for row in await store.database.fetch(query, mark)] == [True], condition
 
 
+@pytest.mark.soak
 async def test_every_option_is_kept_when_the_job_ends_and_is_retried(app):
     store, other = await app.store(), await app.enqueue("other")
     for path in PATHS:

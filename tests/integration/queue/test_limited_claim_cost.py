@@ -59,6 +59,7 @@ def request(free, **limits):
     return [ClaimRequest("work", free, 300.0, 3, limits=Limits(**limits))]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("limits", [{"fleet": 500}, {"fair": True}, {"tenant": 200}], ids=str)
 async def test_a_claim_skips_what_an_old_snapshot_keeps(store, any_migrated_dsn, monkeypatch, limits):
     monkeypatch.setattr(claimer_module, "lease_clock", lambda: 1000.0)
@@ -78,6 +79,7 @@ async def test_a_claim_skips_what_an_old_snapshot_keeps(store, any_migrated_dsn,
         await snapshot.close()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("other_jobs", "entries"), [(0, range(700)), (20_000, range(3000, 7000))], ids=["small index", "large index"]
 )

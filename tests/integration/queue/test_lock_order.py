@@ -88,6 +88,7 @@ async def running(store: Store, key: str):
     return job
 
 
+@pytest.mark.ci
 async def test_a_call_that_waits_for_a_key_holds_no_later_key(store: Store) -> None:
     async with connected(store) as holder, connected(store) as caller, connected(store) as other:
         await other.execute("SET lock_timeout = '5s'")
@@ -148,6 +149,7 @@ async def by_a_thread(store: Store, job, follow_ups: list[NewJob]) -> None:
     await asyncio.to_thread(write)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("reuses_key", [False, True])
 @pytest.mark.parametrize(
     ("complete", "own"),
@@ -198,6 +200,7 @@ async def test_no_deadlock_with_a_command_on_several_jobs(store: Store, command:
     assert states == dict.fromkeys(ids, State.CANCELLED if command == "cancel" else State.QUEUED)
 
 
+@pytest.mark.soak
 async def test_random_calls_beside_completions_do_not_deadlock(store: Store) -> None:
     def some(random: Random) -> list[NewJob]:
         return jobs(*(f"{random.choice(list(MODES))} {random.choice('abcde')}" for _ in range(random.randint(1, 6))))

@@ -73,6 +73,7 @@ QUERIES = {
 }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("query", QUERIES)
 async def test_few_pages_are_read(aged: Database, query: str) -> None:
     name, arguments = QUERIES[query]
@@ -83,6 +84,7 @@ async def test_few_pages_are_read(aged: Database, query: str) -> None:
     assert plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] < PAGES_MAX
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("apart_s", [1, 0], ids=["one by one", "all at one moment"])
 async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_dsn: str, apart_s: float) -> None:
     database = Database(Target(migrated_dsn), size=1)
@@ -98,6 +100,7 @@ async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_d
     assert left == [("usual", JOBS - JOBS // 4)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("complete", [True, False], ids=["valid", "interrupted"])
 async def test_migration_keeps_a_prebuilt_index_only_if_it_is_valid(dsn: str, complete: bool) -> None:
     index = "SELECT indexrelid, indisvalid FROM pg_index WHERE indexrelid = 'rota.ended_jobs_age'::regclass"

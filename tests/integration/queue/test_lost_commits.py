@@ -72,6 +72,7 @@ WRITES: dict[str, Callable[[Store, Lease], Awaitable[Any]]] = {
 }
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("write", WRITES)
 async def test_a_former_lease_holder_cannot_update_the_job_even_with_the_same_epoch(fork: Fork, write: str) -> None:
     (before,) = await fork.new.show(fork.lease.job_id)

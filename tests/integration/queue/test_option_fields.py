@@ -56,6 +56,7 @@ def test_every_option_has_a_field_and_every_field_a_sample():
     assert samples("")[0][1].keys() == SCHEDULE_FIELDS.keys()
 
 
+@pytest.mark.ci
 async def test_every_way_stores_the_same_job(migrated_dsn, psql, tmp_path):
     async def command(line):
         done = await asyncio.to_thread(Rota(tmp_path, migrated_dsn), *line.split())

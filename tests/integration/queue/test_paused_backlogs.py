@@ -90,6 +90,7 @@ async def costs(app, queue):
     return found
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("shape", SHAPES)
 async def test_claims_and_polls_do_not_read_the_backlog(app, shape):
     # Future jobs give the indexes a comparable height.

@@ -197,6 +197,7 @@ async def pages(conn: Connection, command: str) -> int:
     return int(plan["Plan"]["Shared Hit Blocks"]) + int(plan["Plan"]["Shared Read Blocks"])
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["generic", "custom"])
 async def test_plans_made_for_an_empty_table_stay_good_when_it_fills(conn: Connection, mode: str) -> None:
     await prepare(conn, mode)
@@ -215,6 +216,7 @@ async def test_plans_made_for_an_empty_table_stay_good_when_it_fills(conn: Conne
         assert await faults(conn, mode, count) == []
 
 
+@pytest.mark.ci
 async def test_plans_stay_good_with_many_future_or_leased_jobs(conn: Connection) -> None:
     """In particular, a claim does not read jobs that are not due yet."""
     await fill(conn, FUTURE // 2, first=1_000_001, due="1 day")
@@ -252,6 +254,7 @@ async def test_plans_stay_good_with_many_future_or_leased_jobs(conn: Connection)
             assert await pages(conn, call("sweep", mode, 100)) < 40
 
 
+@pytest.mark.ci
 async def test_succeed_uses_the_primary_key_despite_outdated_statistics(conn: Connection) -> None:
     """EXPLAIN does not show the plan inside a function, but it counts its pages."""
     ids = ", ".join(ID % number for number in (1, 25_000, 50_000))

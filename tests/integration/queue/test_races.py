@@ -151,6 +151,8 @@ def _release(store: Store, lease: Lease) -> Awaitable[dict[JobId, State]]:
 # A concurrent cancel
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("end", [_retry, _release])
 async def test_cancel_during_a_requeue_is_honoured(race: Race, end: End) -> None:
     lease = await race.leased()
@@ -183,6 +185,7 @@ async def test_a_cancel_during_a_claim_wins(race: Race) -> None:
 # A concurrent sweep
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("end", [_retry, _done, _succeed, _release])
 @pytest.mark.parametrize("max_tries", [1, 3])
 async def test_completion_after_the_sweep_is_refused(race: Race, end: End, max_tries: int) -> None:

@@ -44,6 +44,7 @@ def value(sql, text, *args):
     return sql.execute(text, args or None).fetchone()[0]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("library", CALLERS)
 def test_changes_commit_with_the_callers_transaction(library, dsn, sql):
     app = rota.App(settings=rota.Settings())
@@ -123,6 +124,7 @@ async def test_each_schedule_runs_once_beside_broken_and_locked_ones(app, sql):
     assert value(sql, "SELECT count(*) FROM rota.jobs WHERE state = 'cancelled' AND payload = 'null'") == 247
 
 
+@pytest.mark.ci
 async def test_a_worker_runs_a_schedule_that_deletes_itself_and_doctor_finds_a_missing_task(app, sql):
     @app.task
     async def remind(user_id: int):
@@ -159,6 +161,7 @@ async def test_only_a_due_schedule_asks_for_a_worker_of_its_queue(app, sql):
     await app.resume("work")
 
 
+@pytest.mark.ci
 async def test_the_expiry_of_a_pass_is_registered_where_release_0_2_does_not_read(app, sql):
     @app.every(days=1, expires=5)
     async def beat(ctx): ...

@@ -107,6 +107,7 @@ async def scene(target):
         await database.stop()
 
 
+@pytest.mark.ci
 async def test_a_signal_that_commits_while_the_job_is_being_suspended_wakes_it(scene):
     await scene.wait()
     sender = await scene.connect()
@@ -221,6 +222,7 @@ async def test_a_repeatable_read_signal_is_delivered_if_the_wait_has_not_changed
     assert await scene.run_after() < NEVER
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("renewed", [False, True])
 @pytest.mark.parametrize("end", ["sweep", "release", "retry", "finish"])
 async def test_a_write_that_began_before_its_lease_ended_records_nothing(scene, end, renewed):

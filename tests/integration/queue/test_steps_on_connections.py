@@ -51,6 +51,7 @@ def stored(sql, job_id):
     return dict(sql.execute("SELECT name, result FROM rota.steps WHERE job_id = %s", [job_id]))
 
 
+@pytest.mark.ci
 def test_a_signal_commits_with_the_callers_transaction(caller, sql, job_id):
     # It has no database of its own.
     app = rota.App(settings=rota.Settings())

@@ -139,6 +139,7 @@ async def transaction(target: Target) -> AsyncIterator[tuple[asyncpg.Connection,
 # Claims
 
 
+@pytest.mark.soak
 async def test_concurrent_claims_never_get_the_same_job(store: Store) -> None:
     count, rest = 3000, Random(5)
     await store.enqueue_many([NewJob("work", priority=rest.randrange(4)) for _ in range(count)])
@@ -162,6 +163,7 @@ async def test_concurrent_claims_never_get_the_same_job(store: Store) -> None:
     assert set((await states(store.database)).values()) == {State.LEASED}
 
 
+@pytest.mark.ci
 async def test_a_claim_whose_connection_is_killed_loses_no_job(store: Store, target: Target) -> None:
     """Taking a job off the queue and recording its start are one atomic step."""
     await store.enqueue_many([NewJob("work") for _ in range(600)])
@@ -230,6 +232,7 @@ def key_of(text: str, scope: Scope) -> Dedupe:
     return throttle_key(text, window_s=600) if scope is Scope.THROTTLE else Dedupe(text, scope)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("scope", list(Scope))
 @pytest.mark.parametrize("first_commits", [False, True], ids=["rollback", "commit"])
 async def test_enqueue_waits_for_an_uncommitted_duplicate(
@@ -258,6 +261,7 @@ async def test_enqueue_waits_for_an_uncommitted_duplicate(
     assert (row["id"] == added.id) == first_commits
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("key", "jobs"), [(open_key("a"), 1), (queued_key("a"), 2)], ids=["open", "queued"])
 async def test_twenty_enqueues_while_a_keyed_job_runs(store: Store, key: Dedupe, jobs: int) -> None:
     await store.enqueue(NewJob("work", dedupe=key))
@@ -268,6 +272,7 @@ async def test_twenty_enqueues_while_a_keyed_job_runs(store: Store, key: Dedupe,
     assert len(await states(store.database)) == jobs
 
 
+@pytest.mark.soak
 async def test_batches_with_the_same_keys_do_not_deadlock(store: Store) -> None:
     keys = [key_of(f"key {number}", scope) for number in range(30) for scope in Scope]
 
@@ -285,6 +290,7 @@ async def test_batches_with_the_same_keys_do_not_deadlock(store: Store) -> None:
         await store.database.fetch("DELETE FROM rota.forever_keys")
 
 
+@pytest.mark.soak
 async def test_key_freed_during_an_enqueue_creates_at_most_one_job(store: Store) -> None:
     """The job that holds the key may end between the insert and the lookup of that job."""
     for _ in range(60):
@@ -299,6 +305,7 @@ async def test_key_freed_during_an_enqueue_creates_at_most_one_job(store: Store)
         await store.cancel(others)
 
 
+@pytest.mark.soak
 async def test_contended_keys_never_block_claims(store: Store) -> None:
     """Several workers and callers retry and enqueue jobs with the same keys, among unrelated jobs."""
     random, stop = Random(8), asyncio.Event()
@@ -364,6 +371,7 @@ async def _sweep_all(store: Store, keyed: Lease, plain: Sequence[Lease]) -> Any:
     return {swept.lease.job_id: swept.state for swept in await store.sweep()}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("end", [_retry_all, _release_all, _sweep_all])
 @pytest.mark.parametrize("duplicate_commits", [True, False], ids=["commit", "rollback"])
 async def test_uncommitted_duplicate_blocks_no_other_job(
@@ -392,6 +400,7 @@ async def test_uncommitted_duplicate_blocks_no_other_job(
 # Concurrent completions
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("max_tries", "lost"), [(1, State.FAILED), (3, State.QUEUED)], ids=["last try", "more tries"])
 async def test_exactly_one_of_a_concurrent_sweep_and_finish_wins(store: Store, max_tries: int, lost: State) -> None:
     random, won = Random(9), 0
@@ -423,6 +432,7 @@ async def test_exactly_one_of_a_concurrent_sweep_and_finish_wins(store: Store, m
     assert 0 < won < 250, f"the finish was first {won} times: there was no race"
 
 
+@pytest.mark.soak
 async def test_concurrent_statements_do_not_deadlock(store: Store) -> None:
     """All statements run concurrently on the same jobs, with both valid and stale leases."""
     before = await deadlocks(store.database)
@@ -475,6 +485,7 @@ async def test_concurrent_statements_do_not_deadlock(store: Store) -> None:
     assert await deadlocks(store.database) == before
 
 
+@pytest.mark.soak
 async def test_concurrent_retries_all_find_the_job(store: Store) -> None:
     """The second retry begins before the first has committed, and still finds the job."""
     for _ in range(40):
@@ -485,6 +496,7 @@ async def test_concurrent_retries_all_find_the_job(store: Store) -> None:
         await store.cancel([job.id])
 
 
+@pytest.mark.ci
 async def test_retry_concurrent_with_a_claim_finds_the_job(store: Store) -> None:
     for _ in range(40):
         added = await store.enqueue(NewJob("work"))
@@ -591,6 +603,7 @@ async def test_enqueue_from_a_trigger(store: Store, target: Target) -> None:
     assert sorted(json.loads(job.payload)["order"] for job in claimed) == [1, 2, 3, 4, 6]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("call", "reason"),
     [
@@ -673,6 +686,7 @@ async def test_payload_and_result_are_stored_unchanged(store: Store) -> None:
     assert row.last_error == "\\u0000 😀"
 
 
+@pytest.mark.ci
 async def test_large_payloads_do_not_break_notifications(store: Store, target: Target) -> None:
     """A NOTIFY carries only the kind, so the size of the payload does not matter."""
     notifications: list[str] = []

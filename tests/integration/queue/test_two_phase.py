@@ -47,6 +47,8 @@ async def commit(transaction, call):
     return await asyncio.to_thread(run)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("two_phase", [by_psycopg, by_sqlalchemy])
 async def test_jobs_start_by_polling(bench, migrated_dsn, two_phase):
     app = bench.app

@@ -57,6 +57,7 @@ async def test_steps_and_tries_share_a_charge_and_new_work_has_its_own(deploymen
         assert await charges(app, await app.enqueue(parts, tenant="parts"), "parts") == [1, 0, 1, 0]
 
 
+@pytest.mark.soak
 async def test_paid_work_is_rebuilt_without_credits(deployment):
     app, balance = deployment.app, Decimal(5)
     app.compute_policy(lambda _: rota.ComputePolicy(credits_available=balance))
@@ -75,6 +76,7 @@ async def test_paid_work_is_rebuilt_without_credits(deployment):
         assert await charges(app, await app.enqueue(film, tenant="film"), "film") == [5, 0]
 
 
+@pytest.mark.soak
 async def test_a_block_without_the_ordered_output_fails_its_runner_job(deployment):
     app, sessions = deployment.app, []
 

@@ -28,6 +28,7 @@ async def ended(replica, engine, outcome: str) -> UUID:
     return job_id
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("outcome", ["done", "failed", "cancelled", "expired"])
 async def test_an_ended_runner_job_is_not_retried(migrated_dsn: str, outcome: str) -> None:
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:

@@ -140,6 +140,7 @@ async def test_prefer_runner_uses_the_tenants_runner(site):
     assert await site.outcomes() == [("OrgRunner", "Succeeded")]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("online", [True, False])
 async def test_a_fallback_cancels_the_job_and_creates_one_with_a_new_key(site, online):
     # Without the hint, the second case would exceed the timeout.
@@ -195,6 +196,7 @@ async def test_the_policy_is_asked_at_each_opening_and_no_job_is_created_without
     assert await site.outcomes() == [("CloudPool", "Succeeded")]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("changed", "raised"),
     [
@@ -240,6 +242,7 @@ async def test_the_lifetime_is_the_remaining_budget_up_to_the_limit(site, budget
     assert lowest <= assign["timeoutSec"] <= highest
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("claimed", "code", "raised", "expected"),
     [
@@ -278,6 +281,7 @@ async def test_an_error_that_leaves_the_block_is_recorded_as_the_jobs_failure(si
     assert (job["state"], job["error"]["class"], job["error"]["code"]) == ("Failed", expected, code)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("path", "options", "limit_mib"),
     [("grid.png", {}, 256), ("a.wav", {}, 512), ("grid.png", {"bytes_max": 2**40}, 512)],

@@ -34,11 +34,13 @@ async def gather_everything(app):
     assert [found.key for found in await app.objects.list("out/")] == [result.key for result in results[4:8]]
 
 
+@pytest.mark.soak
 async def test_gathered_ops_run_in_the_order_of_the_calls_in_local_mode(tmp_path):
     async with local_app(tmp_path) as app:
         await gather_everything(app)
 
 
+@pytest.mark.soak
 async def test_gathered_ops_run_in_the_order_of_the_calls_on_a_runner(migrated_dsn, tmp_path):
     async with app_on(migrated_dsn, tmp_path) as app:
         await gather_everything(app)
@@ -60,6 +62,7 @@ async def test_verifications_overlap_and_the_end_of_the_block_waits_for_them(tmp
         assert len(await app.objects.list()) == len(await publishes) == 3
 
 
+@pytest.mark.soak
 async def test_a_refused_output_is_the_error_of_a_gather(tmp_path, monkeypatch):
     verdict = LocalGateway.verdict
 
@@ -77,6 +80,7 @@ async def test_a_refused_output_is_the_error_of_a_gather(tmp_path, monkeypatch):
         assert all(isinstance(end, rota.RotaError) for end in await asyncio.gather(*calls, return_exceptions=True))
 
 
+@pytest.mark.soak
 async def test_a_cancelled_call_is_skipped_if_it_waits_and_waited_for_if_it_runs(tmp_path):
     async with local_app(tmp_path) as app, app.session(COMPILE) as session:
         calls = [asyncio.ensure_future(call) for call in (session.ffmpeg(SLOW), session.write("skipped", ""))]
@@ -106,6 +110,7 @@ async def test_an_op_waits_for_an_upload_that_has_timed_out(tmp_path):
     assert order == ["publish", "stat"]
 
 
+@pytest.mark.soak
 async def test_an_op_after_a_break_waits_and_so_does_one_in_another_task(tmp_path):
     async with local_app(tmp_path) as app, app.session(COMPILE) as session:
         async for _ in session.ffmpeg(SLOW):
@@ -154,6 +159,7 @@ async def test_a_waiting_op_renews_the_lease_while_the_running_one_makes_progres
         await waiting
 
 
+@pytest.mark.soak
 async def test_two_clients_of_one_named_session_do_not_share_turns(migrated_dsn, tmp_path):
     options = {"execution_id": "shared", "name": "one"}
     async with (

@@ -85,6 +85,7 @@ async def session(settings, tmp_path):
     await tools.close()
 
 
+@pytest.mark.matrix
 async def test_commands_use_private_files_and_return_their_streams_and_progress(session):
     (session.folder / "in").mkdir(mode=0o700)
     write_beeps(session.folder / "in/a.wav", 10)
@@ -111,6 +112,7 @@ async def test_the_image_has_the_character_sets_of_a_native_ffmpeg(session):
     assert (await session.run(*argv)).stdout == native.stdout.decode()
 
 
+@pytest.mark.matrix
 async def test_encoders_see_the_cpus_that_they_see_outside(session):
     if "libx265" not in features_of(find_tools().ffmpeg):
         unavailable("x264", "this ffmpeg has no x265")
@@ -132,6 +134,7 @@ async def test_a_common_font_is_replaced_by_one_of_its_kind(session):
     assert await drawn_in("Mono", "Courier New", "Times", "Arial") == expected != await drawn_in(*["Sans"] * 4)
 
 
+@pytest.mark.matrix
 async def test_limits_stop_a_command_and_the_session_goes_on(session):
     assert (await session.run(*NOISE, "endless.wav")).code == OpCode.DISK_FULL
     assert (await session.run("-re", *NOISE, "slow.wav", timeout_s=1)).code == OpCode.TIMEOUT
@@ -141,6 +144,7 @@ async def test_limits_stop_a_command_and_the_session_goes_on(session):
     assert session.files() == ["tone.wav"]
 
 
+@pytest.mark.matrix
 async def test_ffmpeg_is_confined_and_its_signals_are_told_apart(session):
     async with session.running("-re", *NOISE) as (task, process):
         assert os.readlink(f"/proc/{process.pid}/ns/net") != os.readlink("/proc/self/ns/net")
@@ -158,6 +162,7 @@ async def test_ffmpeg_is_confined_and_its_signals_are_told_apart(session):
         assert not container.is_running()
 
 
+@pytest.mark.matrix
 async def test_a_dead_container_fails_one_op(session):
     async with session.running("-re", *NOISE) as (task, process):
         process.parent().kill()
@@ -189,6 +194,7 @@ async def test_a_runner_advertises_the_ffmpeg_that_it_will_run(tmp_path, monkeyp
     assert any("absent-ffprobe" in line.get("reason", "") for line in logs)
 
 
+@pytest.mark.soak
 async def test_a_runner_without_its_own_ffmpeg_runs_media_sessions(migrated_dsn, tmp_path):
     environ = await asyncio.to_thread(environ_for, "bubblewrap")
     with fabric_of(migrated_dsn, tmp_path / "fabric") as fabric:

@@ -55,6 +55,7 @@ async def test_a_job_is_charged_the_price_of_the_time_of_its_creation(migrated_d
     assert table.stdout.split()[-5:] == [ACME, "1", "1.5000", "1", "0.1500"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("available", [2.5, "2.5"])
 async def test_a_job_beyond_the_available_credits_gets_402(engine, available):
     for _ in range(2):
@@ -67,6 +68,8 @@ async def test_a_job_beyond_the_available_credits_gets_402(engine, available):
         assert (await engine.request("POST", "/internal/v1/jobs", json=body | {"creditsAvailable": invalid}))[0] == 400
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("ending", "pooled", "failure_class", "state"),
     [
@@ -111,6 +114,8 @@ async def test_only_the_platforms_failures_are_refunded(
     assert (ended.get("error", {}).get("class"), ended["credits"]["state"]) == (failure_class, state)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("target", "code", "retryable", "failure_class"),
     [

@@ -62,6 +62,7 @@ async def lasts(tools, path):
     return float(complaint.split()[2])
 
 
+@pytest.mark.soak
 async def test_a_duration_that_the_file_does_not_store_is_measured(installed, tools, tmp_path):
     await asyncio.to_thread(encode, installed, tmp_path, STREAMED | JOINED, options="-seekable 0")
     for name in JOINED:
@@ -71,6 +72,7 @@ async def test_a_duration_that_the_file_does_not_store_is_measured(installed, to
     assert await find_mismatch(tools, tmp_path / "adts.aac", Media(duration_s=8, audio="aac", format="aac")) is None
 
 
+@pytest.mark.soak
 async def test_a_file_that_is_shorter_than_its_header_says_does_not_match(installed, tools, tmp_path):
     path = tmp_path / "cut.mkv"
     await asyncio.to_thread(encode, installed, tmp_path, {path.name: f"{SOUND} -c:a pcm_s16le"})
@@ -79,6 +81,7 @@ async def test_a_file_that_is_shorter_than_its_header_says_does_not_match(instal
     assert await lasts(tools, path) == pytest.approx(4, abs=0.25)
 
 
+@pytest.mark.soak
 async def test_a_truncated_file_with_a_complete_header_does_not_match(installed, tools, tmp_path):
     noise = "-f lavfi -i anoisesrc=d=8:r=16000:seed=1"
     commands = {"a.mp4": f"{noise} {PICTURE} {H264} -movflags +faststart", "a.mp3": noise, "a.flac": noise}
@@ -89,6 +92,7 @@ async def test_a_truncated_file_with_a_complete_header_does_not_match(installed,
         assert "truncated after" in await find_mismatch(tools, path, Media(duration_s=8))
 
 
+@pytest.mark.soak
 async def test_an_mp4_that_ends_between_packets_or_in_its_last_one_does_not_match(installed, tools, tmp_path):
     path = tmp_path / "a.mp4"
     await asyncio.to_thread(encode, installed, tmp_path, {path.name: f"{SOUND} {PICTURE} {H264} -movflags +faststart"})
@@ -107,6 +111,7 @@ async def test_the_time_before_a_late_start_does_not_count(installed, tools, tmp
     assert await find_mismatch(tools, tmp_path / "late.mp4", Media(duration_s=8)) is None
 
 
+@pytest.mark.soak
 async def test_the_packets_that_an_edit_list_hides_do_not_count(installed, tools, tmp_path):
     commands = {"whole.mp4": f"{PICTURE} {H264}", "cut.mp4": "-ss 5 -i whole.mp4 -c copy"}
     await asyncio.to_thread(encode, installed, tmp_path, commands)

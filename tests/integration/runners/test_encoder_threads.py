@@ -27,6 +27,7 @@ def output_of(command, folder):
     return subprocess.check_output(command, cwd=folder, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, text=True)
 
 
+@pytest.mark.matrix
 @EACH_SANDBOX
 @pytest.mark.parametrize("found", found_tools(), ids=lambda found: found.name)
 def test_x264_and_x265_start_the_same_threads_as_outside(found, layer, tmp_path):

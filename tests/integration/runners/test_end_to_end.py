@@ -128,6 +128,7 @@ async def test_pool_and_paired_runners_produce_outputs_that_are_verified_and_pro
     assert 3.9 < float(length_s) < 4.3
 
 
+@pytest.mark.soak
 async def test_cancelling_a_job_cancels_its_session_and_stops_ffmpeg(
     migrated_dsn: str, tmp_path: Path, video: tuple[Tools, Path]
 ) -> None:
@@ -144,6 +145,7 @@ async def test_cancelling_a_job_cancels_its_session_and_stops_ffmpeg(
         assert await deployment.keys() == ["uploads/film.mp4"]
 
 
+@pytest.mark.soak
 async def test_a_revoked_device_loses_its_session_and_the_job_is_retried_elsewhere(
     migrated_dsn: str, tmp_path: Path, video: tuple[Tools, Path]
 ) -> None:

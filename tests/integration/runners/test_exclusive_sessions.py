@@ -156,6 +156,7 @@ async def test_a_restarted_engine_gets_a_new_session_unless_it_names_the_old_one
         await job_id_of(session(name="cut"))
 
 
+@pytest.mark.soak
 async def test_a_killed_process_does_not_block_its_execution(session, http, refused, holder):
     process, held = holder
     process.kill()
@@ -163,6 +164,7 @@ async def test_a_killed_process_does_not_block_its_execution(session, http, refu
     assert (await http.job({"jobId": held}))["state"] == "Cancelled"
 
 
+@pytest.mark.soak
 async def test_a_process_that_blocks_its_event_loop_renews_all_leases_at_once(replica, holder):
     # One statement gives all of its rows the same time.
     query = """SELECT count(*) = 3 AND count(DISTINCT engine_until) = 1

@@ -130,6 +130,7 @@ async def test_cancelling_fails_the_op_at_once_and_waits_for_the_runner(
     assert (status, again["state"]) == (200, "Cancelled")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("moment", ["claim", "resume"])
 async def test_a_cancel_polled_before_the_job_is_live_is_not_lost(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch, moment: str
@@ -230,6 +231,7 @@ async def test_a_gateway_without_a_reachable_address_logs_a_warning(
         assert caplog.text.count("other gateways cannot reach this one: set gateway_address") == count
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("moment", ["claim", "resume"])
 async def test_an_op_that_arrives_before_its_session_waits_for_it(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch, moment: str

@@ -49,6 +49,7 @@ async def test_routes_give_503_without_a_configured_token_and_401_for_a_wrong_on
                 assert (await client.request(method, "/internal/v1" + path))[0] == 401
 
 
+@pytest.mark.soak
 async def test_concurrent_creates_at_two_replicas_make_one_job(
     migrated_dsn: str, replica: Replica, engine: Engine
 ) -> None:
@@ -202,6 +203,7 @@ async def test_runners_are_filtered_by_organisation_and_job_type(replica: Replic
             assert status == 200 and len(answer["runners"]) == count and answer["gatewayInstance"], query
 
 
+@pytest.mark.usefixtures("frozen_rate_limits")
 async def test_pairing_over_http(replica: Replica, engine: Engine) -> None:
     code = str(await replica.driver.devices.new_code("acme", "d"))
     for body, status, error_code in (
@@ -215,8 +217,8 @@ async def test_pairing_over_http(replica: Replica, engine: Engine) -> None:
         assert code not in json.dumps(answer)
     assert (answer["orgId"], answer["name"]) == ("acme", "mine")
     other = {"code": code, "publicKey": "E" * 42 + "A"}
-    statuses = [(await engine.request("POST", "/v1/pair", json=other))[0] for _ in range(8)]
-    assert statuses[0] in (403, 429) and statuses[-1] == 429  # the rate limit prevents guessing codes
+    statuses = [(await engine.request("POST", "/v1/pair", json=other))[0] for _ in range(3)]
+    assert statuses == [403, 429, 429]  # the rate limit prevents guessing codes
 
 
 async def test_the_openapi_document_lists_every_route(engine: Engine) -> None:

@@ -86,6 +86,7 @@ async def test_a_disabled_organisation_is_disconnected_at_once_and_can_be_enable
     assert events.count("organisation disabled") == events.count("organisation enabled") == 1
 
 
+@pytest.mark.ci
 async def test_the_pool_starts_no_job_of_a_disabled_organisation(replica: Replica, engine: Engine) -> None:
     credential = await replica.driver.devices.new_credential()
     auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
@@ -148,6 +149,7 @@ async def test_an_expired_secret_disconnects_its_runners_at_once(replica: Replic
         assert [row.event for row in await devices.audit(None)].count("pool credential made") == 4
 
 
+@pytest.mark.ci
 async def test_a_revocation_by_another_process_disconnects_the_device(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, pace=NO_POLLING) as one, Engine(one) as engine:
         device = await pair(one, engine)

@@ -39,6 +39,7 @@ def rota(dsn: str, args: Sequence[str]) -> str:
     return ran.output
 
 
+@pytest.mark.soak
 def test_a_gateway_writes_its_address_and_exits_on_sigterm(migrated_dsn: str, tmp_path: Path) -> None:
     where = tmp_path / "address"
     gateway = subprocess.Popen(

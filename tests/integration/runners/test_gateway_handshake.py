@@ -48,6 +48,7 @@ async def test_clocks_may_differ_by_two_minutes(replica: Replica, device: Device
         pass
 
 
+@pytest.mark.ci
 async def test_a_hello_cannot_be_replayed_at_another_replica(
     migrated_dsn: str, replica: Replica, device: Device
 ) -> None:
@@ -87,6 +88,7 @@ async def test_the_protocol_version_is_negotiated(replica: Replica, device: Devi
         assert runner.seen[0]["payload"]["protocolVersion"] == "1.0"
 
 
+@pytest.mark.ci
 async def test_an_outdated_agent_learns_the_minimum_version_and_gets_no_jobs(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_min_agent="1.1") as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
@@ -115,6 +117,7 @@ async def test_the_first_frame_must_be_a_valid_hello(replica: Replica) -> None:
             assert (await runner.closed())[0] == 4400, frame
 
 
+@pytest.mark.ci
 async def test_unknown_and_invalid_frames_are_ignored_after_the_welcome(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         await runner.send("novelty", {"x": 1})
@@ -135,6 +138,7 @@ async def test_a_message_with_an_invalid_token_is_answered_with_a_cancel(replica
         assert (cancel["jobId"], cancel["payload"]["reason"]) == (JOB, "lease_lost")
 
 
+@pytest.mark.ci
 async def test_size_limits_for_payloads_and_frames(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         base = {"freeSlots": 1, "running": [], "pad": ""}
@@ -151,6 +155,7 @@ async def test_size_limits_for_payloads_and_frames(replica: Replica, device: Dev
         assert (await runner.closed())[0] == 1009
 
 
+@pytest.mark.ci
 async def test_the_newest_connection_wins(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as first, connected(replica, device.auth()):
         assert (await first.closed())[0] == 4409
@@ -177,6 +182,7 @@ async def test_connections_are_limited_by_the_open_file_limit(
         assert (await first.closed())[0] == 4401
 
 
+@pytest.mark.usefixtures("frozen_rate_limits")
 async def test_hellos_over_the_rate_limit_get_increasing_retry_delays(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_hellos_per_s=1) as replica, Engine(replica) as engine:
         device = await pair(replica, engine)

@@ -25,6 +25,7 @@ async def device(replica, engine):
     return await pair(replica, engine)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("one_shot", [False, True])
 @pytest.mark.parametrize("elsewhere", [False, True])
 async def test_a_second_machine_with_the_same_key_ends_the_first_ones_job(

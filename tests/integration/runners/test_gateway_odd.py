@@ -59,6 +59,7 @@ async def test_a_too_deeply_nested_body_is_refused(engine: Engine) -> None:
     assert (found, answer["code"]) == (400, "invalid_request")
 
 
+@pytest.mark.ci
 async def test_a_too_deeply_nested_result_is_not_stored(engine: Engine, replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         job = await engine.create()
@@ -72,6 +73,8 @@ async def test_a_too_deeply_nested_result_is_not_stored(engine: Engine, replica:
         assert json.dumps(found["result"]).count("[") == 150
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("broken", [{"ok": True, "opId": 7}, {"ok": True}, {"ok": "yes"}, {"huge": "x" * 4_194_304}])
 async def test_an_invalid_op_response_fails_the_op(
     engine: Engine, replica: Replica, device: Device, broken: dict[str, Any]
@@ -96,6 +99,7 @@ async def test_an_invalid_op_response_fails_the_op(
         assert (await op_task)[1]["ok"]
 
 
+@pytest.mark.ci
 async def test_names_that_a_runner_would_reject_are_refused(engine: Engine, replica: Replica, device: Device) -> None:
     for field in ("orgId", "jobType", "executionId"):
         status, answer = await engine.request("POST", "/internal/v1/jobs", json=job_body(**{field: "a\nb"}))
@@ -119,6 +123,7 @@ async def test_invalid_names_in_paths_are_refused(engine: Engine, method: str) -
     assert (status, answer["code"]) == (400, f"invalid_{collection[:-1]}")
 
 
+@pytest.mark.ci
 async def test_a_job_or_op_too_large_for_a_frame_fails_at_once(
     engine: Engine, replica: Replica, device: Device
 ) -> None:
@@ -142,6 +147,7 @@ async def test_a_job_or_op_too_large_for_a_frame_fails_at_once(
         assert (await op)[0] == 200
 
 
+@pytest.mark.ci
 async def test_a_runner_may_write_ids_in_upper_case(engine: Engine, replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         assign, session = await session_of(engine, runner)

@@ -51,6 +51,7 @@ async def waiting(replica, engine, job, state):
     return task
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("address", ["none", "direct", "unreachable"])
 async def test_sessions_open_and_end_and_devices_are_revoked(pooled, migrated_dsn, tmp_path, address):
     options = {
@@ -103,7 +104,7 @@ async def test_a_listen_address_that_delivers_nothing_is_reported(pooled, monkey
         Target(pooled, pooler="transaction", listen_dsn=pooled),
         on_payload=print,
         connected=lambda: errors.append("connected"),
-        random=Random(),
+        random=Random(0),
     )
     task = asyncio.create_task(listener.run())
     await until(lambda: any("ROTA_LISTEN_DSN must name" in error or error == "connected" for error in errors))

@@ -16,6 +16,7 @@ from tests.integration.certificates import make_authority
 from tests.integration.runners.gateways import TOKEN, Engine, connected, gateway, pair
 
 
+@pytest.mark.ci
 async def test_runners_engines_operators_and_replicas_trust_the_configured_authority(
     migrated_dsn: str, tmp_path: Path
 ) -> None:

@@ -68,6 +68,7 @@ async def test_reports_received_during_a_database_outage_are_written_later(
             assert (await engine.job(job, wait="60s"))["state"] == "Succeeded"
 
 
+@pytest.mark.soak
 async def test_the_runner_of_a_killed_replica_keeps_its_job_at_another(migrated_dsn: str, tmp_path: Path) -> None:
     where = tmp_path / "address"
     kept = {name: value for name, value in os.environ.items() if not name.startswith("ROTA_")}

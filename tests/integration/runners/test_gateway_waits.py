@@ -34,6 +34,7 @@ async def waiting(replica: Replica, engine: Engine, job: dict[str, Any], **query
     return task
 
 
+@pytest.mark.ci
 async def test_a_state_change_on_another_replica_wakes_a_wait(replicas: tuple[Replica, Replica]) -> None:
     one, two = replicas
     async with Engine(one) as engine, Engine(two) as other:
@@ -55,6 +56,7 @@ async def test_a_state_change_on_another_replica_wakes_a_wait(replicas: tuple[Re
             ] == "Succeeded"
 
 
+@pytest.mark.ci
 async def test_a_cancel_wakes_a_wait_for_running(replicas: tuple[Replica, Replica]) -> None:
     one, two = replicas
     async with Engine(one) as engine, Engine(two) as other:

@@ -41,6 +41,7 @@ async def test_a_job_goes_to_a_runner_with_its_template(migrated_dsn):
                 assert (await silent_about_templates.take())["jobId"] == unsuited
 
 
+@pytest.mark.soak
 async def test_a_template_that_no_runner_has_costs_nothing(deployment):
     app = deployment.app
     async with app.session(JobType.COMPILE, tenant="proves-that-the-runner-is-connected"):
@@ -52,6 +53,7 @@ async def test_a_template_that_no_runner_has_costs_nothing(deployment):
     assert not await (await app.database()).fetch("SELECT FROM rota.usage_records WHERE org_id = 'acme'")
 
 
+@pytest.mark.soak
 async def test_a_runner_reports_what_its_image_has(runtime_environ, tmp_path, monkeypatch):
     settings = local_settings(tmp_path, **runtime_settings(runtime_environ, monkeypatch))
     host = await with_runtime(probe(settings), settings, scratch=tmp_path)

@@ -118,6 +118,8 @@ async def test_a_role_without_privileges_identifies_the_same_queue(app):
         await conn.execute("ROLLBACK")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("sweeper", ["gateway", "worker"])
 async def test_gateways_and_workers_sweep_periodically(app, store, monkeypatch, sweeper):
     async def is_swept():

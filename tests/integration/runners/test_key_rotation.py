@@ -98,6 +98,7 @@ async def test_without_an_overlap_the_previous_key_expires_at_once(
     assert await is_accepted(replica, stored_identity(tmp_path))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("overlap_s", [0, 3600])
 async def test_a_rotation_whose_response_was_lost_can_be_completed(
     replica: Replica, paired: Identity, tmp_path: Path, overlap_s: int

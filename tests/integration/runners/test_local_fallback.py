@@ -23,6 +23,7 @@ async def is_on_runner(app, **options):
         return session.from_runner
 
 
+@pytest.mark.soak
 async def test_sessions_are_local_exactly_while_the_internal_api_is_disabled(tmp_path):
     async with auto_app(tmp_path) as (app, gateway):
         assert await is_on_runner(app)
@@ -74,6 +75,7 @@ async def test_an_execution_has_no_session_on_a_runner_while_its_local_one_is_op
                 await is_on_runner(app, execution_id="one")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("has_gateway", [True, False])
 async def test_the_fallback_respects_the_policy(tmp_path, has_gateway):
     policies = {

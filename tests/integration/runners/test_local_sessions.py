@@ -49,6 +49,7 @@ async def keys_of(app):
     return [found.key for found in await app.objects.list()]
 
 
+@pytest.mark.soak
 async def test_a_file_is_staged_converted_verified_and_stored_without_a_network(tmp_path, monkeypatch):
     def refuse(*args):
         raise AssertionError(f"local mode used a socket address: {args}")
@@ -76,6 +77,7 @@ async def test_a_file_is_staged_converted_verified_and_stored_without_a_network(
     assert not list((tmp_path / "scratch").rglob("process-*"))
 
 
+@pytest.mark.ci
 async def test_bad_ops_get_the_errors_of_a_runner_and_the_session_goes_on(tmp_path):
     secret = "a-token-of-this-program"
     async with local_app(tmp_path, gateway_token=secret) as app, app.session(COMPILE) as session:
@@ -103,6 +105,7 @@ async def test_bad_ops_get_the_errors_of_a_runner_and_the_session_goes_on(tmp_pa
         assert scratch_files(tmp_path) == ["big"] and await keys_of(app) == ["big"]
 
 
+@pytest.mark.soak
 async def test_an_output_that_fails_verification_is_not_stored_and_ends_the_session(tmp_path):
     async with local_app(tmp_path) as app:
         await app.objects.put("out.wav", b"earlier")
@@ -116,6 +119,7 @@ async def test_an_output_that_fails_verification_is_not_stored_and_ends_the_sess
         await eventually(lambda: not scratch_files(tmp_path))
 
 
+@pytest.mark.ci
 async def test_ffmpeg_reports_progress_blocks_other_ops_and_stops_with_its_block(tmp_path):
     name = f"{uuid4()}.wav"
     async with local_app(tmp_path) as app:
@@ -130,6 +134,7 @@ async def test_ffmpeg_reports_progress_blocks_other_ops_and_stops_with_its_block
         await eventually(lambda: not ffmpeg_with(name) and not scratch_files(tmp_path))
 
 
+@pytest.mark.ci
 async def test_a_session_ends_when_it_is_idle_or_has_reached_its_lifetime(tmp_path):
     async with local_app(tmp_path, local_slots=1) as app, app.session(COMPILE, idle_s=1) as idle:
         idle_id = idle.id
@@ -142,6 +147,7 @@ async def test_a_session_ends_when_it_is_idle_or_has_reached_its_lifetime(tmp_pa
                 await idle.stat("x")
 
 
+@pytest.mark.soak
 async def test_sessions_wait_for_a_slot_by_priority_and_no_longer_than_wait_s(tmp_path):
     order = []
 
@@ -159,6 +165,7 @@ async def test_sessions_wait_for_a_slot_by_priority_and_no_longer_than_wait_s(tm
     assert order == [3, 2, 1]
 
 
+@pytest.mark.ci
 async def test_processes_share_slots_and_executions_and_a_killed_one_is_swept(tmp_path):
     environ = local_environ(tmp_path, ROTA_LOCAL_SLOTS="2")
     with running([sys.executable, "-c", HOLDER], folder=tmp_path, environ=environ, name="holder") as holder:
@@ -176,6 +183,7 @@ async def test_processes_share_slots_and_executions_and_a_killed_one_is_swept(tm
         assert scratch_files(tmp_path) == []
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("settings", "options", "error", "words"),
     [
@@ -194,6 +202,7 @@ async def test_a_session_that_cannot_run_here_says_what_to_change(tmp_path, sett
             await app.session(**{"job_type": COMPILE} | options).__aenter__()
 
 
+@pytest.mark.soak
 async def test_the_policy_refuses_sessions_but_does_not_move_them(tmp_path):
     policies = {
         "private": rota.ComputePolicy(preference="runner-only"),
@@ -213,6 +222,7 @@ async def test_the_policy_refuses_sessions_but_does_not_move_them(tmp_path):
             assert not session.from_runner
 
 
+@pytest.mark.ci
 async def test_without_an_object_store_only_transfers_fail(tmp_path):
     async with local_app(tmp_path, objects=None) as app, app.session(COMPILE) as session:
         await session.ffmpeg([*TONE, "tone.wav"])
@@ -224,6 +234,7 @@ async def test_without_an_object_store_only_transfers_fail(tmp_path):
         assert scratch_files(tmp_path) == ["tone.wav"]
 
 
+@pytest.mark.soak
 async def test_a_large_file_is_moved_in_chunks(tmp_path):
     size = 64 << 20
     with (tmp_path / "large").open("wb") as file:
@@ -240,6 +251,7 @@ async def test_a_large_file_is_moved_in_chunks(tmp_path):
     assert (published.bytes, published.sha256) == (size, staged.sha256) and peak < size / 4
 
 
+@pytest.mark.soak
 async def test_the_handlers_written_for_runners_run_unchanged(tmp_path, migrated_dsn, video):  # noqa: F811
     async with make_app(local_settings(tmp_path, dsn=migrated_dsn)) as app:
         app.task(name="cut_of_the_guide", lease_s=60)(_cut_of_the_guide())

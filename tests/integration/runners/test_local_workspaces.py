@@ -45,6 +45,7 @@ def bubblewrap(monkeypatch):
     return runtime_settings(environ_for("bubblewrap"), monkeypatch)
 
 
+@pytest.mark.soak
 async def test_a_workspace_runs_every_op_in_a_container(tmp_path, bubblewrap):
     async with local_app(tmp_path, **bubblewrap) as app:
         await app.objects.put("uploads/logo.bin", b"\xff" * 3_000_000)
@@ -67,6 +68,7 @@ async def test_a_workspace_runs_every_op_in_a_container(tmp_path, bubblewrap):
         await eventually(lambda: not scratch_files(tmp_path))
 
 
+@pytest.mark.soak
 async def test_a_killed_process_leaves_nothing_running_and_its_journal_restores_the_workspace(tmp_path, monkeypatch):
     podman = environ_for("podman")
     runtime = runtime_settings(podman, monkeypatch)

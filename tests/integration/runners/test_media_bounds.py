@@ -151,6 +151,7 @@ MALFORMED: dict[str, bytes] = {
 }
 
 
+@pytest.mark.soak
 @EACH
 async def test_malformed_media_fails_without_output(found: Found, tmp_path: Path) -> None:
     async with make_harness(found, tmp_path / "session") as harness:
@@ -168,6 +169,7 @@ async def test_malformed_media_fails_without_output(found: Found, tmp_path: Path
         assert isinstance(probed, ops.FfprobeResult) and probed.exit_code != 0
 
 
+@pytest.mark.soak
 @EACH
 async def test_a_truncated_video_ends_with_an_exit_status(found: Found, video: bytes, tmp_path: Path) -> None:
     """The output is complete or absent, and the session stays usable."""
@@ -189,6 +191,7 @@ async def test_a_truncated_video_ends_with_an_exit_status(found: Found, video: b
         assert fractions and all(0 <= fraction <= 1 for fraction in fractions) and fractions[-1] == 1
 
 
+@pytest.mark.soak
 @EACH
 @pytest.mark.parametrize("cause", ["filter", "picture"])
 async def test_a_filter_or_image_that_exhausts_memory_is_stopped(

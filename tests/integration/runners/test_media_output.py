@@ -30,6 +30,7 @@ def frame_of(result):
     return encode(Frame(UUID, response, UUID, UUID))
 
 
+@pytest.mark.soak
 @EACH
 async def test_stdout_is_what_plain_ffmpeg_writes(found, tmp_path):
     async with make_harness(found, tmp_path / "session") as harness:

@@ -53,6 +53,7 @@ def is_over_quota(result, *, retryable=False):
     return isinstance(result, OpError) and (result.code, result.retryable) == (OpCode.DISK_FULL, retryable)
 
 
+@pytest.mark.soak
 async def test_every_kind_of_output_counts_however_fast_the_op_is(harness):
     session = Session(harness, "a")
     assert (await session.ffmpeg("earlier.wav")).exit_code == 0
@@ -75,6 +76,7 @@ async def test_every_kind_of_output_counts_however_fast_the_op_is(harness):
     assert (await session.ffmpeg("later.wav")).exit_code == 0
 
 
+@pytest.mark.soak
 async def test_an_output_that_is_overwritten_reuses_its_space(harness):
     session = Session(harness, "a")
     for _ in range(2):

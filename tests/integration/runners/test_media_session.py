@@ -134,6 +134,7 @@ async def test_a_video_is_staged_probed_cut_read_and_published(harness: Harness,
     await harness.fails("stage", "invalid_args", url="https://x.invalid")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("layer", [None, SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 async def test_ffmpeg_works_in_each_sandbox(
     harness: Harness, video: bytes, tools: Tools, layer: SandboxLayer | None
@@ -181,6 +182,7 @@ async def test_the_runner_validates_command_lines(harness: Harness, video: bytes
     assert harness.files() == ["in.mp4"]
 
 
+@pytest.mark.soak
 async def test_a_run_that_fails_leaves_no_output(harness: Harness, video: bytes) -> None:
     harness.put("in.mp4", video[: len(video) // 2])
     harness.put("keep.txt", b"kept")
@@ -190,6 +192,7 @@ async def test_a_run_that_fails_leaves_no_output(harness: Harness, video: bytes)
     assert harness.files() == ["in.mp4", "keep.txt"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("how", ["cancelled", "timeout"])
 async def test_stopping_a_run_kills_its_process_tree(harness: Harness, video: bytes, how: str) -> None:
     harness.put("in.mp4", video)
@@ -219,6 +222,7 @@ def session_pids(folder: Path) -> list[int]:
     return found
 
 
+@pytest.mark.soak
 async def test_a_session_has_a_quota(harness: Harness, video: bytes) -> None:
     harness.put("in.mp4", video)
     harness.limits = MediaLimits(output_bytes_max=MIB, session_bytes_max=3 * MIB)
@@ -235,6 +239,7 @@ async def test_a_session_has_a_quota(harness: Harness, video: bytes) -> None:
     assert harness.files() == ["in.mp4"]
 
 
+@pytest.mark.soak
 async def test_large_stderr_output_never_blocks_ffmpeg(tmp_path: Path, harness: Harness) -> None:
     # A fake ffmpeg that writes half a million lines, megabyte lines and binary data, and then a progress report.
     program = tmp_path / "ffmpeg"
@@ -362,6 +367,7 @@ OK = b"HTTP/1.1 200 OK\r\n"
 BOMB = b"\x1f\x8b" + b"bomb" * 100
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("server", "code"),
     [
@@ -471,6 +477,7 @@ async def test_stage_verifies_the_digest(harness: Harness) -> None:
     )
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "url",
     [

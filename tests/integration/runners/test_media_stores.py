@@ -354,6 +354,7 @@ BODIES = st.sampled_from(
 )  # fmt: skip
 
 
+@pytest.mark.soak
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(head=HEADS, lines=LINES, body=BODIES)
 def test_any_response_yields_a_complete_file_or_an_error_code(

@@ -2,6 +2,8 @@
 
 import hashlib
 
+import pytest
+
 import rota
 from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.gateways import ACME, Engine, gateway
@@ -60,6 +62,7 @@ async def test_it_answers_every_workspace_op_and_runs_no_code(migrated_dsn):
             await engine.until(job, "Succeeded")
 
 
+@pytest.mark.soak
 async def test_the_engine_rebuilds_a_workspace_on_a_second_runner(migrated_dsn, tmp_path):
     with fabric_of(migrated_dsn, tmp_path / "fabric") as fabric:
         async with rota.App(settings=fabric.settings) as app:

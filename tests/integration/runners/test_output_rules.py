@@ -31,6 +31,7 @@ async def publish_bytes(app, content, to, **options):
         return await session.publish("file", to=to)
 
 
+@pytest.mark.soak
 async def test_a_main_output_that_differs_from_the_spec_is_not_stored(app):
     for argv, reason in [(clip(1), "lasts 1 s, not 4 s"), (clip(4, "64x64"), "64x64, not 128x72"), (TONE, "no video")]:
         async with app.session(COMPILE, spec=SPEC) as session:
@@ -41,6 +42,7 @@ async def test_a_main_output_that_differs_from_the_spec_is_not_stored(app):
     assert [found.key for found in await app.objects.list()] == ["preview.mp4"]
 
 
+@pytest.mark.soak
 async def test_a_block_that_fails_withdraws_its_short_films_but_not_what_was_stored_over_them(app):
     async def publish():
         async with app.session(COMPILE, spec=SPEC) as session:

@@ -37,6 +37,7 @@ def session_request(iteration: str) -> SessionRequest:
     return SessionRequest("video.compile", "OrgRunner", ACME, execution_id="e", iteration=iteration)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "sha256", "reason"),
     [("cut.bin", "0" * 64, "SHA-256 differs"), ("cut.mp4", hashlib.sha256(MEDIA).hexdigest(), "not a .mp4 file")],

@@ -65,6 +65,7 @@ async def test_each_result_in_a_value_keeps_its_own_origin(kind, value, results,
     assert len(seen) > 1 and all(marks == expected for marks in seen)
 
 
+@pytest.mark.soak
 async def test_the_mark_survives_in_the_database_and_is_not_in_the_stored_json(migrated_dsn, tmp_path):
     seen = []
     async with local_app(tmp_path, dsn=migrated_dsn) as app:

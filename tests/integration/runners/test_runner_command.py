@@ -106,6 +106,7 @@ async def test_missing_configuration_is_reported_with_the_next_step(folder: Path
         assert "TLS is required" in error_of(await rota(folder, gateway, *plain))
 
 
+@pytest.mark.soak
 async def test_a_session_with_real_media_from_stage_to_publish_and_sigterm(folder: Path, video: bytes) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
@@ -147,6 +148,7 @@ async def test_a_session_with_real_media_from_stage_to_publish_and_sigterm(folde
         nothing_runs(folder)
 
 
+@pytest.mark.soak
 async def test_a_new_runner_deletes_the_files_of_a_killed_one_and_resumes_nothing(folder: Path) -> None:
     """This uses real processes, and the second runner connects as a member of the pool."""
     async with stand_in() as gateway:
@@ -174,6 +176,7 @@ async def test_a_new_runner_deletes_the_files_of_a_killed_one_and_resumes_nothin
         assert not list(scratch.iterdir())
 
 
+@pytest.mark.soak
 async def test_a_second_runner_with_the_same_state_folder_does_not_start(folder: Path) -> None:
     """The two would disconnect each other forever."""
     async with stand_in() as gateway:
@@ -206,6 +209,7 @@ async def test_a_runner_starts_on_a_full_disk_and_reports_it(folder: Path) -> No
                 assert program.err.count("cannot be used: No space left") == 1, "a warning is logged exactly once"
 
 
+@pytest.mark.soak
 async def test_a_notice_is_logged_once(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
@@ -219,6 +223,7 @@ async def test_a_notice_is_logged_once(folder: Path) -> None:
             assert program.err.count("moving house") == 1
 
 
+@pytest.mark.soak
 async def test_sigterm_lets_a_session_finish_within_the_grace_period(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
@@ -234,6 +239,7 @@ async def test_sigterm_lets_a_session_finish_within_the_grace_period(folder: Pat
             assert await asyncio.to_thread(program.status) == 0
 
 
+@pytest.mark.soak
 async def test_sigterm_stops_a_session_after_the_grace_period(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
@@ -246,6 +252,7 @@ async def test_sigterm_stops_a_session_after_the_grace_period(folder: Path) -> N
             assert "Open sessions may continue for 0.2 s." in program.out + program.err
 
 
+@pytest.mark.soak
 async def test_the_first_ctrl_c_lets_a_session_finish(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)

@@ -7,6 +7,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from random import Random
 
+import pytest
+
 from rota.io.clock import lease_clock
 from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
@@ -111,6 +113,7 @@ async def test_a_cancel_stops_the_running_op(migrated_dsn: str, tmp_path: Path) 
         assert made.sessions[0].closed
 
 
+@pytest.mark.soak
 async def test_a_runner_written_from_the_protocol_page_works_with_our_gateway(migrated_dsn: str) -> None:
     async with stand_in() as store, gateway(migrated_dsn) as replica, Engine(replica) as engine:
         store.objects["a.mp4"] = b"not really a film"

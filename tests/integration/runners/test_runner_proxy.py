@@ -231,6 +231,7 @@ def test_no_proxy_lists_networks_and_domains(exempt, direct, proxied, set_proxy,
     assert [proxy_to(host, 443, tls=True) for host in (direct, proxied)] == [None, "http://proxy.test:1"]
 
 
+@pytest.mark.ci
 async def test_curl_sends_the_same_credentials(proxy, tmp_path):
     if shutil.which("curl") is None:
         unavailable("curl", "curl is not installed")

@@ -42,6 +42,7 @@ async def fast_clock(subject: RunnerUnderTest) -> AsyncIterator[None]:
         task.cancel()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("status", "headers", "says"),
     [

@@ -77,6 +77,7 @@ EXPECTED = {
 }
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("layer", list(EXPECTED), ids=str)
 def test_each_layer_blocks_what_it_should(
     layer: SandboxLayer | tuple[SandboxLayer, ...] | None, folder: Path, secret: Path
@@ -117,6 +118,7 @@ int main(int count, char **paths) {
 }"""
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("layer", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 @pytest.mark.parametrize("compiler", ["gcc", "musl-gcc"])
 def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
@@ -143,6 +145,7 @@ def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
     assert subprocess.check_output(command, cwd=folder, text=True, timeout=60).split() == ["reads", "no", "no", "no"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("layer", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 def test_musl_finds_libraries_through_its_path_file(layer: SandboxLayer, tmp_path: Path) -> None:
     bubblewrap = None if layer is SandboxLayer.BUBBLEWRAP else "/absent"
@@ -160,6 +163,7 @@ def test_musl_finds_libraries_through_its_path_file(layer: SandboxLayer, tmp_pat
     assert layer in detect_sandbox(tmp_path / "bin/reader", bubblewrap=bubblewrap).layers
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     "found", [found for found in found_tools() if found.ffmpeg.name == "ffmpeg"], ids=lambda found: found.name
 )
@@ -180,6 +184,7 @@ def test_the_command_does_not_run_if_a_layer_cannot_be_applied(folder: Path, tmp
     assert done.returncode == 125 and "Landlock" in done.stderr
 
 
+@pytest.mark.soak
 def test_cpu_and_file_size_limits_are_enforced(folder: Path) -> None:
     isolation = detect_sandbox("/usr/bin/perl")
     limits = Limits(cpu_s=1, file_bytes=1000, memory_bytes=8 << 30)

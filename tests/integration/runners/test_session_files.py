@@ -65,13 +65,16 @@ async def check_uploads(channel, uploads, files):
         assert upload.claimed == Transferred(len(content), hashlib.sha256(content).hexdigest())
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("runner", "gateway", "expected"),
     [
         (None, None, ["staging", "publishFiles"]),
-        (None, "0.3.0", [*["staging"] * 3, "publishFiles"]),
-        ("0.3.0", None, ["staging", "publishFiles", *["staging", "publish"] * 3]),
-        ("0.2.0", "0.2.0", [*["staging"] * 3, "publishFiles", *["staging", "publish"] * 3]),
+        pytest.param(None, "0.3.0", [*["staging"] * 3, "publishFiles"], marks=pytest.mark.soak),
+        pytest.param("0.3.0", None, ["staging", "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak),
+        pytest.param(
+            "0.2.0", "0.2.0", [*["staging"] * 3, "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak
+        ),
     ],
 )
 async def test_files_are_written_and_uploaded_with_the_runner_and_gateway_of_each_release(
@@ -104,6 +107,7 @@ async def test_files_are_written_and_uploaded_with_the_runner_and_gateway_of_eac
         assert head.content_type == "video/mp2t"
 
 
+@pytest.mark.soak
 async def test_more_files_than_one_op_takes_pass_a_gateway(migrated_dsn, tmp_path, monkeypatch):
     async with app_on(migrated_dsn, tmp_path) as app, app.session(COMPILE) as session:
         await session.write("a", "a")
@@ -136,6 +140,7 @@ async def test_a_local_session_writes_lists_and_uploads(tmp_path):
         await check_uploads(session.channel, await session.channel.upload_all(list(files)), files)
 
 
+@pytest.mark.soak
 async def test_a_write_beyond_the_quota_keeps_the_file_that_it_would_replace(tmp_path):
     async with local_app(tmp_path, runner_quota_mib=1) as app, app.session(COMPILE) as session:
         await session.write("a", "kept")
@@ -144,6 +149,7 @@ async def test_a_write_beyond_the_quota_keeps_the_file_that_it_would_replace(tmp
         assert await session.read("a") == b"kept" and scratch_files(tmp_path) == ["a"]
 
 
+@pytest.mark.soak
 async def test_ffmpeg_reads_a_written_list_only_if_it_stays_in_the_session(tmp_path):
     concat = ["-y", "-f", "concat", "-safe", "0", "-i", "list.txt", "both.wav"]
     async with local_app(tmp_path) as app, app.session(COMPILE) as session:
@@ -158,6 +164,7 @@ async def test_ffmpeg_reads_a_written_list_only_if_it_stays_in_the_session(tmp_p
                 await session.ffmpeg(argv)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "output",
     [
@@ -203,6 +210,7 @@ async def test_uploads_overlap_up_to_a_limit(tmp_path):
     assert most == 16
 
 
+@pytest.mark.ci
 async def test_a_bucket_with_object_lock_accepts_a_batch(tmp_path):
     async with files_and_bucket(tmp_path, object_lock, 70) as (channel, files, _):
         await check_uploads(channel, await channel.upload_all(list(files)), files)
@@ -229,6 +237,7 @@ async def test_only_a_failed_file_is_sent_again_and_at_most_three_times(tmp_path
     assert len(bodies) == len(files) + 2
 
 
+@pytest.mark.ci
 async def test_a_store_that_is_down_is_not_sent_every_file(tmp_path):
     puts = []
 
@@ -265,6 +274,7 @@ async def test_a_result_that_does_not_match_the_batch_is_refused(tmp_path, outco
         assert not [key for key in rig.data if key.startswith("runner-staging")]
 
 
+@pytest.mark.soak
 async def test_a_workspace_publishes_typescript_and_hard_linked_files(tmp_path, monkeypatch):
     build = {"scripts": {"build": "mkdir lib && ln index.ts lib/index.ts"}}
     settings = runtime_settings(environ_for("bubblewrap"), monkeypatch)

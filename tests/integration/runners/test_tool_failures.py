@@ -154,6 +154,7 @@ async def assert_no_verdict(store, tools, sound, reason):
     assert [key async for key in store.keys("")] == [staged]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", FAILURES)
 async def test_a_failure_keeps_the_output_and_fails_the_op(name, store, sound, strongest, tmp_path):
     make, reason = FAILURES[name]
@@ -184,6 +185,7 @@ UNFINISHED = {
 }
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", UNFINISHED)
 async def test_an_ffprobe_that_does_not_read_the_file_gives_no_verdict(name, store, sound, tmp_path, monkeypatch):
     body, reason = UNFINISHED[name]
@@ -206,6 +208,8 @@ async def test_a_crash_on_one_command_is_an_exit_code_with_its_stderr(body, exit
     assert (answer.exit_code, answer.stderr_tail) == (exit_code, "Assertion failed")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("level", ["info", "level+info"])
 async def test_an_error_of_ffmpeg_itself_is_an_exit_code_whatever_the_metadata_says(level, strongest, tmp_path):
     title = "title=Error: Too many open files"
@@ -243,6 +247,7 @@ async def test_a_missing_temporary_folder_keeps_the_output(store, sound, tmp_pat
     assert [key async for key in store.keys("")] == [staged]
 
 
+@pytest.mark.ci
 async def test_only_an_expectation_needs_a_working_ffprobe(store, sound, tmp_path):
     for name in ("ffmpeg", "ffprobe"):
         write(tmp_path / name, "#!/bin/sh\necho being upgraded >&2; exit 1\n")

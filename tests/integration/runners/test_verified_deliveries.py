@@ -99,6 +99,7 @@ class Scenario:
                     call.close()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", range(15))
 async def test_every_correct_delivery_passes_and_every_truncated_one_fails(app, tmp_path, seed):
     scenario = Scenario(seed)
@@ -125,6 +126,7 @@ async def deliver_one(app, command, name, *, spec=None, **options):
         await session.publish(name, to=name, **options)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", ["a.mp4", "a.mkv"])
 async def test_the_picture_decides_how_long_a_film_is(app, name):
     short, subtitles = f"{picture(3)} {sound()} {FAST}", "-c:s mov_text" if name == "a.mp4" else ""
@@ -145,6 +147,7 @@ async def test_a_cover_is_no_video_and_pixels_need_not_be_square(app):
         await deliver_one(app, narrow, "a.mp4", expect=rota.Media(width=width))
 
 
+@pytest.mark.soak
 async def test_a_size_that_no_source_explains_is_refused(app):
     await deliver_one(app, f"{picture()} {FAST}", "upload.mp4")
 
@@ -158,6 +161,7 @@ async def test_a_size_that_no_source_explains_is_refused(app):
     assert "96x54, not 128x72" in await refusal_of(deliver("scale=96:54"))
 
 
+@pytest.mark.soak
 async def test_publishes_that_run_at_once_get_one_verdict(app):
     async def deliver(*lengths):
         async with session_of(app) as session:
@@ -170,6 +174,7 @@ async def test_publishes_that_run_at_once_get_one_verdict(app):
     assert await keys_of(app) == ["1.mp4", "2.mp4", "8.mp4"]
 
 
+@pytest.mark.soak
 async def test_of_concurrent_publishes_to_one_key_the_last_call_is_stored(app):
     async with session_of(app) as session:
         await encode(session, f"{picture()} {FAST} film.mp4 {FAST} -t 1 short.mp4")

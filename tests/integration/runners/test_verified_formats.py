@@ -41,6 +41,7 @@ async def promote(tmp_path: Path, tools: ToolRunner) -> AsyncIterator[Promote]:
         yield staged_and_promoted
 
 
+@pytest.mark.soak
 async def test_ordinary_files_meet_their_expectations(promote: Promote, tmp_path: Path) -> None:
     folder = tmp_path / "files"
     folder.mkdir()
@@ -58,12 +59,14 @@ async def test_ordinary_files_meet_their_expectations(promote: Promote, tmp_path
         assert await promote(name, content, expect) == len(content)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["a.jpg", "a.png", "a.tga"])
 async def test_the_name_of_an_image_does_not_make_any_bytes_an_image(promote: Promote, name: str) -> None:
     with pytest.raises(VerificationFailed, match="not a media file"):
         await promote(name, b"These are words and no picture.\n" * 20, Media(video=True))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "text", "reason"),
     [("a.nfo", "Some notes.\n" * 100, "its format, tty, is not allowed"), ("a.mp4", "#EXTM3U\n", "an HLS playlist")],

@@ -63,6 +63,7 @@ async def publish_set(session, folder, to):
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
 
 
+@pytest.mark.ci
 @BOTH_WAYS
 @pytest.mark.parametrize("name", FORMATS)
 async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace_it(app, tmp_path, name, publish):
@@ -80,6 +81,7 @@ async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace
         assert await play(app, "films/1/" + FORMATS[name].rpartition("/")[2], tmp_path) == {128: 5 * SECONDS}
 
 
+@pytest.mark.ci
 @BOTH_WAYS
 @pytest.mark.parametrize(
     ("command", "path", "change", "reason"),
@@ -107,6 +109,7 @@ async def test_a_playlist_that_its_segments_do_not_back_is_refused(app, publish,
     assert await keys_of(app) == []
 
 
+@pytest.mark.soak
 @BOTH_WAYS
 async def test_a_ladder_with_one_short_rendition_is_refused(app, publish):
     async def deliver():
@@ -118,6 +121,7 @@ async def test_a_ladder_with_one_short_rendition_is_refused(app, publish):
     assert await keys_of(app) == []
 
 
+@pytest.mark.ci
 async def test_all_films_of_a_set_must_be_complete_unless_they_are_marked(app):
     async def deliver(expect):
         async with session_of(app) as session:
@@ -134,6 +138,7 @@ async def test_all_films_of_a_set_must_be_complete_unless_they_are_marked(app):
     assert published["small.mp4"].key == "films/1/small.mp4" and not published["small.mp4"].from_runner
 
 
+@pytest.mark.ci
 async def test_a_set_is_checked_without_an_order_too(app):
     async def deliver(options, **more):
         async with session_of(app, {}) as session:
@@ -145,6 +150,7 @@ async def test_a_set_is_checked_without_an_order_too(app):
     await deliver("-start_number 1", expect=rota.Media(duration_s=SECONDS, video="h264", audio="aac", streams=2))
 
 
+@pytest.mark.soak
 async def test_a_short_set_is_stored_only_when_the_film_has_followed_and_never_over_it(app, tmp_path):
     async with session_of(app) as session:
         await ladder(session, "short", (3, 3))
@@ -164,6 +170,7 @@ async def deliver_ladder(app, seconds):
         return await session.publish_set("hls", to="films/1")
 
 
+@pytest.mark.ci
 async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, tmp_path, monkeypatch):
     first = await deliver_ladder(app, 4)
     write, left = FolderStore.write, 0
@@ -189,6 +196,7 @@ async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, t
     assert [key for key in keys if version in key] == []
 
 
+@pytest.mark.soak
 async def test_a_set_that_overtakes_another_does_not_delete_its_segments(app, tmp_path, monkeypatch):
     async def overtake():
         async with local_app(tmp_path, runner_scratch=str(tmp_path / "other")) as other:
@@ -224,6 +232,7 @@ async def test_a_worker_without_ffprobe_believes_files_and_the_durations_of_play
     assert {"film.mp4", "previews/preview.m3u8"} < set(await keys_of(app))
 
 
+@pytest.mark.soak
 async def test_a_rendition_that_is_published_again_leaves_the_rest_of_its_set_playable(app, tmp_path):
     await deliver_ladder(app, SECONDS)
     for files, to in [(["0/index.m3u8", *(f"0/index{n}.ts" for n in range(4))], "films/1"), ("1", "films/1/1")]:
@@ -244,6 +253,7 @@ async def test_a_master_playlist_may_join_the_renditions_of_other_blocks(app, tm
     assert "films/1/master.m3u8" in await keys_of(app)
 
 
+@pytest.mark.ci
 async def test_a_playlist_cannot_borrow_segments_from_outside_the_prefix(app):
     async def deliver(prefix, text=None):
         async with session_of(app, prefix=prefix) as session:
@@ -258,6 +268,7 @@ async def test_a_playlist_cannot_borrow_segments_from_outside_the_prefix(app):
     assert "which was not published" in await refusal_of(deliver("ours", borrowed))
 
 
+@pytest.mark.ci
 async def test_a_cancelled_block_withdraws_its_short_playlist(tmp_path):
     published = asyncio.Event()
 
@@ -278,6 +289,7 @@ async def test_a_cancelled_block_withdraws_its_short_playlist(tmp_path):
         assert await keys_of(app) == []
 
 
+@pytest.mark.ci
 @BOTH_WAYS
 async def test_a_workspace_delivers_segments_that_no_ffmpeg_op_has_written(tmp_path, bubblewrap, publish):  # noqa: F811
     async def deliver(app, seconds):
@@ -293,6 +305,8 @@ async def test_a_workspace_delivers_segments_that_no_ffmpeg_op_has_written(tmp_p
         assert await play(app, "films/1/film.m3u8", tmp_path) == {128: 40}
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(("others", "warns"), [([], True), (["out/film.m3u8"], False)])
 async def test_segments_without_their_playlist_are_delivered_with_a_warning(app, caplog, others, warns):
     async with session_of(app) as session:

@@ -81,6 +81,8 @@ async def each_harness(request: pytest.FixtureRequest, tmp_path: Path, tools: To
     await store.close()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_a_matching_output_is_promoted(each_harness: Harness, video: bytes) -> None:
     harness = each_harness
     await harness.store.write(harness.staged, video, content_type="video/mp4")
@@ -94,6 +96,8 @@ async def test_a_matching_output_is_promoted(each_harness: Harness, video: bytes
     assert head is not None and head.content_type == "video/mp4"
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("content", "bytes_max", "expect", "hint", "word"),  # None: the film
     [
@@ -122,6 +126,8 @@ async def test_a_mismatching_output_is_deleted(  # noqa: PLR0917 - one argument 
     assert await harness.keys() == ["project/final.mp4"] and await harness.read("project/final.mp4") == b"before"
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_a_truncated_video_is_rejected(each_harness: Harness, video: bytes) -> None:
     harness = each_harness
     await harness.store.write(harness.staged, video[:-200])
@@ -155,6 +161,8 @@ async def upload(url: str, content: bytes) -> int:
         return response.status
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("when", ["during", "after"])
 async def test_a_late_upload_does_not_change_the_promoted_object(
     each_harness: Harness, video: bytes, when: str
@@ -178,6 +186,7 @@ async def test_a_late_upload_does_not_change_the_promoted_object(
     assert await harness.read("project/final.mp4") == video
 
 
+@pytest.mark.soak
 async def test_concurrent_verifications_of_one_output_do_not_interfere(each_harness: Harness, video: bytes) -> None:
     """Between one verification and its promotion, a late upload arrives and a second verification copies it."""
     harness = each_harness
@@ -200,6 +209,7 @@ async def test_concurrent_verifications_of_one_output_do_not_interfere(each_harn
     assert await harness.keys() == ["project/final.mp4"]
 
 
+@pytest.mark.soak
 async def test_a_runners_urls_cannot_write_verified_or_final_objects(each_harness: Harness, video: bytes) -> None:
     harness = each_harness
     await harness.store.write("project/in.mp4", video)
@@ -219,6 +229,8 @@ async def test_a_runners_urls_cannot_write_verified_or_final_objects(each_harnes
     assert await harness.keys() == ["project/final.mp4", "project/in.mp4"]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("final", ["runner-staging/x/1", "runner-verifying/x/1", "../x", ""])
 async def test_reserved_and_invalid_final_keys_are_rejected(harness: Harness, final: str) -> None:
     await harness.store.write(harness.staged, b"x")
@@ -244,6 +256,7 @@ async def test_a_store_that_misreports_the_size_leaves_the_output_staged(harness
     assert await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
 
 
+@pytest.mark.soak
 async def test_a_final_key_may_have_an_unusual_extension(harness: Harness, video: bytes) -> None:
     for final in ("project/final cut.", "project/a.b:c", "project/x.mp4 (2)", "project/-y"):
         await harness.store.write(harness.staged, video)
@@ -283,6 +296,8 @@ MPEG4 = ("-c:v", "mpeg4")
 EXPECTED = Media(duration_s=10, video="h264", width=1920, height=1080, format="mp4")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("make", "expect", "word"),
     [
@@ -313,6 +328,7 @@ async def test_misleading_containers_are_rejected(
     assert await harness.keys() == []
 
 
+@pytest.mark.soak
 async def test_a_video_with_trailing_html_is_never_served_as_a_page(harness: Harness, tmp_path: Path) -> None:
     content = with_trailing_html(tmp_path)
     await harness.store.write(harness.staged, content, content_type="video/mp4")

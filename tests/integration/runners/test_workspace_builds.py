@@ -65,6 +65,7 @@ async def test_a_retry_does_not_find_what_the_failed_try_has_built(app, script):
     assert await result_of(app, film) == 2
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("place", ["the try", "a step", "a step inside the block"])
 async def test_a_build_that_skips_existing_files_starts_anew_after_a_timeout(app, place):
     pauses = iter(["600", "0"])
@@ -87,6 +88,7 @@ async def test_a_build_that_skips_existing_files_starts_anew_after_a_timeout(app
     assert await result_of(app, film) == "20"
 
 
+@pytest.mark.soak
 async def test_270_mib_of_a_build_survive_a_sleep(app):
     async def film(ctx: rota.Context) -> list[str]:
         before = await ctx.step("build", in_block, f"head -c 270M /dev/urandom >footage; {DIGEST}")
@@ -98,6 +100,7 @@ async def test_270_mib_of_a_build_survive_a_sleep(app):
     assert str(270 << 20) in after
 
 
+@pytest.mark.soak
 async def test_a_finished_step_whose_changes_are_unknown_stops_the_job(app):
     async def film(ctx: rota.Context) -> None:
         await ctx.step("build", in_block, TOO_MUCH)
@@ -107,6 +110,7 @@ async def test_a_finished_step_whose_changes_are_unknown_stops_the_job(app):
         await result_of(app, film)
 
 
+@pytest.mark.soak
 async def test_a_restore_after_twelve_builds_has_one_to_move(app):
     async def film(ctx: rota.Context) -> list[int]:
         for n in range(12):
@@ -119,6 +123,7 @@ async def test_a_restore_after_twelve_builds_has_one_to_move(app):
     assert stored_bytes < 1_100_000
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("step", "second", "files"),
     [
@@ -149,6 +154,7 @@ async def test_a_manual_retry_undoes_the_commands_of_the_steps_that_it_clears(ap
         assert await app.result(job, timeout_s=WAIT_S) == files
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("outcome", [rota.Snooze(0.01), rota.Yield(), rota.Again()], ids=lambda one: type(one).__name__)
 async def test_a_run_that_is_continued_keeps_its_files_until_its_command_is_repeated(app, outcome):
     found = []

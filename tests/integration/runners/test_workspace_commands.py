@@ -8,6 +8,7 @@ import os
 import uuid
 
 import psutil
+import pytest
 
 from rota.io import timeouts
 from rota.runners.workspaces.runtime import ContainerLimits
@@ -39,6 +40,7 @@ async def until(condition):
             await asyncio.sleep(0.05)
 
 
+@pytest.mark.matrix
 async def test_the_template_renders_and_the_result_is_published(workspaces):
     workspace = workspaces.start({"executionId": "e", "template": {"name": "canvas", "version": "1.0.0"}})
     args = ['--props={"title":"a/b: c"}', "--frames=0-3", "--scale=0.1"]
@@ -56,6 +58,7 @@ async def test_the_template_renders_and_the_result_is_published(workspaces):
     assert (listed["exitCode"], listed["stdout"]) == (0, "Main\n")
 
 
+@pytest.mark.matrix
 async def test_the_container_and_the_runner_can_use_each_others_files(workspaces):
     workspace = await workspaces.open()
     await workspace.write("written/a", "1")
@@ -109,6 +112,7 @@ async def test_long_output_keeps_its_start_and_end_and_fits_a_message(file_works
         assert "first\n" in text and "bytes cut" in text and text.endswith("last\n")
 
 
+@pytest.mark.matrix
 async def test_a_timeout_and_a_cancellation_end_all_processes(workspaces):
     workspace, sleep = await workspaces.open(), long_sleep()
     args = await workspace.script(f"setsid {sleep} & {sleep}")
@@ -175,6 +179,7 @@ async def test_a_deleted_file_that_fills_the_disk_stops_its_command(file_workspa
         assert (await workspace.ok("exec", **await workspace.script("true")))["exitCode"] == 0
 
 
+@pytest.mark.soak
 async def test_a_render_publishes_only_what_it_has_just_written(file_workspaces):
     workspace = await file_workspaces.open(output_bytes_max=100)
     put_url = await workspace.store.mint_put("out", content_type="application/octet-stream")
@@ -202,6 +207,7 @@ async def test_a_render_publishes_only_what_it_has_just_written(file_workspaces)
     assert (await workspace.store.head("typed")).content_type == "video/x-own"
 
 
+@pytest.mark.matrix
 async def test_a_dead_container_is_replaced_and_keeps_its_files(workspaces):
     workspace, sleep = await workspaces.open(), long_sleep()
     args = await workspace.script(f"[ -e made ] || {{ touch made; {sleep}; }}")

@@ -326,6 +326,7 @@ async def test_hydrate_downloads_concurrently_and_leaves_no_partial_files_when_s
     assert await workspace.paths() == before
 
 
+@pytest.mark.soak
 async def test_memory_does_not_grow_with_the_size_of_a_transfer(workspace):
     entry = await workspace.entry("a", bytes(60 * MIB))
     put_url = await workspace.store.mint_put("out", content_type="a/b")

@@ -34,6 +34,7 @@ async def contents(ws, path):
     return {entry.path: await ws.read(entry.path) for entry in await ws.list(path) if entry.kind == "file"}
 
 
+@pytest.mark.soak
 async def test_composed_and_decomposed_names_are_two_files(app):
     async with kept(app) as ws:
         await ws.write(f"a/{COMPOSED}", "composed")

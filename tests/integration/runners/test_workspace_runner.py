@@ -53,6 +53,7 @@ def shape(value):
     return shape(value[0]) if isinstance(value, list) else type(value)
 
 
+@pytest.mark.soak
 async def test_a_runner_answers_the_golden_requests_and_removes_a_cancelled_workspace(tmp_path, runtime_environ):
     async with stand_in() as gateway:
         with runner(tmp_path, gateway, **runtime_environ, ROTA_FFMPEG=str(tmp_path / "no-ffmpeg")) as program:
@@ -139,6 +140,7 @@ async def test_a_command_that_overfills_a_written_file_costs_only_its_own_sessio
         assert (len(workspace.recoveries), len(larger.recoveries)) == (1, 0)
 
 
+@pytest.mark.soak
 async def test_a_nul_character_reaches_the_runner_in_content_and_in_an_argument(migrated_dsn, tmp_path):
     async with (
         pool_of_one(migrated_dsn, tmp_path) as (app, _, _),

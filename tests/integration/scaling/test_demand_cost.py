@@ -48,6 +48,7 @@ QUEUES = {
 }  # fmt: skip
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", QUEUES)
 def test_the_cost_does_not_depend_on_the_length_of_the_queue(any_migrated_dsn, name):
     columns, cases = QUEUES[name]
@@ -79,6 +80,7 @@ def test_the_search_among_many_tenants_ends_and_keeps_one_worker(any_migrated_ds
     assert buffers <= 20_000
 
 
+@pytest.mark.soak
 def test_only_the_newest_open_batches_are_read(any_migrated_dsn):
     with psycopg.connect(any_migrated_dsn, autocommit=True) as conn:
         conn.execute(FILL.format(jobs=JOBS, fillfactor=80, **PLAIN | {"due": LATER}))

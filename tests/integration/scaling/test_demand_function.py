@@ -82,6 +82,7 @@ async def claim(bench, name, free, lease_s=3600):
     return len(await take([ClaimRequest(name, free, lease_s, 3, limits=limits)], holder=Holder("test:1:aa")))
 
 
+@pytest.mark.soak
 async def test_it_equals_the_running_jobs_plus_what_claims_can_take(queue):
     await queue.declare()
     async with queue.program() as bench:
@@ -106,6 +107,8 @@ async def test_it_equals_the_running_jobs_plus_what_claims_can_take(queue):
             assert total == queue.demand() == sum(running.values())
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("kind", ["mail", "sync", "report"])
 async def test_it_finds_the_jobs_behind_the_backlog_of_a_paused_tenant(queue, kind):
     await queue.declare()
@@ -136,6 +139,7 @@ async def test_paused_jobs_count_only_while_they_run(queue):
     assert queue.demand() == 1
 
 
+@pytest.mark.ci
 async def test_a_worker_declares_the_roles_of_its_whole_program(queue):
     await queue.declare(role=("media",), roles={"urgent": ["mail", "render"]})
     queue.add("mail", 3)
@@ -149,6 +153,7 @@ async def test_a_worker_declares_the_roles_of_its_whole_program(queue):
     assert queue.demand("NULL, NULL, NULL") == queue.demand("cap => 2147483647") == 50
 
 
+@pytest.mark.ci
 async def test_the_next_release_replaces_roles_and_limits(queue):
     await queue.declare()
     await queue.declare({"mail": {}, "export": {"role": "media", "fleet_limit": 2}})
@@ -156,6 +161,7 @@ async def test_the_next_release_replaces_roles_and_limits(queue):
     assert (queue.demand("role => 'default'"), queue.demand("role => 'media'")) == (0, 2)
 
 
+@pytest.mark.soak
 async def test_a_live_worker_overrides_an_old_release_that_started_later(queue):
     async with queue.program({**KINDS, "export": {"role": "media"}}, role=("default",)) as new, queue.worker(new):
         async with queue.program() as old, working(old.app):
@@ -165,6 +171,7 @@ async def test_a_live_worker_overrides_an_old_release_that_started_later(queue):
         assert (queue.demand("role => 'default'"), queue.demand("role => 'media'")) == (0, 20)
 
 
+@pytest.mark.ci
 async def test_an_unknown_kind_or_role_asks_for_one_worker(queue):
     queue.add("mail", 30)
     queue.add("other", 30)
@@ -178,6 +185,7 @@ async def test_an_unknown_kind_or_role_asks_for_one_worker(queue):
     assert queue.demand("role => 'media'") == 1
 
 
+@pytest.mark.ci
 async def test_kinds_that_the_workers_do_not_run_do_not_add_workers(queue):
     await queue.declare()
     async with queue.program({"mail": {}}) as bench, queue.worker(bench):
@@ -198,6 +206,7 @@ def test_the_limits_of_a_worker_that_declares_nothing_apply_while_it_is_live(que
     assert [queue.demand(arguments) for arguments in ("", "role => 'media'", "role => 'default'")] == [6, 6, 0]
 
 
+@pytest.mark.ci
 async def test_expired_leases_deliveries_and_due_passes_wake_the_workers(queue):
     async with queue.program() as bench:
 
@@ -224,6 +233,7 @@ async def test_expired_leases_deliveries_and_due_passes_wake_the_workers(queue):
     assert (queue.demand("role => 'webhooks'"), queue.demand("role => 'default'"), queue.demand()) == (1, 1, 2)
 
 
+@pytest.mark.ci
 async def test_a_batch_without_open_jobs_wakes_the_workers_of_its_callback(queue):
     await queue.declare()
     async with queue.program() as bench:

@@ -25,6 +25,7 @@ def register(queue, kinds, *, holder="web:1:aa", role="all", **facts):
     )  # fmt: skip
 
 
+@pytest.mark.soak
 def test_the_tightest_limit_decides(queue):
     kinds = TASKS | {"fetch": 500, "hash": 2, "zip": 2}
     register(queue, kinds, concurrency=20, concurrency_kinds=list(TASKS), cpus=2, cpu_kinds={"hash": None, "zip": 5})

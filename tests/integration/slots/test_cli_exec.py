@@ -84,6 +84,7 @@ async def run(server: StandIn | None, *args: str, data: bytes | None = None) -> 
     return process.returncode, out, err.decode()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("words", "passed"),
     [
@@ -114,6 +115,7 @@ async def test_a_mistake_in_the_options_of_rota_exec_is_named(server: StandIn, w
     assert message in err
 
 
+@pytest.mark.ci
 async def test_input_and_output_stream_like_those_of_a_local_command(server: StandIn, tmp_path: Path) -> None:
     data = os.urandom(3_000_000)
     assert await run(server, "exec", "cat", data=data) == (0, data, "")
@@ -150,6 +152,8 @@ async def test_a_failed_command_sets_the_exit_status_and_leaves_no_file(server: 
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 async def test_ctrl_c_cancels_the_command(server: StandIn, number: signal.Signals) -> None:
     process = await start(server, "exec", "hang")
@@ -172,6 +176,7 @@ async def copying(server: StandIn, target: Path, *, hangup: signal.Handlers) -> 
     return process
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("numbers", [[signal.SIGHUP], [signal.SIGINT, signal.SIGTERM]], ids=["hangup", "two"])
 async def test_signals_leave_no_partial_file(server: StandIn, tmp_path: Path, numbers: list[signal.Signals]) -> None:
     process = await copying(server, tmp_path / "out", hangup=signal.SIG_DFL)
@@ -184,6 +189,7 @@ async def test_signals_leave_no_partial_file(server: StandIn, tmp_path: Path, nu
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.soak
 async def test_sighup_is_ignored_under_nohup(server: StandIn, tmp_path: Path) -> None:
     process = await copying(server, tmp_path / "out", hangup=signal.SIG_IGN)
     process.send_signal(signal.SIGHUP)
@@ -191,6 +197,7 @@ async def test_sighup_is_ignored_under_nohup(server: StandIn, tmp_path: Path) ->
     assert (process.returncode, (tmp_path / "out").read_bytes()) == (0, b"all")
 
 
+@pytest.mark.soak
 async def test_a_killed_client_leaves_no_want_and_no_connection(server: StandIn) -> None:
     server.offering = False
     process = await start(server, "exec", "say", "x")
@@ -216,6 +223,7 @@ async def test_a_command_that_is_handed_back_exits_with_75() -> None:
     assert (status, err) == (75, "rota: say: The exec server is stopping\n")
 
 
+@pytest.mark.ci
 async def test_a_misspelled_service_is_reported_before_the_wait_times_out(server: StandIn) -> None:
     process = await start(server, "exec", "sya", "x", "--wait", "1000")
     assert process.stderr is not None
@@ -228,6 +236,7 @@ async def test_a_misspelled_service_is_reported_before_the_wait_times_out(server
     assert process.returncode == 130
 
 
+@pytest.mark.soak
 async def test_a_missing_or_invalid_address_is_reported() -> None:
     status, _, err = await run(None, "exec", "say")
     assert status == 2
@@ -237,6 +246,7 @@ async def test_a_missing_or_invalid_address_is_reported() -> None:
     assert "ftp" in err
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
 async def test_a_terminal_shows_the_queue_position(server: StandIn) -> None:
     import pty
@@ -258,6 +268,7 @@ async def test_a_terminal_shows_the_queue_position(server: StandIn) -> None:
     assert (process.returncode, out) == (0, b"x")
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
 async def test_the_queue_position_includes_unclaimed_jobs_of_higher_priority(
     server: StandIn, migrated_dsn: str
@@ -303,6 +314,7 @@ async def test_the_count_of_unclaimed_jobs_is_cached(migrated_dsn: str) -> None:
         assert await counter.count(call) == 1
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
 async def test_a_terminal_shows_why_a_call_is_not_queued_anywhere(server: StandIn) -> None:
     import fcntl
@@ -327,6 +339,7 @@ async def test_a_terminal_shows_why_a_call_is_not_queued_anywhere(server: StandI
     assert process.returncode == 130
 
 
+@pytest.mark.ci
 async def test_rota_slots_counts_unclaimed_jobs_if_there_is_a_database(server: StandIn, migrated_dsn: str) -> None:
     async with served(migrated_dsn, film="cat", page="ocr") as store:
         await store.enqueue_many([NewJob("film"), NewJob("film"), NewJob("page"), NewJob("film", delay_s=60.0)])
@@ -358,6 +371,8 @@ async def shell(server: StandIn, script: str) -> tuple[int | None, bytes, str]:
     return process.returncode, out, err.decode()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("script", "status", "out"),
     [
@@ -377,6 +392,8 @@ async def test_a_closed_or_full_standard_stream_does_not_change_the_status(
     assert (found, written) == (status, out), err
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("script", ["$rota exec flood | head -n 1", "$rota exec flood -o >(head -n 1)"])
 async def test_a_reader_that_exits_ends_the_command_like_sigpipe(server: StandIn, script: str) -> None:
     status, out, err = await shell(server, f"{script}; status=${{PIPESTATUS[0]}}; wait; exit $status")
@@ -384,6 +401,7 @@ async def test_a_reader_that_exits_ends_the_command_like_sigpipe(server: StandIn
     await server.until(lambda: not server.running)
 
 
+@pytest.mark.ci
 async def test_a_full_output_device_exits_with_1(server: StandIn) -> None:
     status, _, err = await shell(server, "$rota exec say x > /dev/full")
     assert status == 1

@@ -133,6 +133,8 @@ time.sleep(1000 if sys.argv[2] == "stays" else 0)
 """
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems scan the process table, which is too slow")
 @pytest.mark.parametrize("main", ["stays", "goes"])
 async def test_processes_that_keep_forking_into_new_sessions_are_killed(tmp_path: Path, main: str) -> None:
@@ -179,6 +181,7 @@ async def test_a_command_can_be_cancelled_right_after_its_start(tmp_path: Path) 
         b.commands.cancel("nobody")
 
 
+@pytest.mark.soak
 async def test_a_command_stalls_only_without_output_and_cpu_time(tmp_path: Path) -> None:
     config = slow(stall_s=0.6) + slow(stall_s=3, timeout_s=4).replace("services.slow", "services.busy")
     async with bench(tmp_path, config) as b:
@@ -192,6 +195,7 @@ async def test_a_command_stalls_only_without_output_and_cpu_time(tmp_path: Path)
         assert "No progress for 0.6 s" in asleep.error
 
 
+@pytest.mark.soak
 async def test_a_process_tree_over_the_memory_limit_is_terminated(tmp_path: Path) -> None:
     child = "import time; x = b'x' * 400_000_000; time.sleep(1000)"
     hungry = f'import subprocess, sys; subprocess.run([sys.executable, "-c", "{child}"])'
@@ -245,6 +249,7 @@ sys.exit(end)
 """
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(not data_limit_enforced(), reason="this system has no limit on the data of a process")
 async def test_the_kernel_limits_a_command_that_allocates_faster_than_it_is_sampled(tmp_path: Path) -> None:
     script = tmp_path / "greedy.py"
@@ -266,12 +271,14 @@ async def test_the_kernel_limits_a_command_that_allocates_faster_than_it_is_samp
         assert (await b.run("free", ["1", "1024", "0"])).ok
 
 
+@pytest.mark.ci
 async def test_peak_memory_is_that_of_the_command(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipt = await b.run("python", ["x = b'x' * 200_000_000"])
         assert 200_000_000 < receipt.peak_memory_bytes < 300_000_000
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("to_stdout", "to_stderr"), [(1, 10_000_000), (10_000_000, 1)])
 async def test_stdout_and_stderr_are_read_concurrently(tmp_path: Path, to_stdout: int, to_stderr: int) -> None:
     """A lot of output on one stream and little on the other, in both orders."""
@@ -413,6 +420,8 @@ async def test_a_killed_subreaper_takes_down_only_its_own_command(tmp_path: Path
         assert (await b.run("sh", ["true"])).ok
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("script", ["kill -STOP $PPID; sleep 1000", "trap '' TERM; while :; do kill -STOP $PPID; done"])
 async def test_a_command_that_suspends_its_subreaper_still_times_out(tmp_path: Path, script: str) -> None:
     async with bench(tmp_path) as b:
@@ -421,6 +430,7 @@ async def test_a_command_that_suspends_its_subreaper_still_times_out(tmp_path: P
         assert (await b.run("sh", ["echo hi"])).stdout_prefix == "hi\n"
 
 
+@pytest.mark.ci
 async def test_a_killed_fork_server_is_restarted(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipt = b.start("sh", ["sleep 0.5; echo fine"])
@@ -458,6 +468,7 @@ async def test_progress_is_reported(tmp_path: Path) -> None:
         await receipt
 
 
+@pytest.mark.ci
 async def test_many_commands_leave_nothing_behind(tmp_path: Path) -> None:
     me = psutil.Process()
     async with bench(tmp_path) as b:
@@ -503,6 +514,7 @@ async def test_running_out_of_descriptors_hands_commands_back_and_leaks_none(tmp
         assert (await b.run("sh", ["true"])).ok
 
 
+@pytest.mark.ci
 async def test_a_command_has_three_descriptors_and_no_more(tmp_path: Path) -> None:
     # With its subreaper's socket it could fake its own exit, and with a second stdout it could not close it.
     code = "import os; print([n for n in range(200) if os.path.exists(f'/proc/self/fd/{n}')])"

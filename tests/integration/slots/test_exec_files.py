@@ -46,6 +46,7 @@ async def client():
         yield client
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("old", [False, True], ids=["broker", "legacy"])
 async def test_sole_files_take_the_place_of_stdin_and_stdout(old):
     async with real_exec_server(SERVICES, old=old) as server, client_of(server) as client:
@@ -65,6 +66,7 @@ async def test_named_files_travel_beside_both_streams(client, tmp_path):
     assert sorted(os.listdir(tmp_path)) == ["a", "x", "y"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("code", "message"),
     [
@@ -171,6 +173,7 @@ async def test_the_legacy_protocol_refuses_named_files():
             await run_buffered(client, Call("one", ["true"], inputs={"in": b"x"}))
 
 
+@pytest.mark.ci
 async def test_a_call_that_was_handed_back_runs_on_another_server(tmp_path):
     source, target, marker = tmp_path / "source", tmp_path / "target", tmp_path / "marker"
     source.write_bytes(DATA)
@@ -213,6 +216,7 @@ async def test_a_file_is_fetched_only_from_a_pipe(tmp_path):
     assert "pipe for 'in' is not a pipe URL" in receipt.error
 
 
+@pytest.mark.soak
 async def test_memory_does_not_grow_with_the_size_of_a_file(client, tmp_path):
     size = 64 * 1024**2
     with (tmp_path / "in").open("wb") as file:
@@ -234,6 +238,7 @@ def join_files(ctx: rota.Context, folder: str) -> list[str]:
     return [Path(folder, "x").read_text(), done.receipt.stderr]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_a_plain_handler_passes_files(migrated_dsn, tmp_path, isolation):
     (tmp_path / "a").write_text("a")

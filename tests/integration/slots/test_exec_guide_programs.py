@@ -60,6 +60,7 @@ def video(tmp_path):
     return path
 
 
+@pytest.mark.soak
 async def test_an_ordinary_mp4_is_transcoded_and_probed(server, video):
     assert await run(server, *documented("transcode")) == (0, b"", "")
     video.with_name("out.mp4").replace(video)

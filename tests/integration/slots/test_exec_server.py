@@ -85,6 +85,7 @@ async def test_queued_is_not_sent_if_the_offer_follows_immediately() -> None:
         assert isinstance(await client.get(), Position)
 
 
+@pytest.mark.ci
 async def test_frames_keep_their_order_across_the_fast_and_slow_paths() -> None:
     """Sends more frames than the fast path handles in a row, one of them fragmented."""
     names = [f"j{number}" for number in range(5 * FRAMES_IN_A_ROW)]
@@ -317,6 +318,7 @@ async def test_a_half_open_connection_is_detected_and_its_command_cancelled() ->
         websocket.transport.abort()
 
 
+@pytest.mark.soak
 async def test_a_client_that_does_not_read_is_dropped_instead_of_filling_the_memory() -> None:
     async with exec_server(listen=Listen(outbox_bytes_max=200_000)) as (server, _), client_of(server) as other:
         websocket = await connect(f"ws://127.0.0.1:{server.port}/broker", proxy=None, ping_interval=None, max_queue=1)

@@ -58,6 +58,7 @@ async def in_a_coroutine(ctx: rota.Context) -> str:
     return f"{done.output.decode().strip()} {done.receipt.ok}"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("handler", "options"),
     [(in_a_coroutine, {}), (in_a_plain_function, {}), (in_a_plain_function, {"isolation": "process"})],
@@ -130,6 +131,7 @@ async def test_no_slot_in_a_step_suspends_the_job_and_uses_no_try(migrated_dsn, 
             assert await bench.app.result(job, timeout_s=WAIT_S) == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("call", "tries"), [({"service": "fail"}, 3), ({"service": "note", "timeout_s": -1}, 1)])
 async def test_a_failed_command_uses_the_tries_of_its_step_and_a_refused_one_has_only_one(
     migrated_dsn, calls, call, tries

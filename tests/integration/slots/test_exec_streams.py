@@ -63,6 +63,8 @@ async def test_bytes_pass_through_a_command_intact(tmp_path: Path) -> None:
         assert len(b.pipes) == 0
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("order", ["write first", "read first", "in turn"])
 async def test_a_command_cannot_deadlock_on_its_own_streams(tmp_path: Path, order: str) -> None:
     """stdin is written while stdout is read."""
@@ -82,6 +84,7 @@ async def test_a_command_cannot_deadlock_on_its_own_streams(tmp_path: Path, orde
         assert (await receipt).ok
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("size", "started"), [(10, False), (4000, False), (4001, True), (3 * MIB, True)])
 async def test_a_failed_commands_output_never_looks_complete(tmp_path: Path, size: int, started: bool) -> None:
     """Up to 4,000 bytes of a failed command's output go into its receipt. A larger output is left unfinished."""
@@ -137,6 +140,7 @@ async def test_a_reader_that_disconnects_terminates_the_command(tmp_path: Path) 
             await read_all(sink)
 
 
+@pytest.mark.ci
 async def test_a_slow_reader_blocks_the_command_with_bounded_memory(tmp_path: Path) -> None:
     """The reader stops halfway. The command blocks, memory stays flat, and the command's timeout ends it."""
     async with bench(tmp_path) as b:

@@ -122,6 +122,7 @@ def test_a_configuration_error_is_reported_with_its_location(
     assert "Traceback" not in done.err
 
 
+@pytest.mark.soak
 def test_an_exec_server_does_not_start_with_an_unusable_address(folder: Path) -> None:
     (folder / "exec.toml").write_text(CONFIG.format(server='listen = "0.0.0.0:0"'))
     done = rota(folder, "execserver")
@@ -138,6 +139,7 @@ def test_an_unusable_scratch_folder_is_reported_at_startup(folder: Path) -> None
     assert (done.status, "exec.toml/x cannot be used: Not a directory" in done.err) == (2, True)
 
 
+@pytest.mark.soak
 def test_run_times_survive_a_restart(folder: Path) -> None:
     state = folder / "state"
     for runs in (1, 2):
@@ -148,6 +150,7 @@ def test_run_times_survive_a_restart(folder: Path) -> None:
             assert program.status() == 0
 
 
+@pytest.mark.ci
 def test_a_second_signal_hands_back_running_commands_immediately(folder: Path) -> None:
     with exec_server(folder, "drain_s = 600") as (program, address):
         waiting = [*ROTA, "exec", "hold"]
@@ -163,6 +166,7 @@ def test_a_second_signal_hands_back_running_commands_immediately(folder: Path) -
             assert "stopping" in client.err
 
 
+@pytest.mark.ci
 def test_an_exec_server_works_over_tls_with_a_token(folder: Path) -> None:
     if shutil.which("openssl") is None:
         pytest.skip("openssl makes the certificate, and is not here")

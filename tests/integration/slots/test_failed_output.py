@@ -36,6 +36,7 @@ DATA = random.Random(1).randbytes(3_000_000)
 either_protocol = pytest.mark.parametrize("old", [False, True], ids=["broker", "legacy"])
 
 
+@pytest.mark.ci
 @either_protocol
 async def test_all_output_of_a_failed_command_is_returned(old):
     async with real_exec_server(SERVICES, old=old) as server, client_of(server) as client:
@@ -129,6 +130,7 @@ async def test_output_that_an_older_server_drops_raises_even_without_check():
             await run_buffered(client, Call("drops", check=False))
 
 
+@pytest.mark.ci
 @either_protocol
 async def test_a_declared_exit_status_is_a_success(old):
     async with real_exec_server(SERVICES, old=old) as server, client_of(server) as client:
@@ -178,6 +180,7 @@ async def test_an_error_quotes_the_cause_as_well_as_its_consequences():
     assert len(str(raised.value)) < 300
 
 
+@pytest.mark.ci
 async def test_rota_exec_passes_on_both_outputs_exactly_once(tmp_path: Path):
     async with real_exec_server(SERVICES) as server:
         failed = await run(server, "exec", "sh", "cat; seq 2 >&2; exit 3", data=DATA[:200_000])

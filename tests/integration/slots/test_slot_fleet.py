@@ -111,6 +111,7 @@ async def test_a_half_open_connection_is_detected_and_wants_are_parked_again(
         assert (await waiting).output == b"again"
 
 
+@pytest.mark.ci
 async def test_unread_output_blocks_the_command_until_its_timeout() -> None:
     text = """
     [services.flood]

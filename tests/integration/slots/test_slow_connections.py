@@ -111,6 +111,8 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
             assert (await runner.closed())[0] == 4408
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("drop_pings", [False, True], ids=["idle timeout", "idle timeout and dropped pings"])
 async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
     replica: Replica, clock: Clock, tmp_path: Path, drop_pings: bool

@@ -35,6 +35,7 @@ async def until_waiting(app, folder, count):
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("urgent_handler", "options", "settings"),
     [

@@ -9,6 +9,7 @@ from tests.integration.worker.test_worker import NEVER_S, bench, sleepy, working
 __all__ = ["bench", "sleepy"]  # fixtures
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("function", "isolation"), [(returning, "async"), (raising, "thread"), (returning, "process"), (raising, "process")]
 )

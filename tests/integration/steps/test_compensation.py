@@ -22,6 +22,7 @@ async def cancelled(app, job):
         await app.result(job, timeout_s=WAIT_S)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["auto", "process"])
 @pytest.mark.parametrize("handler", [program.order, program.plain_order])
 async def test_a_cancel_during_a_step_lets_it_finish_and_then_refunds(bench, tmp_path, handler, isolation):

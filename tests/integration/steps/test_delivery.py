@@ -42,6 +42,8 @@ def chat(bench):
     return state
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("commits", ["before the end", "after the end", "after a new enqueue"])
 @pytest.mark.parametrize("way", ["key", "id", "sql"])
 async def test_a_message_that_misses_its_job_goes_to_the_next(bench, connect, chat, way, commits):
@@ -68,6 +70,7 @@ async def test_a_message_that_misses_its_job_goes_to_the_next(bench, connect, ch
     assert await bench.value("SELECT count(*) FROM rota.standby_enqueues") == 0
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["read_committed", "repeatable_read"])
 async def test_a_sender_commits_while_the_job_ends_in_its_own_transaction(bench, connect, chat, isolation):
     own, other = await connect(), await connect()
@@ -85,6 +88,7 @@ async def test_a_sender_commits_while_the_job_ends_in_its_own_transaction(bench,
     assert chat.received == [[1], [2]]
 
 
+@pytest.mark.ci
 async def test_a_handover_that_is_left_to_a_poll_asks_for_a_worker_and_is_not_overtaken(bench, connect, chat):
     job, conn = await bench.app.enqueue("chat", dedupe=KEY), await connect()
     await Store(await bench.app.database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
@@ -97,6 +101,7 @@ async def test_a_handover_that_is_left_to_a_poll_asks_for_a_worker_and_is_not_ov
     assert chat.received == [[1, 2]]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("isolation", ["read_committed", "repeatable_read", "serializable"])
 @pytest.mark.parametrize("snapshot", ["before the message", "before the end", "after the end"])
 @pytest.mark.parametrize("starter", ["an enqueue", "a sender"])
@@ -145,6 +150,8 @@ async def test_the_loser_of_a_race_before_finish_with_hands_its_message_over(ben
     assert chat.received == [[1], [2]]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("key", "isolation", "code"),
     [(rota.forever_key("chat"), "READ COMMITTED", "22023"), (KEY, "REPEATABLE READ", "40001")],
@@ -164,6 +171,7 @@ async def test_a_late_commit_that_cannot_start_a_job_is_refused(bench, connect, 
     assert raised.value.sqlstate == code
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["read_committed", "serializable"])
 async def test_short_jobs_receive_every_accepted_message_once_and_in_order(bench, connect, chat, isolation):
     async def send(conn, values):
@@ -196,6 +204,7 @@ async def test_savepoints_resets_and_immediate_constraints_lose_no_message(bench
     assert await bench.app.result(job, timeout_s=WAIT_S) == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("state", ["new", "suspended"])
 @pytest.mark.parametrize("way", ["message", "keyed message", "signal", "enqueue"])
 async def test_serializable_senders_to_different_jobs_rarely_conflict(bench, connect, way, state):
@@ -237,6 +246,7 @@ async def test_serializable_senders_to_different_jobs_rarely_conflict(bench, con
     assert [await app.result(job, timeout_s=WAIT_S) for job in jobs] == list(range(len(jobs)))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("function", ["send", "signal"])
 async def test_the_limits_hold_for_serializable_senders(bench, connect, function):
     job, conn = await bench.app.enqueue("collect"), await connect()
@@ -252,6 +262,8 @@ def nested(levels):
     return "[" * levels + "]" * levels
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("function", ["send", "signal"])
 async def test_sql_refuses_only_what_python_cannot_decode(bench, function):
     refused = [nested(3000), nested(1001), '{"a":' * 1001 + "1" + "}" * 1001, "1e5000", '{"a": [1e4300]}', "-1e4299"]
@@ -273,6 +285,7 @@ async def test_sql_refuses_only_what_python_cannot_decode(bench, function):
     assert await bench.app.result(job, timeout_s=WAIT_S) == ["list", "int", "int", "float", "float", "str"]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("value", [nested(400_000), "9" * 5000], ids=["deep", "long"])
 @pytest.mark.parametrize("is_taken", [False, True])
 async def test_a_stored_value_that_cannot_be_decoded_is_rejected(bench, value, is_taken):
@@ -298,6 +311,8 @@ async def test_a_stored_value_that_cannot_be_decoded_is_rejected(bench, value, i
     assert [step.tries for step in await app.steps(job)] == [1, 1]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("state", ["new", "suspended", "running"])
 async def test_the_oldest_message_wins_also_within_one_transaction(bench, connect, state):
     app, conn, topics = bench.app, await connect(), "babbaab"
@@ -328,6 +343,7 @@ async def test_the_oldest_message_wins_also_within_one_transaction(bench, connec
     assert await app.result(job, timeout_s=WAIT_S) == list(range(7))
 
 
+@pytest.mark.ci
 async def test_a_sender_that_may_not_enqueue_gets_a_copy_of_the_job(bench, connect, chat):
     conn = await connect()
     await conn.execute("""

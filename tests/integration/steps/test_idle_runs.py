@@ -32,6 +32,7 @@ async def approve(bench, jobs):
     assert [await bench.app.result(job, timeout_s=WAIT_S) for job in jobs] == ["yes"] * len(jobs)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["auto", "process"])
 async def test_a_wait_holds_no_slot_and_outlasts_the_timeout(bench, isolation):
     for shape in program.SHAPES:
@@ -101,6 +102,7 @@ async def test_runs_continue_within_the_limit(bench):
     assert len(counts) == 8 and max(counts) <= 2
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("event", ["signal", "message", "wake", "join"])
 async def test_an_event_reaches_an_idle_run_without_a_poll(bench, event, monkeypatch):
     monkeypatch.setattr(idle_runs, "QUERY_S", 3600)
@@ -127,6 +129,7 @@ async def test_an_event_reaches_an_idle_run_without_a_poll(bench, event, monkeyp
         assert await app.result(job, timeout_s=WAIT_S) == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("compensate", [False, True])
 async def test_an_idle_run_can_be_cancelled(bench, compensate):
     bench.app.job("flow", compensate=compensate, lease_s=600)(program.hidden)
@@ -149,6 +152,7 @@ async def test_the_runs_in_memory_are_bounded(bench, shape, monkeypatch):
         await approve(bench, jobs)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("cause", ["a limit", "a background task", "an event"])
 async def test_work_outside_steps_ends_although_a_suspension_has_cut_it_short(bench, cause, monkeypatch):
     monkeypatch.setattr(idle, "replay_in_s", lambda *_, **__: 0.1)
@@ -198,6 +202,7 @@ async def test_a_job_that_may_run_only_once_stays_in_memory(bench):
         await approve(bench, jobs)
 
 
+@pytest.mark.soak
 async def test_a_stopping_worker_suspends_its_idle_runs(bench):
     bench.app.job("flow", max_tries=1, lease_s=600)(program.hidden)
     async with working(bench.app) as worker:

@@ -24,6 +24,7 @@ async def stored(bench, job):
     return {step.name: step.state for step in (await bench.store.steps.load(job.id)).steps}
 
 
+@pytest.mark.ci
 async def test_a_plain_function_leaves_the_event_loop_free(bench):
     answered = threading.Event()
 
@@ -41,6 +42,7 @@ async def test_a_plain_function_leaves_the_event_loop_free(bench):
         assert await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S) == [True, "plain"]
 
 
+@pytest.mark.ci
 async def test_steps_renew_the_lease(bench):
     @bench.app.job(heartbeat_s=0.1)
     async def flow(ctx):
@@ -53,6 +55,7 @@ async def test_steps_renew_the_lease(bench):
         assert await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S) == "renewed"
 
 
+@pytest.mark.ci
 async def test_a_run_that_has_lost_its_lease_records_nothing_and_stops(bench):
     @bench.app.job
     async def flow(ctx):
@@ -71,6 +74,7 @@ async def test_a_run_that_has_lost_its_lease_records_nothing_and_stops(bench):
     assert (bench.ran, await stored(bench, job)) == (["ended"], {})
 
 
+@pytest.mark.ci
 async def test_a_timeout_keeps_a_result_that_is_being_written(bench, monkeypatch):
     write = bench.store.steps.__class__.write
 
@@ -98,6 +102,7 @@ async def test_a_timeout_keeps_a_result_that_is_being_written(bench, monkeypatch
     assert await stored(bench, job) == {"last": "done"}
 
 
+@pytest.mark.ci
 async def test_a_step_that_returns_early_because_the_job_must_stop_is_not_recorded(bench):
     @bench.app.job
     def flow(ctx):
@@ -115,6 +120,7 @@ async def test_a_step_that_returns_early_because_the_job_must_stop_is_not_record
     assert ((await bench.row(job.id)).state, await stored(bench, job)) == ("queued", {})
 
 
+@pytest.mark.ci
 async def test_steps_continue_after_the_connections_are_cut(bench):
     cut = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
              WHERE datname = current_database() AND pid <> pg_backend_pid()"""
@@ -136,6 +142,8 @@ async def test_steps_continue_after_the_connections_are_cut(bench):
     assert (bench.ran, await bench.value("SELECT count(*) FROM rota.steps")) == ([0, 1, 2], 3)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("gathers", [False, True])
 async def test_a_suspension_is_no_error_for_middleware_logs_and_on_failure(bench, gathers, caplog):
     @bench.app.middleware
@@ -200,6 +208,7 @@ async def test_a_task_has_steps_in_a_job_and_only_calls_their_functions_outside(
         both()
 
 
+@pytest.mark.ci
 async def test_a_synchronous_connection_works_with_a_plain_function_of_an_async_handler(bench, migrated_dsn):
     await bench.conn.execute("CREATE TABLE data (number integer)")
 

@@ -38,6 +38,7 @@ async def result_of(bench, job):
     return json.loads(row.result)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("place", PLACES)
 async def test_a_handler_continues_after_a_sleep_and_a_signal(bench, place, tmp_path):
     job = await start(bench, place, "order", tmp_path / "trail")
@@ -51,6 +52,7 @@ async def test_a_handler_continues_after_a_sleep_and_a_signal(bench, place, tmp_
     assert trail.count("Receipt(cents=7, tags=('card',))") == len(trail) - 2 >= 3
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("place", ["coroutine", "thread", "child"])
 async def test_a_join_returns_typed_results_and_failures_in_order(bench, place, tmp_path):
     job = await start(bench, place, "family", tmp_path / "trail")
@@ -60,6 +62,7 @@ async def test_a_join_returns_typed_results_and_failures_in_order(bench, place, 
     assert await bench.value("SELECT count(*) FROM rota.ended_jobs WHERE parent_id = $1", job) == 3
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("place", ["coroutine", "thread", "child"])
 async def test_tries_count_per_step_under_one_idempotency_key(bench, place, tmp_path):
     job = await start(bench, place, "retries", tmp_path / "trail")
@@ -76,6 +79,7 @@ async def test_tries_count_per_step_under_one_idempotency_key(bench, place, tmp_
     assert first.error_class == "ConnectionError" and "in flaky\n" in first.traceback
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("place", ["coroutine", "thread", "child", "coroutine in a child"])
 async def test_catching_a_suspension_neither_runs_later_steps_nor_completes_the_job(bench, place, tmp_path):
     job = await start(bench, place, "swallowed", tmp_path / "trail")
@@ -84,6 +88,7 @@ async def test_catching_a_suspension_neither_runs_later_steps_nor_completes_the_
     assert (row.state, lines(tmp_path / "trail")) == ("queued", ["caught", "caught"])
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("handler", "isolation"),
     [(program.slow_awaiting, "async"), (program.slow_blocking, "thread"), (program.slow_blocking, "process")],
@@ -108,6 +113,7 @@ async def test_a_step_that_finishes_during_a_shutdown_is_recorded(bench, handler
     assert isolation == "process" or (len(steps), (await bench.row(job)).state) == (1, "queued")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("handler", "isolation"),
     [(program.stores_awaiting, "async"), (program.stores_blocking, "thread"), (program.stores_blocking, "process")],

@@ -37,6 +37,8 @@ async def collect(ctx, count: int):
     return [await ctx.receive(f"turn-{number}", "chat") for number in range(count)]
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("handler", "isolation"),
     [(program.chat, "async"), (program.chat_sync, "thread"), (program.chat_sync, "process"), (program.chat, "process")],
@@ -60,6 +62,7 @@ async def test_values_of_the_wrong_type_are_rejected_and_the_job_continues(bench
     assert await app.find(key) is None
 
 
+@pytest.mark.soak
 async def test_no_message_is_lost_or_repeated_among_timeouts_races_and_again(bench):
     app, received, senders, each = bench.app, [], 3, 40
 
@@ -123,6 +126,7 @@ async def test_a_sender_with_an_old_snapshot_fails_instead_of_missing_the_wake_u
         await conn.execute("COMMIT")
 
 
+@pytest.mark.ci
 async def test_transactions_that_send_to_the_same_jobs_do_not_deadlock(bench, connect):
     ids = [(await bench.app.enqueue("collect")).id for _ in range(50)]
 
@@ -134,6 +138,7 @@ async def test_transactions_that_send_to_the_same_jobs_do_not_deadlock(bench, co
     assert await bench.value("SELECT count(*) FROM rota.messages") == 1000
 
 
+@pytest.mark.ci
 async def test_a_job_is_started_and_messaged_by_key_in_one_transaction(bench, migrated_dsn):
     app, key = bench.app, rota.open_key("chat-7")
     app.job(collect)
@@ -155,6 +160,7 @@ async def test_a_job_is_started_and_messaged_by_key_in_one_transaction(bench, mi
     assert await bench.value("SELECT (SELECT count(*) FROM rota.messages) + count(*) FROM rota.mailboxes") == 0
 
 
+@pytest.mark.ci
 async def test_the_number_of_unread_messages_and_signals_is_limited(bench, connect):
     app, conn = bench.app, await connect()
     job = await app.enqueue("collect")

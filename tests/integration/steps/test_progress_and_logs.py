@@ -15,6 +15,7 @@ INTERRUPTIONS = {"dies": {"isolation": "process"}, "times out": {"timeout_s": 1}
 RETRY = rota.Fixed(0.01)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("how", INTERRUPTIONS)
 async def test_interruptions_at_different_steps_do_not_add_up(bench, how, tmp_path):
     bench.app.job("flow", max_tries=3, retry=RETRY, **INTERRUPTIONS[how])(program.four_steps)
@@ -24,6 +25,7 @@ async def test_interruptions_at_different_steps_do_not_add_up(bench, how, tmp_pa
     assert row.state == "done" and row.lease_epoch >= 5, row.last_error
 
 
+@pytest.mark.soak
 async def test_a_step_that_always_crashes_gets_all_tries_and_fails(bench, tmp_path):
     bench.app.job("flow", max_tries=3, retry=RETRY, isolation="process")(program.four_steps)
     job = await bench.app.enqueue("flow", ["dies", str(tmp_path), "c"])
@@ -56,6 +58,7 @@ async def test_a_handler_that_always_raises_fails_although_its_steps_are_new(ben
     assert (row.state, row.lease_epoch) == ("failed", 3)
 
 
+@pytest.mark.soak
 async def test_the_limit_on_steps_ends_a_crashing_handler_whose_steps_are_always_new(bench):
     bench.app.job("flow", max_tries=2, retry=RETRY, isolation="process")(program.new_names)
     job = await bench.app.enqueue("flow")
@@ -69,6 +72,7 @@ async def test_the_limit_on_steps_ends_a_crashing_handler_whose_steps_are_always
     assert (row.state, row.lease_epoch) == ("failed", 5) and "one too many" in row.last_error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_each_log_line_is_stored_once_and_kept(bench, isolation):
     bench.app.job("flow", isolation=isolation)(program.logs)

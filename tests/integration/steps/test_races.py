@@ -12,6 +12,7 @@ from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 __all__ = ["bench"]  # a fixture
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("handler", "isolation"),
     [

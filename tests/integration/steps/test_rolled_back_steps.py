@@ -100,6 +100,7 @@ def names_the_step(error):
     return error.startswith("StepError: Step 'book' wrote in a transaction") and "conn=conn" in error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("transaction", TRANSACTIONS)
 async def test_a_sleep_in_the_transaction_fails_the_job_until_the_step_is_cleared(bench, migrated_dsn, transaction):
     @bench.app.job
@@ -145,6 +146,7 @@ async def test_other_rollbacks_fail_the_job_too(bench, ending):
     assert (await bench.store.steps.load(job.id)).steps[0].error_class == "LostWrite"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("has_written", [False, True])
 async def test_a_step_that_writes_nothing_in_the_transaction_stays_recorded(bench, has_written):
     @bench.app.job
@@ -161,6 +163,7 @@ async def test_a_step_that_writes_nothing_in_the_transaction_stays_recorded(benc
     assert bench.ran == ["call"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("commits", [False, True])
 async def test_concurrent_steps_share_a_connection(bench, commits):
     @bench.app.job
@@ -183,6 +186,7 @@ async def test_concurrent_steps_share_a_connection(bench, commits):
     assert {(step.state, step.error_class) for step in steps} == {("done", None if commits else "LostWrite")}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_a_plain_handler_gets_the_error(bench, isolation):
     bench.app.job("flow", isolation=isolation)(program.writes_and_sleeps)
@@ -198,6 +202,7 @@ async def test_a_step_whose_changes_are_lost_with_a_crash_is_not_repeated(bench)
     assert (state, rows) == ("failed", 0) and names_the_step(error), error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("before", "statement"),
     [

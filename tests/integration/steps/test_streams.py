@@ -76,6 +76,7 @@ async def test_items_are_stored_before_the_record_of_their_step(bench, slow_appe
         assert await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S) == [1, 2]
 
 
+@pytest.mark.soak
 async def test_a_crash_loses_and_repeats_nothing_between_steps(bench, tmp_path):
     bench.app.job("flow", isolation="process", limit=1, retry=rota.Fixed(0.01))(program.crashing)
     job = await bench.app.enqueue("flow", str(tmp_path / "crashed"))
@@ -84,6 +85,7 @@ async def test_a_crash_loses_and_repeats_nothing_between_steps(bench, tmp_path):
     assert [(item.value, item.run) for item in items] == [("before", 1), ("half", 1), ("half", 2), ("after", 2)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_readers_of_several_floods_get_every_item_in_order(bench, isolation):
     bench.app.job("flood", isolation=isolation, limit=2)(program.flood)

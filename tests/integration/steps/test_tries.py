@@ -16,6 +16,7 @@ from tests.integration.worker.test_worker import bench, working
 __all__ = ["bench"]  # a fixture
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("isolation", "joins"), [("thread", False), ("thread", True), ("process", False)])
 async def test_a_named_exception_is_stored_and_its_changes_are_rolled_back(bench, isolation, joins):
     await bench.conn.execute("CREATE TABLE data (id serial)")
@@ -31,6 +32,7 @@ async def test_a_named_exception_is_stored_and_its_changes_are_rolled_back(bench
 WAYS = ["timeout", "timeout of to_thread", "race", "race and suspension"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["async", "thread", "process", "coroutine in a child"])
 async def test_nothing_follows_a_try_until_its_thread_has_stopped(bench, isolation, tmp_path, caplog):
     is_plain = isolation in ("thread", "process")
@@ -45,6 +47,7 @@ async def test_nothing_follows_a_try_until_its_thread_has_stopped(bench, isolati
     assert "job waits for a step to stop" in caplog.text
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["async", "process"])
 async def test_a_job_runs_a_limited_number_of_plain_steps_at_once(bench, isolation, monkeypatch):
     monkeypatch.setattr(threads, "BLOCKED_S", 1000)
@@ -91,6 +94,7 @@ async def test_the_wait_for_a_thread_affects_neither_a_timeout_nor_another_job(b
         assert (await bench.ends(job)).state == "done"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("returns_early", [True, False])
 async def test_the_transaction_of_a_loser_commits_only_if_it_is_complete(bench, migrated_dsn, returns_early):
     await bench.conn.execute("CREATE TABLE data (id serial)")

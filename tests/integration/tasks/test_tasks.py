@@ -80,6 +80,7 @@ async def main() -> None:
 """
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("start", ["python shop.py", "python start.py"])
 def test_tasks_run_in_every_isolation_from_the_main_file_and_from_a_module(tmp_path, migrated_dsn, start):
     (tmp_path / "shop.py").write_text(f"{PROGRAM}\nif __name__ == '__main__':\n    asyncio.run(main())\n")
@@ -104,6 +105,7 @@ def send_receipt(order: int, currency: str = "EUR") -> Receipt:
     return Receipt(order, currency)
 
 
+@pytest.mark.soak
 def test_a_worker_runs_jobs_from_python_and_from_sql(tmp_path, migrated_dsn, psql):
     (tmp_path / "shop.py").write_text(
         "import rota\napp = rota.App()\n@app.task\ndef send_receipt(order: int, currency: str = 'USD'):\n"

@@ -20,6 +20,7 @@ async def keep_house(app, keep_s=3600):
     await housekeeping.Housekeeping(Statements(await app.database(), SQL), keep_s=keep_s).run()
 
 
+@pytest.mark.ci
 async def test_a_target_added_by_sql_to_a_running_worker_gets_a_signed_request(any_migrated_dsn, receiver):
     async with make_app(any_migrated_dsn) as app, working(app):
         assert await sql(app, "SELECT 1 FROM rota.servers WHERE kinds ? 'rota.webhook'") == []
@@ -48,6 +49,7 @@ async def test_a_target_added_by_sql_to_a_running_worker_gets_a_signed_request(a
         assert await sql(app, "SELECT 1 FROM rota.webhook_emitted_events") == []
 
 
+@pytest.mark.ci
 async def test_old_secrets_sign_until_their_overlap_ends(app, receiver):
     target = await app.webhooks.add(receiver.url("a"))
     secrets = [target.secret]
@@ -62,6 +64,7 @@ async def test_old_secrets_sign_until_their_overlap_ends(app, receiver):
     assert await app.webhooks.secret(target) == secrets[-1]
 
 
+@pytest.mark.soak
 async def test_a_failing_target_gets_twelve_tries_and_the_other_target_one(app, receiver):
     async def broken(_request):
         return web.Response(status=500, body=b"no\0\xff" + b"x" * 200_000)
@@ -88,6 +91,8 @@ async def test_a_failing_target_gets_twelve_tries_and_the_other_target_one(app, 
         assert (await app.webhooks.get(bad)).failures == 0
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(("header", "low_s", "high_s"), [("1", 27, 33), ("600", 600, 600), ("9999999", 3600, 3600)])
 async def test_retry_after_lengthens_the_wait_within_a_bound(migrated_dsn, receiver, header, low_s, high_s):
     async def busy(_request):
@@ -106,6 +111,7 @@ async def test_retry_after_lengthens_the_wait_within_a_bound(migrated_dsn, recei
         assert await sql(app, "SELECT count(*) FROM rota.jobs") == [(1,)]
 
 
+@pytest.mark.soak
 async def test_failures_turn_a_target_off_and_its_deliveries_are_kept(migrated_dsn, receiver):
     receiver.answers["bad"] = 503
     async with make_app(migrated_dsn, webhook_notify_kind="tell_owners") as app:
@@ -144,6 +150,7 @@ async def test_failures_turn_a_target_off_and_its_deliveries_are_kept(migrated_d
         assert len(receiver.requests["bad"]) == 24 + 4
 
 
+@pytest.mark.soak
 async def test_a_target_stays_on_until_it_has_failed_for_the_least_duration(migrated_dsn, receiver):
     receiver.answers["a"] = 500
     async with make_app(migrated_dsn, webhook_disable_after=3, webhook_disable_after_s=3600) as app, working(app):
@@ -157,6 +164,7 @@ async def test_a_target_stays_on_until_it_has_failed_for_the_least_duration(migr
         assert held.tries == 1
 
 
+@pytest.mark.ci
 async def test_slow_targets_with_large_backlogs_delay_no_other(migrated_dsn, receiver):
     async with make_app(migrated_dsn, webhook_timeout_s=120) as app:
         for name in ("one", "two", "three"):
@@ -174,6 +182,7 @@ async def test_slow_targets_with_large_backlogs_delay_no_other(migrated_dsn, rec
         assert await sql(app, "SELECT sum(failures) FROM rota.webhook_targets") == [(0,)]
 
 
+@pytest.mark.ci
 async def test_a_target_that_stalls_leaves_a_slot_and_gives_back_what_waits(migrated_dsn, receiver):
     async def stalls(request):
         return await receiver.hang(request) if len(receiver.requests["a"]) > 50 else web.Response()
@@ -192,6 +201,7 @@ async def test_a_target_that_stalls_leaves_a_slot_and_gives_back_what_waits(migr
     assert len(receiver.requests["a"]) == 300
 
 
+@pytest.mark.soak
 async def test_a_worker_sends_four_requests_at_a_time(app, receiver):
     for number in range(6):
         receiver.answers[f"t{number}"] = receiver.hang
@@ -206,6 +216,7 @@ async def test_a_worker_sends_four_requests_at_a_time(app, receiver):
     assert [len(requests) for requests in receiver.requests.values()] == [40] * 6
 
 
+@pytest.mark.ci
 async def test_pauses_hold_deliveries(app, receiver):
     target = await app.webhooks.add(receiver.url("a"))
     await app.pause(tenant="acme")
@@ -218,6 +229,7 @@ async def test_pauses_hold_deliveries(app, receiver):
         await reach(app, target, "delivered", 2)
 
 
+@pytest.mark.ci
 async def test_deliveries_belong_to_the_queue_webhooks_and_not_to_default(app, receiver):
     target = await app.webhooks.add(receiver.url("a"))
     await app.pause(queue="default")
@@ -248,6 +260,7 @@ async def test_jobs_of_a_removed_target_and_jobs_made_by_hand_send_nothing(app, 
     assert await app.webhooks.body(delivery)
 
 
+@pytest.mark.ci
 async def test_deliveries_whose_jobs_were_cancelled_fail_and_can_be_replayed_by_time(app, receiver, monkeypatch):
     monkeypatch.setattr(housekeeping, "CHUNK", 2)
     target = await app.webhooks.add(receiver.url("a"))
@@ -268,6 +281,7 @@ async def test_deliveries_whose_jobs_were_cancelled_fail_and_can_be_replayed_by_
     assert sorted(event["data"]["n"] for event in receiver.events("a")) == [1, 3, 4]
 
 
+@pytest.mark.soak
 async def test_alerts_reach_only_their_tenant_and_are_rate_limited(app, receiver):
     @app.job(max_tries=1)
     async def crash(ctx):

@@ -26,6 +26,7 @@ async def findings(app):
     return [check.words.partition(" is ")[2] or check.words.partition(" has ")[2] for check in checks]
 
 
+@pytest.mark.soak
 async def test_a_target_that_asks_to_wait_gets_one_probe_at_a_time_and_then_every_event(any_migrated_dsn, receiver):
     async def limited(_request):
         is_refused = len(receiver.requests["a"]) > 20
@@ -69,6 +70,7 @@ async def test_a_target_that_asks_to_wait_gets_one_probe_at_a_time_and_then_ever
         assert await findings(app) == []
 
 
+@pytest.mark.soak
 async def test_a_dead_target_is_turned_off_by_its_probes_and_keeps_its_backlog(migrated_dsn, receiver):
     receiver.answers["a"] = 503
     async with make_app(migrated_dsn, webhook_disable_after=8) as app:
@@ -83,6 +85,7 @@ async def test_a_dead_target_is_turned_off_by_its_probes_and_keeps_its_backlog(m
         assert await findings(app) == ["100 held deliveries"]
 
 
+@pytest.mark.soak
 async def test_drain_returns_during_a_backoff_and_a_test_event_ends_it(migrated_dsn, receiver):
     receiver.answers["a"] = 503
     async with make_app(migrated_dsn, webhook_retry_base_s=43_200) as app:
@@ -99,6 +102,7 @@ async def test_drain_returns_during_a_backoff_and_a_test_event_ends_it(migrated_
         assert len(receiver.requests["a"]) == 22
 
 
+@pytest.mark.soak
 async def test_an_event_that_is_always_rejected_delays_no_other(migrated_dsn, receiver):
     async def picky(request):
         return web.Response(status=500 if (await request.json())["type"] == "poison" else 200)
@@ -139,6 +143,7 @@ async def test_simultaneous_claims_take_one_delivery_of_a_paced_target(app, pace
     assert sum(map(len, await asyncio.gather(*(statements.fetch(*claim) for _ in range(12))))) == 1
 
 
+@pytest.mark.soak
 async def test_a_rate_spaces_the_requests_without_waiting_for_polls(migrated_dsn, receiver):
     async with make_app(migrated_dsn, poll_s=60) as app, make_app(migrated_dsn, poll_s=60) as other:
         target = await app.webhooks.add(receiver.url("a"), rate_per_second=20)

@@ -37,6 +37,7 @@ async def follow_up_result(app, batch):
     return await app.result((await app.batch_status(batch.id)).then_id, timeout_s=timedelta(0))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["async", "thread", "process"])
 async def test_a_follow_up_reads_its_own_batch(bench, isolation):
     app = bench.app
@@ -62,6 +63,8 @@ async def test_a_follow_up_reads_its_batch_in_memory(handler):
             await queue.run_one("sum", reraise=True)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_a_task_with_its_own_parameters_can_be_the_follow_up(bench, isolation):
     # The function's module does not declare the task, so a child process has to generate the handler.
@@ -71,6 +74,8 @@ async def test_a_task_with_its_own_parameters_can_be_the_follow_up(bench, isolat
     assert await follow_up_result(bench.app, batch) == 117
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_the_results_of_tasks_have_their_return_types(bench, isolation):
     app = bench.app
@@ -95,6 +100,7 @@ async def test_a_program_reads_a_batch_in_pages(bench):
         await app.batch_results(batch.id, limit=0)
 
 
+@pytest.mark.ci
 async def test_a_follow_up_never_gets_part_of_the_results(bench):
     app = bench.app
     app.job("sum", max_tries=1)(program.blocking)

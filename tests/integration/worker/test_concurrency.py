@@ -58,6 +58,7 @@ async def all_done(bench, count, *, within_s=NEVER_S / 2):
     await until(lambda: bench.value(query, count), what=f"{count} jobs done", within_s=within_s)
 
 
+@pytest.mark.soak
 async def test_two_hundred_busy_kinds_share_twenty_places_and_an_urgent_job_gets_the_next(migrated_dsn):
     async with made_bench(migrated_dsn, poll_s=NEVER_S, concurrency=20) as bench:
         gate, kinds = Gate(bench), [f"kind{number}" for number in range(200)]
@@ -72,6 +73,8 @@ async def test_two_hundred_busy_kinds_share_twenty_places_and_an_urgent_job_gets
             await all_done(bench, 1001)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("concurrency", "options", "running"),
     [
@@ -113,6 +116,8 @@ async def test_places_go_by_priority_across_kinds_and_then_in_turn(migrated_dsn)
                 assert {(await gate.next_start())[0] for _ in range(6)} == {"a", "b", "c"}
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("options", [{}, {"fleet_limit": 50}])
 async def test_one_statement_refills_a_place_for_which_kinds_compete(migrated_dsn, monkeypatch, options):
     async with made_bench(migrated_dsn, concurrency=2, poll_s=NEVER_S) as bench:
@@ -140,6 +145,8 @@ async def test_a_backlog_of_one_kind_does_not_make_another_wait_for_the_poll(mig
             await bench.ends((await bench.app.enqueue("mail")).id, within_s=SOON_S)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("obstacle", ["rate", "lock", "paused tenant", "future"])
 async def test_urgent_jobs_that_cannot_be_claimed_keep_no_place_empty(migrated_dsn, obstacle, monkeypatch):
     async with made_bench(migrated_dsn, concurrency=1, poll_s=NEVER_S) as bench:
@@ -160,6 +167,7 @@ async def test_urgent_jobs_that_cannot_be_claimed_keep_no_place_empty(migrated_d
             assert len(queries) < 15, "the worker keeps asking for jobs that it cannot claim"
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("backlog", "options"), [("aa", {"priority": 1}), ("ad", {"max_tries": 1})])
 async def test_prefetching_neither_exceeds_the_budget_nor_keeps_it_from_other_kinds(migrated_dsn, backlog, options):
     async with made_bench(migrated_dsn, concurrency=4, poll_s=NEVER_S) as bench:
@@ -182,6 +190,7 @@ async def test_prefetching_neither_exceeds_the_budget_nor_keeps_it_from_other_ki
         assert set(bench.ran[-100:]) <= set(backlog)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("how", ["result", "status", "coroutine"])
 async def test_handlers_that_wait_for_other_jobs_lend_their_places(migrated_dsn, how):
     async with made_bench(migrated_dsn, concurrency=2) as bench:
@@ -232,6 +241,7 @@ async def add_large_jobs(bench, count, *, size):
     await bench.conn.execute(query, count, size)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("size", "free", "prefetch", "claimed"),
     [(2**22, 12, 0, 8), (2**22, 10, 2, 8), (2**20, 2, 9, 2), (200_000, 2, 9, 5)],
@@ -243,6 +253,7 @@ async def test_claims_and_prefetching_are_bounded_in_bytes(any_migrated_dsn, siz
         assert len(await bench.store.claim([request], holder=Holder("here:1:aa"))) == claimed
 
 
+@pytest.mark.soak
 async def test_large_payloads_still_reach_a_raised_limit(migrated_dsn):
     async with made_bench(migrated_dsn, poll_s=NEVER_S) as bench:
         gate = Gate(bench)

@@ -15,6 +15,8 @@ from tests.integration.worker.test_metrics import SHOP, port_of, scrape, worker
 KINDS = ("hello", "bad", "copy", "deaf")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("options", [("--alone",), ("--processes", "2")])
 def test_the_first_scrape_has_every_declared_kind(options, tmp_path, migrated_dsn):
     (tmp_path / "shop.py").write_text(SHOP)

@@ -11,6 +11,7 @@ from tests.integration.steps import steps_program
 DAY_S = 86400
 
 
+@pytest.mark.soak
 async def test_for_s_skips_sleeps_timeouts_and_backoffs_in_order(migrated_dsn):
     app, seen = rota.App(dsn=migrated_dsn), []
 
@@ -37,6 +38,7 @@ async def test_for_s_skips_sleeps_timeouts_and_backoffs_in_order(migrated_dsn):
         assert await app.result(job, timeout_s=0) == "late"
 
 
+@pytest.mark.soak
 async def test_replay_steps_runs_the_handler_again_and_a_wait_does_not_hang(migrated_dsn):
     app, seen = rota.App(dsn=migrated_dsn), []
 
@@ -56,6 +58,7 @@ async def test_replay_steps_runs_the_handler_again_and_a_wait_does_not_hang(migr
         assert await app.result(job, timeout_s=0) == "ann"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_replay_steps_also_restarts_after_a_step_in_a_transaction(migrated_dsn, tmp_path, isolation):
     app, trail = rota.App(dsn=migrated_dsn), tmp_path / "trail"
@@ -67,6 +70,7 @@ async def test_replay_steps_also_restarts_after_a_step_in_a_transaction(migrated
     assert trail.read_text().split() == ["start", "plain", "start", "committed", "start"]
 
 
+@pytest.mark.soak
 async def test_children_and_after_follow_the_skipped_time(migrated_dsn):
     app = rota.App(dsn=migrated_dsn)
 

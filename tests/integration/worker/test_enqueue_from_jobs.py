@@ -17,6 +17,7 @@ async def program(migrated_dsn, monkeypatch):
         yield enqueue_program
 
 
+@pytest.mark.soak
 async def test_work_belongs_to_the_tenant_of_the_job_that_starts_it(program):
     app, kinds = program.app, ("in_loop", "in_thread", "in_child")
     jobs = await app.enqueue_many(
@@ -38,6 +39,7 @@ async def test_work_belongs_to_the_tenant_of_the_job_that_starts_it(program):
     }  # fmt: skip
 
 
+@pytest.mark.ci
 async def test_a_target_has_the_kind_that_the_running_app_gave_it(program):
     app = program.app
     jobs = [await app.enqueue("thread"), await app.enqueue("child"), await program.tasks[0].aenqueue("2030-01-02")]

@@ -34,6 +34,8 @@ async def reported(bench, count):
     return sorted([json.loads((await bench.ends(row)).result) for row in rows])
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["async", "thread", "process"])
 async def test_each_way_to_fail_is_stored_and_reported(bench, isolation):
     bench.app.job(program.report)
@@ -73,6 +75,7 @@ async def test_an_error_from_an_awaited_future_is_located_in_the_handler(bench):
     assert (await bench.tries(job))[0].traceback.endswith("await future\nOSError: The connection was lost")
 
 
+@pytest.mark.ci
 async def test_a_stalled_coroutine_shows_where_it_waited(bench):
     bench.app.job(program.report)
     bench.app.job(lease_s=1, max_tries=1, on_failure=program.report)(program.stalls)
@@ -87,6 +90,7 @@ async def test_a_stalled_coroutine_shows_where_it_waited(bench):
     )
 
 
+@pytest.mark.soak
 async def test_a_worker_killed_on_the_last_try_is_reported_by_one_that_declares_nothing(bench, migrated_dsn, tmp_path):
     job = await bench.app.enqueue("build", {"repository": "shop"})
     with running([sys.executable, Path(program.__file__), migrated_dsn], folder=tmp_path) as doomed:
@@ -99,6 +103,7 @@ async def test_a_worker_killed_on_the_last_try_is_reported_by_one_that_declares_
         assert await reported(bench, 1) == ["build {'repository': 'shop'} LeaseExpired"]
 
 
+@pytest.mark.ci
 async def test_a_periodic_task_is_reported_and_still_runs_again(bench):
     bench.app.job(program.report)
 

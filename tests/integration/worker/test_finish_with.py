@@ -128,6 +128,7 @@ def insert(caller: Caller, what: str) -> None:
     caller.execute(f"INSERT INTO data VALUES ('{what}')")
 
 
+@pytest.mark.ci
 def test_a_block_opens_a_transaction_if_there_is_none(caller: Caller) -> None:
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
     finish_with = FinishWith(caller.conn, lease=lease, host=host, result={"n": 1})
@@ -138,6 +139,7 @@ def test_a_block_opens_a_transaction_if_there_is_none(caller: Caller) -> None:
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
 
 
+@pytest.mark.ci
 def test_a_block_that_raises_commits_nothing(caller: Caller) -> None:
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
 
@@ -152,6 +154,7 @@ def test_a_block_that_raises_commits_nothing(caller: Caller) -> None:
     assert committed(caller.dsn, "SELECT state FROM rota.open_jobs") == ["leased"]
 
 
+@pytest.mark.ci
 def test_a_rejected_success_rolls_back_the_data(caller: Caller) -> None:
     """A write with an old epoch is rejected."""
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
@@ -163,6 +166,7 @@ def test_a_rejected_success_rolls_back_the_data(caller: Caller) -> None:
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
+@pytest.mark.ci
 def test_a_completion_from_a_former_lease_holder_is_refused(caller: Caller) -> None:
     """After a failover that lost claims, another holder may have the same epoch."""
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
@@ -174,6 +178,7 @@ def test_a_completion_from_a_former_lease_holder_is_refused(caller: Caller) -> N
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
+@pytest.mark.ci
 def test_the_callers_transaction_decides_whether_the_success_commits(caller: Caller) -> None:
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
     for commits in (False, True):
@@ -218,6 +223,7 @@ def test_a_batch_as_the_first_statement_joins_the_callers_transaction(caller: Ca
     assert committed(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
 
 
+@pytest.mark.ci
 def test_a_success_as_the_first_statement_joins_the_callers_transaction(caller: Caller) -> None:
     lease = lease_on(caller.dsn)
     caller.begin()
@@ -295,6 +301,7 @@ class TestInAutocommitMode:
         assert committed(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("caller", SQLALCHEMY_CALLERS, indirect=True)
 def test_sqlalchemy_in_autocommit_is_refused_before_anything_is_written(caller: Caller) -> None:
     caller.autocommit()

@@ -107,6 +107,7 @@ async def test_a_lost_registration_is_restored(bench: Bench, monkeypatch: pytest
         await until(bench.store.servers, what="the row again")
 
 
+@pytest.mark.ci
 async def test_a_worker_whose_polls_fail_stops_refreshing_and_recovers(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -254,6 +255,7 @@ async def open_runs(bench: Bench, name: str) -> int:
     return await bench.value("SELECT count(*) FROM rota.open_jobs WHERE dedupe_key = $1", key_of(name))
 
 
+@pytest.mark.ci
 async def test_a_pass_runs_on_schedule_and_one_run_at_a_time(bench: Bench) -> None:
     """With two workers and failing tries, each run is still due one interval after the previous one."""
     dues: list[datetime] = []
@@ -276,6 +278,7 @@ async def test_a_pass_runs_on_schedule_and_one_run_at_a_time(bench: Bench) -> No
     assert await open_runs(bench, "tick") == 1
 
 
+@pytest.mark.ci
 async def test_a_permanently_failed_run_is_followed_by_the_next(bench: Bench) -> None:
     @bench.app.every(seconds=1, first_after_s=0)
     async def tick(ctx: rota.Context) -> rota.Fail:
@@ -288,6 +291,7 @@ async def test_a_permanently_failed_run_is_followed_by_the_next(bench: Bench) ->
     assert await open_runs(bench, "tick") == 1
 
 
+@pytest.mark.ci
 async def test_an_overdue_periodic_task_runs_once_when_the_worker_starts(bench: Bench) -> None:
     """Runs that were missed while no worker was running are not made up."""
 
@@ -400,6 +404,7 @@ def test_periodic_task_options_are_validated() -> None:
 # Pauses
 
 
+@pytest.mark.ci
 async def test_a_paused_kind_waits_while_others_run(bench: Bench) -> None:
     declare_recording(bench, "held", "free", "later")
     await bench.app.pause("held", note="Provider is down", for_s=3600)
@@ -419,6 +424,7 @@ async def test_a_paused_kind_waits_while_others_run(bench: Bench) -> None:
         assert (await bench.row(also.id)).state is State.QUEUED
 
 
+@pytest.mark.ci
 async def test_a_paused_tenant_waits_while_its_running_jobs_finish(bench: Bench) -> None:
     go = asyncio.Event()
 
@@ -440,6 +446,7 @@ async def test_a_paused_tenant_waits_while_its_running_jobs_finish(bench: Bench)
         await bench.ends(waits.id)
 
 
+@pytest.mark.ci
 async def test_a_global_pause_holds_all_work_until_it_expires(bench: Bench) -> None:
     declare_recording(bench, "work")
     await bench.app.pause(everything=True, for_s=3600)

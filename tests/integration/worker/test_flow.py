@@ -56,6 +56,7 @@ def handler_of(isolation: str, does: Callable[[rota.Context], Any]) -> tuple[Cal
     return does, {}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["coroutine", "thread", "process"])
 async def test_follow_ups_are_enqueued_with_the_success(bench: Bench, isolation: str) -> None:
     if isolation == "process":
@@ -71,6 +72,7 @@ async def test_follow_ups_are_enqueued_with_the_success(bench: Bench, isolation:
     assert await bench.value("SELECT count(DISTINCT xmin::text) FROM rota.ended_jobs") == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "returned",
     [ValueError("no"), rota.Retry(60), rota.Snooze(60), rota.GiveBack(after_s=60), rota.Fail("no"), rota.Cancelled()],
@@ -238,6 +240,7 @@ def by_session_sync(ctx: rota.Context, dsn: str, what: str, own: bool) -> None:
 WAYS = [by_asyncpg, by_psycopg, by_sqlalchemy, by_psycopg_sync, by_psycopg2, by_session_sync]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("own", [False, True], ids=["block", "own transaction"])
 @pytest.mark.parametrize("way", WAYS)
 async def test_success_and_data_commit_together(bench: Bench, way: Callable[..., Any], own: bool) -> None:
@@ -277,6 +280,7 @@ async def test_success_and_data_commit_together(bench: Bench, way: Callable[...,
         assert (failed.state, await data(bench)) == (State.DONE, ["raises", "well"])
 
 
+@pytest.mark.soak
 async def test_finish_with_works_in_a_child_process(bench: Bench) -> None:
     bench.app.job("own", isolation="process")(flow_program.write_own)
     job = await bench.app.enqueue("own", bench.app.settings.require_dsn())
@@ -514,6 +518,7 @@ async def test_a_cancelled_job_may_clean_up_only_during_the_grace_period(bench: 
     assert cleanups == ["tidied"]
 
 
+@pytest.mark.soak
 async def test_a_cancelled_child_process_is_killed_with_its_descendants(bench: Bench, tmp_path: Path) -> None:
     """Descendants that ignore SIGTERM are killed and reaped within the grace period."""
     path = tmp_path / "pids"

@@ -98,6 +98,7 @@ def site(tmp_path, migrated_dsn):
     sync_bridge.wait_for(site.app.stop())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("argv", "thread", "imports"), [(COMMAND, "", 1), (EMBEDDED, "", 2), (COMMAND, "yes", 3), (EMBEDDED, "yes", 4)]
 )

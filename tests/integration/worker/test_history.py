@@ -243,6 +243,7 @@ async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
 # Log records
 
 
+@pytest.mark.soak
 async def test_log_records_are_stored_with_the_job(bench: Bench) -> None:
     release = threading.Event()
 
@@ -288,6 +289,7 @@ async def test_log_records_are_stored_with_the_job(bench: Bench) -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["async", "process"])
 async def test_the_stored_log_is_capped_and_counts_the_dropped_records(bench: Bench, isolation: str) -> None:
     @bench.app.job

@@ -132,6 +132,7 @@ def stop(worker):
     assert worker.status() == 0, worker.err
 
 
+@pytest.mark.soak
 def test_hooks_of_another_module_apply_in_every_isolation(shop, psql):
     @shop.app.enqueue_middleware
     def send(job):
@@ -170,6 +171,7 @@ HANGS = ("", "time.sleep(600)", "main.py:8) has not finished")
 BLOCKS_THE_LOOP = ("async ", *HANGS[1:])
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("prefix", "statement", "message"), [RAISES, HANGS, BLOCKS_THE_LOOP])
 def test_a_worker_whose_hook_fails_exits_before_it_claims(shop, psql, prefix, statement, message):
     shop.app.sync.enqueue("thread")
@@ -180,12 +182,14 @@ def test_a_worker_whose_hook_fails_exits_before_it_claims(shop, psql, prefix, st
     assert psql(shop.dsn, "SELECT state || lease_epoch FROM rota.jobs").split() == ["queued0"]
 
 
+@pytest.mark.soak
 def test_several_workers_give_up_if_none_can_start(shop):
     source = BROKEN.format(prefix="", where="True", statement=RAISES[1])
     with shop.worker("--processes", "2", source=source) as worker:
         assert worker.status() == 3
 
 
+@pytest.mark.soak
 def test_a_worker_whose_hook_fails_after_recycling_is_started_again(shop):
     source = BROKEN.format(prefix="", where="__import__('os').path.exists('down')", statement=RAISES[1])
     with shop.worker("--max-jobs-per-worker", "1", source=source) as worker:
@@ -204,6 +208,7 @@ def test_a_signal_stops_a_worker_whose_hook_is_starting(shop):
         stop(worker)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("prefix", "statement", "message"), [RAISES, HANGS])
 def test_a_child_whose_hook_fails_gives_its_job_back(shop, psql, prefix, statement, message):
     shop.app.sync.enqueue("child")
@@ -215,6 +220,7 @@ def test_a_child_whose_hook_fails_gives_its_job_back(shop, psql, prefix, stateme
     assert message in row
 
 
+@pytest.mark.soak
 def test_a_child_is_recycled_after_its_jobs_or_above_its_memory(shop):
     with shop.worker("--alone", "--max-tasks-per-child", "2", "--max-memory-per-child", "200Mi") as worker:
         results = [shop.run("child", {"mib": mib}) for mib in (0, 0, 200, 0)]
@@ -225,6 +231,7 @@ def test_a_child_is_recycled_after_its_jobs_or_above_its_memory(shop):
     assert {one["tries"] for one in results} == {1}
 
 
+@pytest.mark.soak
 def test_a_recycled_worker_waits_for_all_its_jobs_and_keeps_its_process_id(shop):
     with shop.worker("--alone", "--max-jobs-per-worker", "1", ROTA_STOP_GRACE_S="0") as worker:
         long = shop.app.sync.enqueue("long")
@@ -241,6 +248,7 @@ def test_a_recycled_worker_waits_for_all_its_jobs_and_keeps_its_process_id(shop)
     assert shop.notes(first["life"]) == ["start", "long", "job", "job", "async ends", "plain ends"]
 
 
+@pytest.mark.soak
 def test_a_recycled_worker_keeps_the_options_that_override_its_app(shop):
     source = "from jobs import app\napp.override(schema='another')\n"
     argv = (sys.executable, "-m", "rota", "worker", "main:app")
@@ -248,6 +256,7 @@ def test_a_recycled_worker_keeps_the_options_that_override_its_app(shop):
         assert shop.run("thread")["life"] != shop.run("thread")["life"]
 
 
+@pytest.mark.soak
 def test_recycling_a_busy_worker_runs_each_job_once(shop, psql):
     jobs = shop.app.sync.enqueue_many([shop.app.new(kind) for kind in ("coroutine", "thread") * 150])
     with shop.worker("--alone", "--max-jobs-per-worker", "100"):
@@ -257,6 +266,7 @@ def test_recycling_a_busy_worker_runs_each_job_once(shop, psql):
     assert shop.notes().count("start") > 1
 
 
+@pytest.mark.ci
 def test_a_signal_ends_a_worker_that_waits_to_be_recycled(shop):
     with shop.worker("--alone", "--max-jobs-per-worker", "1", ROTA_STOP_GRACE_S="0") as worker:
         shop.app.sync.enqueue("long")
@@ -267,6 +277,7 @@ def test_a_signal_ends_a_worker_that_waits_to_be_recycled(shop):
     assert shop.notes().count("start") == 1
 
 
+@pytest.mark.soak
 def test_a_supervised_worker_is_recycled_by_memory_and_its_metrics_add_up(shop):
     with shop.worker("--max-memory-per-worker", "1", ROTA_METRICS_PORT="0") as worker:
         first, second = shop.run("thread"), shop.run("thread")

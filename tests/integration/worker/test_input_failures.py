@@ -17,6 +17,7 @@ async def cut_async(ctx, payload):
     cut(ctx, payload)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("handler", "options"), [(cut_async, {}), (cut, {}), (cut, {"isolation": "process"})])
 async def test_a_wrapped_input_failure_is_not_retried(migrated_dsn, handler, options):
     async with rota.App(settings=rota.Settings(dsn=migrated_dsn, poll_s=0.1)) as app:

@@ -80,6 +80,7 @@ async def wait_for_file(path: Path) -> str:
     return path.read_text()
 
 
+@pytest.mark.soak
 async def test_a_child_returns_a_result_and_is_reused(migrated_dsn: str) -> None:
     async with working(migrated_dsn, limit=1) as (app, store):
         answers = []
@@ -92,6 +93,7 @@ async def test_a_child_returns_a_result_and_is_reused(migrated_dsn: str) -> None
     assert children() == []
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("do", "state", "tries", "error"),
     [
@@ -121,6 +123,7 @@ async def test_each_failure_in_a_child_is_recorded_and_the_worker_survives(
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
+@pytest.mark.soak
 async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(migrated_dsn: str) -> None:
     async with working(migrated_dsn) as (app, store):
         row = await until(store, await app.enqueue("obey", {"do": 5}), ended)
@@ -128,6 +131,7 @@ async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(migrate
         assert "$.do" in (row.last_error or "")
 
 
+@pytest.mark.soak
 async def test_an_outcome_from_a_child_is_applied(migrated_dsn: str) -> None:
     async with working(migrated_dsn) as (app, store):
         row = await until(store, await app.enqueue("obey", Order("snooze")), lambda row: row.last_error == "later")
@@ -135,6 +139,7 @@ async def test_an_outcome_from_a_child_is_applied(migrated_dsn: str) -> None:
         assert (row.run_after - row.now).total_seconds() > 500
 
 
+@pytest.mark.soak
 async def test_importing_the_handler_may_take_longer_than_the_lease(
     migrated_dsn: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -156,6 +161,7 @@ async def test_importing_the_handler_may_take_longer_than_the_lease(
     assert (row.state, row.result, row.last_error) == ("done", "1", None)
 
 
+@pytest.mark.soak
 async def test_progress_in_a_child_renews_the_lease(migrated_dsn: str) -> None:
     async with working(migrated_dsn, lease_s=6, heartbeat_s=0.3) as (app, store):
         job = await app.enqueue("obey", Order("progress"))
@@ -164,6 +170,7 @@ async def test_progress_in_a_child_renews_the_lease(migrated_dsn: str) -> None:
         assert (row.state, row.tries, row.result) == ("done", 1, '"long"')
 
 
+@pytest.mark.soak
 async def test_a_cancelled_child_is_asked_to_stop_before_it_is_killed(migrated_dsn: str, tmp_path: Path) -> None:
     async with working(migrated_dsn) as (app, store):
         job = await app.enqueue("obey", Order("wait-until-stopped", str(tmp_path / "begun")))
@@ -173,6 +180,7 @@ async def test_a_cancelled_child_is_asked_to_stop_before_it_is_killed(migrated_d
         assert (row.state, row.result) == ("cancelled", None), "what it returned once it knew is no result"
 
 
+@pytest.mark.soak
 async def test_a_stalled_child_is_killed_with_its_descendants(migrated_dsn: str, tmp_path: Path) -> None:
     """The grandchild has left the process group and ignores SIGTERM."""
     async with working(migrated_dsn, lease_s=6, heartbeat_s=0.5, max_tries=1) as (app, store):
@@ -185,6 +193,7 @@ async def test_a_stalled_child_is_killed_with_its_descendants(migrated_dsn: str,
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
+@pytest.mark.soak
 async def test_a_stopping_worker_releases_the_job(migrated_dsn: str, tmp_path: Path) -> None:
     async with working(migrated_dsn) as (app, _):
         job = await app.enqueue("obey", Order("stubborn", str(tmp_path / "pid")))
@@ -247,6 +256,7 @@ async def test_a_child_process_runs_commands_through_its_worker(migrated_dsn: st
         assert {want.job_id.partition(".")[0] for want in wants} == {str(job.id) for job in jobs.values()}
 
 
+@pytest.mark.soak
 async def test_a_child_process_job_that_gets_no_exec_slot_is_requeued_without_using_a_try(migrated_dsn: str) -> None:
     async with StandIn({"cat": cat}, slots=0) as server, calling(migrated_dsn, server) as (app, store):
         # A worker claims only if the server has slots, so report two but never offer one.
@@ -259,6 +269,7 @@ async def test_a_child_process_job_that_gets_no_exec_slot_is_requeued_without_us
         assert (row.run_after - row.now).total_seconds() <= 60 <= (row.run_after - row.created_at).total_seconds()
 
 
+@pytest.mark.soak
 async def test_a_cancelled_job_in_a_child_process_ends_its_command_and_its_wait(
     migrated_dsn: str, tmp_path: Path
 ) -> None:
@@ -275,6 +286,7 @@ async def test_a_cancelled_job_in_a_child_process_ends_its_command_and_its_wait(
         assert (await until(store, again, ended)).state == "done"
 
 
+@pytest.mark.soak
 async def test_the_command_of_a_child_that_dies_is_cancelled(migrated_dsn: str, tmp_path: Path) -> None:
     async with StandIn({"cat": cat, "hang": hang}) as server, calling(migrated_dsn, server) as (app, store):
         job = await app.enqueue("calls", Order("hang", str(tmp_path / "told")))

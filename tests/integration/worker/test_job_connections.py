@@ -250,6 +250,7 @@ async def test_a_handler_that_is_stopped_just_as_it_gets_a_connection_does_not_k
     await pool.stop()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_a_plain_function_gets_a_blocking_connection(app, db, isolation):
     app.job(isolation=isolation)(connection_program.write)

@@ -38,6 +38,8 @@ async def run_jobs(request, app):
             yield lambda: drain(app)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 async def test_the_status_follows_a_job_through_a_retry_to_its_result(app, run_jobs):
     job = await app.enqueue("charge", {"total": 7}, tenant="acme")
     new = await app.status(job)

@@ -22,6 +22,7 @@ async def app(migrated_dsn):
         yield app
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", [{"key_limit": MUTEX}, {"order_key": "shop"}])
 async def test_jobs_keep_their_place_before_a_backlog_without_a_full_scan(app, key, monkeypatch):
     monkeypatch.setattr(claim_cursor, "FULL_SCAN_COST_FACTOR", 1e6)

@@ -76,6 +76,7 @@ class Fleet:
             assert max((jobs for tenant, jobs in self.live.items() if tenant), default=0) <= self.limits.tenant
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("limits", "seed"), [(Limits(fleet=5), 1), (Limits(tenant=2), 2), (Limits(fleet=7, tenant=2, fair=True), 3)]
 )
@@ -96,6 +97,7 @@ async def test_concurrent_claims_never_exceed_a_rate(database: Database) -> None
     assert fleet.started == 37
 
 
+@pytest.mark.soak
 async def test_a_large_backlog_of_one_tenant_does_not_block_others(database: Database) -> None:
     """With `fair=True`, small tenants are served next, despite 100,000 more urgent jobs of another."""
     await database.fetch(
@@ -113,6 +115,7 @@ async def test_a_large_backlog_of_one_tenant_does_not_block_others(database: Dat
     assert turns == ["small-0", "small-1", "small-2", "big", "big"]
 
 
+@pytest.mark.soak
 async def test_the_claim_function_uses_its_indexes(migrated_dsn: str) -> None:
     """This holds even with the statistics of an empty table."""
     conn = await asyncpg.connect(

@@ -104,6 +104,7 @@ def test_the_parent_sums_its_workers_including_one_that_terminated_itself(
         assert program.status() == 0
 
 
+@pytest.mark.soak
 def test_a_standalone_worker_serves_its_own_metrics_and_checks_the_token(
     folder: Path, migrated_dsn: str, psql: Psql
 ) -> None:
@@ -124,6 +125,7 @@ def test_a_standalone_worker_serves_its_own_metrics_and_checks_the_token(
         assert "of the scraper" not in program.err
 
 
+@pytest.mark.ci
 def test_a_port_in_use_is_reported(folder: Path, migrated_dsn: str) -> None:
     with worker(folder, migrated_dsn, "--alone") as first:
         port = port_of(first)
@@ -135,6 +137,7 @@ def test_a_port_in_use_is_reported(folder: Path, migrated_dsn: str) -> None:
         assert first.status() == 0
 
 
+@pytest.mark.ci
 def test_no_metrics_are_served_without_a_port(folder: Path, migrated_dsn: str) -> None:
     with running([*ROTA, "worker", "shop:app"], folder=folder, environ={"ROTA_DSN": migrated_dsn}) as program:
         program.says("worker started")
@@ -155,6 +158,7 @@ waitgroup = "all"
 """
 
 
+@pytest.mark.soak
 def test_exec_client_metrics_track_offers_waiting_calls_and_reconnects(
     folder: Path, migrated_dsn: str, psql: Psql
 ) -> None:

@@ -66,6 +66,8 @@ async def test_a_stream_runs_without_notifications_and_the_worker_then_sleeps_ag
         await until(lambda: heard, what="a notification")
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 async def test_the_worker_polls_until_a_transaction_without_a_notification_ends(sleepy, migrated_dsn, monkeypatch, end):
     @sleepy.app.job
@@ -114,6 +116,8 @@ async def test_the_next_worker_that_mutes_a_kind_takes_over_its_open_transaction
         assert await bench.store.needs_polling("first", kinds=["kind"]) == set()
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("at_exit", [False, True])
 async def test_a_full_worker_leaves_the_jobs_to_a_sleeping_one(sleepy, migrated_dsn, monkeypatch, at_exit):
     @sleepy.app.job(limit=1)

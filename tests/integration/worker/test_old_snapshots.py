@@ -53,6 +53,8 @@ def finish(conn, lease, *follow_ups):
     return FinishWith(conn, lease=lease, host=FakeHost(*follow_ups), result=7)
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 def test_it_commits_with_every_library(caller):
     for isolation, follow_ups in (("REPEATABLE READ", []), ("SERIALIZABLE", [NewJob("next")])):
         lease = lease_on(caller.dsn)
@@ -68,6 +70,7 @@ def test_it_commits_with_every_library(caller):
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("isolation", "dies"), [("thread", False), ("process", False), ("process", True)])
 async def test_a_task_that_reports_progress_succeeds_in_its_first_try(bench, isolation, dies):
     bench.app.job("work", isolation=isolation, max_tries=1)(flow_program.write_late)
@@ -86,6 +89,7 @@ async def test_a_snapshot_without_a_later_heartbeat_ends_the_job_itself(bench):
     assert await bench.value("SELECT state FROM rota.jobs") == "done"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "lose",
     [
@@ -134,6 +138,7 @@ async def test_a_worker_that_must_exit_gives_back_its_other_jobs(bench):
     assert await bench.value("SELECT array_agg(state ORDER BY id) FROM rota.jobs") == ["done", "queued"]
 
 
+@pytest.mark.ci
 async def test_a_job_whose_worker_dies_before_the_commit_runs_again(bench):
     lease = await claim(bench)
     async with old_snapshot(bench, lease) as conn:
@@ -152,6 +157,7 @@ async def test_a_run_cannot_succeed_twice(bench):
         await FinishWith(bench.conn, lease=lease, host=host, result=2)
 
 
+@pytest.mark.ci
 async def test_serializable_jobs_do_not_conflict_with_each_other(bench):
     first, second = await claim(bench), await claim(bench)
     async with old_snapshot(bench, first, "serializable") as one, old_snapshot(bench, second, "serializable") as two:
@@ -161,6 +167,8 @@ async def test_serializable_jobs_do_not_conflict_with_each_other(bench):
     assert await bench.value("SELECT count(*) FROM rota.jobs WHERE state = 'done'") == 2
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", [rota.open_key("k"), rota.queued_key("k")], ids=["open", "queued"])
 async def test_a_follow_up_can_take_over_the_key(bench, key):
     lease = await claim(bench, dedupe=key)
@@ -187,6 +195,8 @@ async def test_a_success_that_cannot_be_applied_yet_does_not_stop_the_sweep(benc
     assert await bench.value("SELECT state FROM rota.ended_jobs") == "done"
 
 
+@pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_open", [False, True])
 async def test_a_long_step_commits_and_the_worker_ends_the_job_without_a_poll(migrated_dsn, is_open):
     async with made_bench(migrated_dsn, heartbeat_s=0.2, poll_s=60) as bench:

@@ -69,6 +69,7 @@ def drain(tmp_path, migrated_dsn, psql, collector):
     return drain
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("argv", "setup", "environ"),
     [

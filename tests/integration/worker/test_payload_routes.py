@@ -24,6 +24,7 @@ async def bench(migrated_dsn):
         yield made
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["async", "thread", "process"])
 async def test_paths_string_subclasses_and_none_round_trip(bench, isolation):
     payload_program.declare(bench.app, isolation)
@@ -104,6 +105,7 @@ async def test_the_follow_up_of_a_batch_gets_its_counts_or_is_refused(bench):
         assert await app.result((await app.batch_status(batch.id)).then_id, timeout_s=WAIT_S) == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("wait_s", "reason"),
     [(lambda: 1 / 0, "ZeroDivisionError"), (lambda: None, "NoneType"), (lambda: [1], "list")],

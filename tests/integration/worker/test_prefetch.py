@@ -69,6 +69,7 @@ async def requeued(bench, ids):
     assert await bench.store.tries(ids) == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("in_thread", [False, True])
 async def test_a_backlog_is_prefetched_and_runs_once_within_the_limit(bench, monkeypatch, in_thread):
     monkeypatch.setattr(prefetch, "HORIZON_S", FOREVER_S)
@@ -243,6 +244,7 @@ asyncio.run(app.worker().run())
 """
 
 
+@pytest.mark.soak
 async def test_a_killed_worker_costs_a_try_only_for_the_jobs_that_started(bench):
     _, ids = await add_gated(bench)
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", CRASHING, bench.app.settings.require_dsn())

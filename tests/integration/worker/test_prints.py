@@ -21,6 +21,7 @@ def hangs(ctx):
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 def test_a_printed_line_is_not_buffered(isolation: str, tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     (tmp_path / "shop.py").write_text(PROGRAM.format(isolation=isolation))

@@ -44,6 +44,7 @@ async def test_an_idle_child_is_reused(pool: ProcessPool) -> None:
     assert not calls
 
 
+@pytest.mark.soak
 async def test_children_are_kept_while_they_are_needed_and_then_end(pool: ProcessPool, monkeypatch) -> None:
     monkeypatch.setattr("rota.worker.io.children.process_pool.IDLE_S", 0.2)
     children = {await pool.take(starting=ignore) for _ in range(20)}
@@ -59,6 +60,7 @@ async def test_children_are_kept_while_they_are_needed_and_then_end(pool: Proces
     assert busy.alive
 
 
+@pytest.mark.ci
 async def test_a_cancelled_start_does_not_affect_the_next(pool: ProcessPool) -> None:
     starting = asyncio.Event()
     first = asyncio.create_task(pool.take(starting=starting.set))
@@ -69,6 +71,7 @@ async def test_a_cancelled_start_does_not_affect_the_next(pool: ProcessPool) -> 
     assert json.loads((await report_of(child)).result)["pid"] == child.pid
 
 
+@pytest.mark.ci
 async def test_a_killed_child_is_not_reused_even_before_its_exit_is_reported(pool: ProcessPool) -> None:
     child = await pool.take(starting=ignore)
     child.kill()
@@ -78,6 +81,7 @@ async def test_a_killed_child_is_not_reused_even_before_its_exit_is_reported(poo
     assert other is not child and other.alive
 
 
+@pytest.mark.ci
 async def test_a_child_that_died_while_idle_is_not_reused(pool: ProcessPool) -> None:
     child = await pool.take(starting=ignore)
     await pool.give_back(child)
@@ -102,6 +106,7 @@ async def report_of(child) -> RunEnded:
                     return message
 
 
+@pytest.mark.ci
 async def test_a_stop_that_overtakes_its_job_is_not_lost(pool: ProcessPool, tmp_path: Path) -> None:
     child = await pool.take(starting=ignore)
     child._updates.send(ForRun(1, Stop()))
@@ -111,6 +116,7 @@ async def test_a_stop_that_overtakes_its_job_is_not_lost(pool: ProcessPool, tmp_
     assert (report.stop_seen, report.error) == (True, None)
 
 
+@pytest.mark.ci
 async def test_a_late_stop_does_not_reach_the_next_job(pool: ProcessPool, tmp_path: Path) -> None:
     child = await pool.take(starting=ignore)
     child.start_run(request_for("answer"))
@@ -124,12 +130,14 @@ async def test_a_late_stop_does_not_reach_the_next_job(pool: ProcessPool, tmp_pa
     assert json.loads((await report_of(child)).result) == {"stopped": False}
 
 
+@pytest.mark.ci
 async def test_a_fork_that_returns_from_the_handler_reports_nothing(pool: ProcessPool) -> None:
     child = await pool.take(starting=ignore)
     child.start_run(request_for("fork"))
     assert json.loads((await report_of(child)).result) == {"pid": child.pid, "fork": FORKED_EXIT}
 
 
+@pytest.mark.ci
 async def test_a_child_enforces_the_deadline_of_a_later_job(pool: ProcessPool, tmp_path: Path) -> None:
     child = await pool.take(starting=ignore)
     child.start_run(request_for("answer"))
@@ -139,6 +147,7 @@ async def test_a_child_enforces_the_deadline_of_a_later_job(pool: ProcessPool, t
         await report_of(child)
 
 
+@pytest.mark.ci
 async def test_closing_the_pool_ends_the_wait_for_a_message(pool: ProcessPool) -> None:
     child = await pool.take(starting=ignore)
     waiting = asyncio.create_task(report_of(child))

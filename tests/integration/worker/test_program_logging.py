@@ -115,6 +115,7 @@ def test_without_a_setup_every_line_is_json_with_the_jobs_id(shop):
     assert "hunter2" not in shop.err + shop.out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("level", "shown"), [("debug", ["debug", "info", "warning"]), ("warning", ["warning"])])
 def test_the_programs_loggers_follow_the_configured_level(shop, level, shown):
     shop.run("log.debug('line'); log.info('line'); log.warning('line')", ROTA_LOG_LEVEL=level)
@@ -122,6 +123,7 @@ def test_the_programs_loggers_follow_the_configured_level(shop, level, shown):
         assert [line["level"] for line in shop.events("line") if line["kind"] == kind] == shown
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("asked_for", [False, True])
 def test_libraries_are_quiet_below_warning_unless_the_program_sets_their_level(shop, asked_for):
     body = """
@@ -222,6 +224,7 @@ def test_a_handler_that_both_worker_and_child_add_later_writes_each_line_once(sh
     assert "child.py" not in shop.err
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("debug", [False, True])
 def test_djangos_default_handlers_neither_hide_nor_repeat_its_errors(shop, debug):
     setup = f"import django, django.conf; django.conf.settings.configure(DEBUG={debug}, SECRET_KEY='k'); django.setup()"

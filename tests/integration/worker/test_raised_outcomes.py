@@ -52,6 +52,7 @@ def check(rows, tries, expected):
     assert [one.error_class for one in tries["unlisted"]] == ["ValueError"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["async", "thread", "process"])
 async def test_in_a_worker(bench, isolation):
     bench.app.job("pay", isolation=isolation, **OPTIONS)(program.awaiting if isolation == "async" else program.blocking)

@@ -141,6 +141,7 @@ def test_a_child_without_a_client_is_reported_once_by_its_worker(work, enqueue):
     assert sorted((event["tags"]["job_id"], chain(event)[-1]) for event in events) == sorted(expected.items())
 
 
+@pytest.mark.soak
 def test_filters_for_logged_tries_also_apply_to_failed_jobs(work, enqueue):
     kept, _, _ = (enqueue("thread", how) for how in ("retry", "fail", "fail_on"))
     events = work("init(before_send=lambda event, hint: event if hint['log_record'].tries == 2 else None)")

@@ -30,6 +30,7 @@ async def value(app, expression):
     return (await (await app.database()).fetch(f"SELECT {expression}"))[0][0]
 
 
+@pytest.mark.soak
 async def test_each_worker_runs_the_jobs_of_its_queues(app, tmp_path):
     shutil.copy(Path(__file__).with_name("conditions_program.py"), tmp_path / "shop.py")
 
@@ -78,6 +79,7 @@ async def test_a_muted_kind_still_wakes_the_workers_of_another_queue(app):
     await conn.close()
 
 
+@pytest.mark.soak
 async def test_competing_workers_keep_order_and_limits_through_retries_and_steps(app):
     events, active, most = defaultdict(list), Counter(), Counter()
 
@@ -171,6 +173,7 @@ async def test_demand_counts_what_could_start_in_each_queue(app):
     assert await value(app, "rota.workers_needed()") == 3
 
 
+@pytest.mark.soak
 async def test_sql_has_the_same_options_and_a_drain_skips_the_window_of_a_rate(app):
     @app.job
     def work(ctx):

@@ -45,6 +45,7 @@ async def finishes(ctx, commits):
     await asyncio.sleep(FOREVER_S)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("handler", [runs, runs_sync])
 async def test_a_child_process_runs_commands_and_its_timeout_ends_them(migrated_dsn, handler):
     async with real_exec_server() as server, made_bench(migrated_dsn, exec_addresses=server.address) as bench:
@@ -77,6 +78,7 @@ async def test_the_wait_of_a_prefetched_job_does_not_count(migrated_dsn, monkeyp
         assert (row.state, row.tries) == (State.DONE, 1)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["auto", "process"])
 async def test_a_timeout_keeps_a_committed_success_and_rolls_back_any_other(migrated_dsn, isolation):
     async with made_bench(migrated_dsn) as bench:
@@ -91,6 +93,7 @@ async def test_a_timeout_keeps_a_committed_success_and_rolls_back_any_other(migr
         assert ((await bench.row(first.id)).state, written) in [(State.DONE, [True]), (State.FAILED, [])]
 
 
+@pytest.mark.soak
 async def test_a_shutdown_requeues_jobs_with_a_timeout_without_using_a_try(migrated_dsn, tmp_path):
     async with made_bench(migrated_dsn) as bench:
         jobs = {}

@@ -60,6 +60,7 @@ def hangs(ctx):
     time.sleep(FOREVER_S)
 
 
+@pytest.mark.soak
 async def test_a_timeout_fails_the_try_after_the_cleanup_and_names_the_place(bench, tmp_path):
     kinds = {"plain": (sleeps, "auto"), "coroutine": (awaits, "auto"), "coroutine_in_child": (awaits, "process")}
     for name, (function, isolation) in kinds.items():
@@ -78,6 +79,7 @@ async def test_a_timeout_fails_the_try_after_the_cleanup_and_names_the_place(ben
             assert "(FOREVER_S)" in traceback
 
 
+@pytest.mark.soak
 async def test_the_metrics_count_the_tries_that_time_out(bench):
     bench.app.job(timeout_s=0.05, max_tries=2, retry=rota.Fixed(0))(hangs)
     bench.app.job(timeout_s=600)(where_async)
@@ -92,6 +94,7 @@ async def test_the_metrics_count_the_tries_that_time_out(bench):
     assert {kind: count for kind, count in recorder.stats.timeouts.items() if count} == {"hangs": 2}
 
 
+@pytest.mark.soak
 async def test_only_the_job_with_a_timeout_leaves_the_thread(bench):
     bench.app.job(where)
     async with working(bench.app):
@@ -101,6 +104,7 @@ async def test_only_the_job_with_a_timeout_leaves_the_thread(bench):
     assert second == first, "the child process is reused"
 
 
+@pytest.mark.soak
 async def test_the_timeout_of_a_job_overrides_that_of_its_kind(bench):
     @bench.app.job(timeout_s=0.001)
     async def extended():
@@ -113,6 +117,7 @@ async def test_the_timeout_of_a_job_overrides_that_of_its_kind(bench):
         assert "timeout of 0.1 s" in (await bench.ends(shorter.id)).last_error
 
 
+@pytest.mark.soak
 async def test_the_start_of_a_child_process_does_not_count(bench, tmp_path, monkeypatch):
     (tmp_path / "slow_to_import.py").write_text(
         f"import os, time\nif os.getpid() != {os.getpid()}: time.sleep({LIMIT_S + 1})\ndef quick(): return 'done'\n"
@@ -123,6 +128,7 @@ async def test_the_start_of_a_child_process_does_not_count(bench, tmp_path, monk
         assert await bench.app.result(await bench.app.enqueue("quick")) == "done"
 
 
+@pytest.mark.soak
 async def test_a_job_with_a_timeout_needs_no_progress_unless_its_kind_sets_a_lease(bench):
     bench.app.override(lease_s=6.0, heartbeat_s=1.0).job(timeout_s=600)(outlasts_the_lease)
 
@@ -141,6 +147,7 @@ async def test_a_job_with_a_timeout_needs_no_progress_unless_its_kind_sets_a_lea
     assert "JobTimeout" not in rows[2].last_error
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("timeout_s", [None, FOREVER_S])
 async def test_an_async_handler_runs_in_a_child_process_and_can_be_cancelled(bench, tmp_path, timeout_s):
     bench.app.job(isolation="process", timeout_s=timeout_s)(where_async)

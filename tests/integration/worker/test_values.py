@@ -7,6 +7,7 @@ from tests.integration.worker.test_worker import made_bench, working
 from tests.integration.worker.values_program import Declined, declare
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("isolation", ["thread", "process"])
 async def test_a_workflow_gets_its_values(migrated_dsn, isolation):
     async with made_bench(migrated_dsn, poll_s=0.05) as bench:

@@ -14,6 +14,7 @@ from rota.worker.io.leases import watchdog_release
 GONE, OTHER = Holder("gone:1:00000001"), Holder("other:2:00000002")
 
 
+@pytest.mark.ci
 async def test_only_the_killed_workers_innocent_jobs_are_given_back(any_migrated_dsn: str) -> None:
     target = Target(any_migrated_dsn)
     database = Database(target, size=1)

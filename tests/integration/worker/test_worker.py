@@ -220,6 +220,7 @@ ENDINGS = {
 }  # fmt: skip
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["coroutine", "thread"])
 @pytest.mark.parametrize("ending", ENDINGS.values(), ids=ENDINGS.keys())
 async def test_each_handler_outcome_leads_to_the_right_job_state(bench: Bench, ending: Ending, isolation: str) -> None:
@@ -358,6 +359,7 @@ async def test_an_exception_from_a_payload_or_result_type_fails_only_its_job(ben
     assert (rows[1].last_error or "").endswith("Error calling function `written`: LookupError: no name.")
 
 
+@pytest.mark.matrix
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 @pytest.mark.parametrize("isolation", ["coroutine", "waiting coroutine", "thread"])
 async def test_a_process_forked_by_a_handler_exits_instead_of_becoming_a_worker(bench: Bench, isolation: str) -> None:
@@ -400,6 +402,7 @@ async def test_an_unknown_kind_stays_queued(bench: Bench) -> None:
     assert (row.state, row.lease_epoch, row.tries) == (State.QUEUED, 0, 0)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["coroutine", "thread"])
 async def test_the_concurrency_limit_is_never_exceeded(bench: Bench, isolation: str) -> None:
     lock, now, most = threading.Lock(), 0, 0
@@ -539,6 +542,7 @@ async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench, monke
         await sleepy.ends(jobs[0].id, within_s=SOON_S)
 
 
+@pytest.mark.soak
 async def test_each_of_many_sequential_jobs_wakes_the_worker(sleepy: Bench) -> None:
     @sleepy.app.job(limit=2)
     async def kind() -> None: ...
@@ -680,6 +684,7 @@ async def test_a_thread_handler_does_not_block_the_event_loop(bench: Bench) -> N
     assert names[1] == threading.current_thread().name
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("isolation", ["coroutine", "thread"])
 async def test_progress_is_stored_and_renews_the_lease(bench: Bench, isolation: str) -> None:
     go_on = threading.Event()
@@ -736,6 +741,7 @@ async def test_the_next_try_sees_the_progress_of_the_last(bench: Bench) -> None:
     assert json.loads(row.result or "null") == {"page": 7}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("later", [3, float("nan")], ids=["further", "not to be stored"])
 async def test_progress_is_copied_when_it_is_reported(bench: Bench, later: float) -> None:
     """It is written later, in one statement with the progress of all other jobs."""
@@ -901,6 +907,7 @@ async def test_a_run_that_is_cancelled_while_it_starts_leaves_no_connection(benc
     await until(as_before, what="all connections are closed", within_s=SOON_S)
 
 
+@pytest.mark.soak
 async def test_two_workers_share_the_work(bench: Bench) -> None:
     @bench.app.job(limit=5)
     async def kind(ctx: rota.Context) -> None:

@@ -53,6 +53,7 @@ def template(folder):
     return project
 
 
+@pytest.mark.soak
 def test_another_build_has_the_same_digest_and_can_be_moved_to_another_machine(folder):
     digest = default_image().digest
     umask = os.umask(0o077)
@@ -88,6 +89,7 @@ async def test_an_added_template_has_its_own_packages_room_for_caches_and_no_sec
             assert await ws.list("node_modules") == []
 
 
+@pytest.mark.soak
 def test_packages_without_their_compiled_parts_give_no_image(folder):
     """npm reports no error if it cannot download an optional package, as here with a cache that lacks them."""
     default_image()
@@ -100,6 +102,7 @@ def test_packages_without_their_compiled_parts_give_no_image(folder):
     assert os.listdir(folder / "state/images") == ["lock"]
 
 
+@pytest.mark.soak
 def test_a_disk_that_npm_has_filled_gives_no_image(folder, monkeypatch):
     default_image()
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=4096))
@@ -121,6 +124,7 @@ def test_pruning_keeps_the_last_image_and_the_one_that_the_setting_names(tmp_pat
     assert sorted(os.listdir(store.folder)) == ["b" * 64, "c" * 64, CURRENT, "lock"]
 
 
+@pytest.mark.soak
 def test_podman_builds_on_a_base_image_and_prunes_it(folder, template):
     environ = environ_for("podman")
     offline = folder / "containers.conf"

@@ -72,6 +72,7 @@ def project(tmp_path):
     return Project(tmp_path)
 
 
+@pytest.mark.soak
 def test_render_writes_the_frames_and_the_sound_of_the_first_composition(project):
     done = project.run("npm", "run", "render")
     assert done.status == 0, done.err
@@ -80,6 +81,7 @@ def test_render_writes_the_frames_and_the_sound_of_the_first_composition(project
     assert (project.peak("out/Flag.mp4", 0.1, 0.9), project.peak("out/Flag.mp4", 1.1, 1.9)) == (0, 0.5)
 
 
+@pytest.mark.soak
 def test_flags_select_the_props_the_frames_and_the_size(project):
     flags = ['--props={"late": "#00ff00"}', "--frames=8-15", "--width", "48", "--height=24", "--scale=2", "--crf=30"]
     done = project.run("npm", "run", "render", "--", "Flag", "a b/c.mp4", *flags)
@@ -89,12 +91,14 @@ def test_flags_select_the_props_the_frames_and_the_size(project):
     assert [(video["width"], video["height"]) for video in project.streams("a b/c.mp4")[:1]] == [(96, 48)]
 
 
+@pytest.mark.soak
 def test_the_remotion_command_renders_and_says_that_it_is_not_remotion(project):
     done = project.run("npx", "remotion", "render", "src/index.ts", "Flag", "out.mp4", "--muted", "--concurrency=1")
     assert (done.status, "This is not Remotion" in done.err) == (0, True), done.err
     assert [stream["codec_type"] for stream in project.streams("out.mp4")] == ["video"]
 
 
+@pytest.mark.soak
 def test_a_composition_uses_pictures_and_sound_files_from_public(project):
     assert project.tool("still", "Flag", "public/blue.png", "--frame=15").status == 0
     assert project.tool("render", "Flag", "public/tone.mp4", "--frames=10-").status == 0
@@ -113,6 +117,7 @@ def test_a_composition_uses_pictures_and_sound_files_from_public(project):
     assert [project.peak("out.mp4", at, at + 0.3) for at in (0.1, 0.8, 1.6)] == [0, 0.2, 0]
 
 
+@pytest.mark.soak
 def test_a_module_of_the_workspace_can_draw_as_in_a_browser(project):
     (project.folder / "src/shapes.ts").write_text(
         'export const cover = (ctx: CanvasRenderingContext2D) => ctx.fill(new Path2D("M0 0H32V16H0Z"));'
@@ -140,6 +145,7 @@ def test_text_is_drawn_in_each_generic_font_family(project):
     assert len({line for line in done.out.splitlines() if line.startswith("width")}) == 4, done.out + done.err
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("script", "mistake", "message"),
     [
@@ -159,6 +165,7 @@ def test_a_script_passes_for_good_code_and_names_a_mistake(project, script, mist
     assert message in bad.out + bad.err
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("args", "message"),
     [
@@ -178,6 +185,7 @@ def test_bad_arguments_are_named(project, args, message):
     assert done.err.startswith(f"Error: {message}")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("source", "messages"),
     [

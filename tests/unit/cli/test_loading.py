@@ -55,6 +55,7 @@ def test_creating_an_app_and_declaring_a_task_import_few_modules() -> None:
     assert len(own) <= APP_MODULES_MAX, own
 
 
+@pytest.mark.slow
 def test_a_fork_finds_the_clients_of_an_app_loaded() -> None:
     modules = loaded(APP + USE) - loaded("import rota.before_fork")
     assert {name for name in modules if name.startswith("rota.")} == set()
@@ -87,6 +88,7 @@ def test_the_list_of_commands_imports_no_command() -> None:
     assert modules & {f"rota.cli.{entry.module}" for entry in COMMANDS.values()} == set()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("words", [("jobs", "list"), ("worker",), ("passes", "list"), ("pause",), ("migrate",)])
 def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> None:
     modules = rota(*words, "--help")
@@ -94,6 +96,7 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
     assert modules & HEAVY == set()
 
 
+@pytest.mark.slow
 def test_a_subcommand_does_not_import_the_modules_of_its_siblings() -> None:
     modules = rota("runner", "check-argv", "--help")
     assert "rota.cli.runners.check_argv" in modules

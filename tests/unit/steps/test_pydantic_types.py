@@ -131,6 +131,7 @@ async def test_a_step_returns_a_whole_run_of_an_agent():
 
 
 @pytest.mark.parametrize("case", EVERYWHERE)
+@pytest.mark.slow
 async def test_a_value_passes_through_arguments_signals_messages_and_results(case):
     annotation, value = EVERYWHERE[case]
     app, seen = rota.App(), []

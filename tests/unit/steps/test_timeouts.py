@@ -37,6 +37,7 @@ FORMS = [block, asyncio.wait_for, nested, around_gather, without_cancelling]
 
 
 @pytest.mark.parametrize("seed", range(30))
+@pytest.mark.slow
 async def test_a_timeout_fires_if_and_when_it_is_due(app, seed):
     random = Random(seed)
 

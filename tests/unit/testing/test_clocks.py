@@ -35,6 +35,7 @@ def test_a_time_from_the_applications_clock_is_due_then(app):
         check_run_after(app, queue)
 
 
+@pytest.mark.slow
 def test_freezegun_sets_the_start_and_does_not_stop_a_handlers_timers(app):
     with in_memory(app) as queue, freeze_time("2020-02-03"):
         check_run_after(app, queue)

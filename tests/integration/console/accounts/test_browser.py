@@ -2,9 +2,10 @@
 
 import re
 
-from playwright.async_api import expect
+import pytest
 
 from rota.console.accounts.io.store import Accounts
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, PASSWORD, check_page, update_now
 
 
@@ -20,6 +21,7 @@ async def press(page, button, *, confirm=False):
         await page.get_by_role("dialog").get_by_role("button", name=button).click()
 
 
+@pytest.mark.soak
 async def test_a_user_logs_in_creates_a_token_changes_the_password_and_logs_out(site):
     page = await site.page("/account", role=None)
     await expect(page.locator("main")).to_contain_text("rota accounts add NAME --role admin")

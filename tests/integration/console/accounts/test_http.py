@@ -47,6 +47,7 @@ async def test_the_redirect_after_a_login_stays_inside_the_console(site, account
         assert logged_in.headers["location"] == again.headers["location"] == PREFIX + location
 
 
+@pytest.mark.ci
 async def test_a_failed_login_looks_the_same_whether_or_not_the_account_exists(site, accounts):
     client = await site.anonymous()
 

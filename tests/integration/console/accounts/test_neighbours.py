@@ -28,6 +28,7 @@ async def test_a_gateways_own_token_neither_replaces_the_session_nor_admits_othe
     assert "invalid API token" in text_of(await browser.get("/", follow_redirects=True))
 
 
+@pytest.mark.ci
 async def test_two_installations_on_one_host_keep_their_own_sessions(browser, migrated_dsn):
     await up(Target(migrated_dsn, schema="other"))
     async with serving(rota.App(settings=Settings(dsn=migrated_dsn, schema="other"))) as other:

@@ -11,7 +11,6 @@ from urllib.parse import unquote_plus
 import flask
 import httpx
 import pytest
-from playwright.async_api import expect
 from werkzeug.serving import make_server
 
 import rota
@@ -19,6 +18,7 @@ from rota.console.accounts.io.provider import provider_of
 from rota.console.accounts.io.store import Accounts
 from rota.console.accounts.sso import Attempt
 from rota.settings import Settings
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import PASSWORD, PREFIX, check_page, text_of
 
 # The provider uses parts of Authlib's server that are deprecated.
@@ -212,6 +212,7 @@ async def test_only_a_first_login_needs_the_user_info(site, provider):
     assert (await client.get("/api/account")).json()["name"] == "known"
 
 
+@pytest.mark.soak
 async def test_a_browser_logs_in_at_the_provider_and_returns_to_its_page(site):
     page = await site.page("/accounts", role=None)
     await check_page(page, "login-sso")

@@ -7,9 +7,9 @@ import socket
 from pathlib import Path
 
 import httpx
-from playwright.async_api import expect
 
 from rota.demo.balancers import find
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import CLIENT_OPTIONS, WAIT_MS, record_faults, update_now
 from tests.integration.programs import ROTA, running, until
 from tests.postgres_servers import unavailable

@@ -4,6 +4,8 @@ import re
 import signal
 import socket
 
+import pytest
+
 from tests.integration.console.hosting.servers import client
 from tests.integration.programs import ROTA, running
 
@@ -12,6 +14,7 @@ def dev(folder, *options, **environ):
     return running([*ROTA, "dev", *options], folder=folder, environ=environ)
 
 
+@pytest.mark.ci
 def test_the_link_logs_in_repeatedly_on_a_free_port_and_leaves_no_account(tmp_path, migrated_dsn, psql):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = str(taken.getsockname()[1])

@@ -11,8 +11,9 @@ import pytest
 import rota
 from rota.demo.balancers import free_port
 from rota.io import sync_bridge
+from tests.integration.console.browser import chromium
 from tests.integration.console.hosting.servers import client, listening, new_page, use_the_overview
-from tests.integration.console.sites import PASSWORD, chromium
+from tests.integration.console.sites import PASSWORD
 from tests.integration.contrib.django_project import SITE, environment, run
 
 FASTAPI = """
@@ -47,6 +48,7 @@ DJANGO_SERVERS = {
 """The module that each server runs, with its arguments, and the prefix of the whole site."""
 
 
+@pytest.mark.soak
 def test_fastapi_serves_it_under_a_prefix_with_its_own_login(tmp_path, migrated_dsn):
     (tmp_path / "web.py").write_text(FASTAPI)
     port = free_port()
@@ -97,6 +99,7 @@ def logged_in(url, name):
         yield browser
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", DJANGO_SERVERS)
 def test_django_serves_it_to_its_own_users(name, django_dsn, tmp_path):
     prefix = DJANGO_SERVERS[name][1]
@@ -126,6 +129,7 @@ def test_django_serves_it_to_its_own_users(name, django_dsn, tmp_path):
             assert root.post("/ops/rota/api/pauses", content=b" " * (1024 * 1024 + 1)).status_code == 413
 
 
+@pytest.mark.soak
 async def test_a_browser_uses_it_in_django_and_all_threads_share_one_pool(django_dsn, tmp_path, psql):
     connections = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota'"
     with django_server("gunicorn", django_dsn, tmp_path) as (server, url):
@@ -150,5 +154,6 @@ async def test_a_browser_uses_it_in_django_and_all_threads_share_one_pool(django
     assert "Traceback" not in server.err and "Task was destroyed" not in server.err
 
 
+@pytest.mark.soak
 def test_django_can_drop_its_test_database_after_a_test_has_opened_the_console(django_dsn):
     run(django_dsn, "manage.py", "test", "suites.console", "--settings", "shop.console_settings", "--noinput")

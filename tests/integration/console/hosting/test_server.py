@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import httpx
 import pytest
-from playwright.async_api import expect
 from starlette.requests import Request
 from starlette.responses import JSONResponse
 
@@ -21,8 +20,9 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.settings import checks
 from tests.integration.certificates import make_authority
+from tests.integration.console.browser import chromium, expect
 from tests.integration.console.hosting.servers import client, console_process, new_page, nginx, use_the_overview
-from tests.integration.console.sites import PASSWORD, chromium
+from tests.integration.console.sites import PASSWORD
 from tests.integration.programs import ROTA, run, run_rota, until
 from tests.pages import ROOT, blocks_of
 

@@ -28,6 +28,7 @@ def test_each_outcome_has_its_words():
     assert sorted([*CHANGES, *REFUSALS]) == sorted(ActionOutcome)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("action", "expected", "after"),
     [

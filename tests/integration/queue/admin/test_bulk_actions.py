@@ -37,6 +37,7 @@ async def drain(runner):
         pass
 
 
+@pytest.mark.ci
 async def test_it_counts_and_then_changes_only_the_matching_jobs(app, bulks, runner):
     await add(app, "failed", kind="mail", count=25)
     await add(app, "failed", kind="other")
@@ -53,6 +54,7 @@ async def test_it_counts_and_then_changes_only_the_matching_jobs(app, bulks, run
     assert await states(app) == {"queued": 25, "failed": 1, "done": 1}
 
 
+@pytest.mark.ci
 async def test_jobs_that_are_enqueued_or_end_after_the_count_are_left_alone(app, bulks, runner):
     counted = await one(app, "failed")
     await one(app, kind="slow")
@@ -80,6 +82,7 @@ async def test_a_large_selection_is_counted_in_steps_until_the_time_is_up(app, b
     assert [await counted(by_payload), await counted(ANY)] == [(10, False), (25, True)]
 
 
+@pytest.mark.ci
 async def test_a_job_that_fails_again_is_not_retried_twice(app, bulks, runner):
     await add(app, "failed", count=15)
     started = await bulks.start(Action.RETRY, FAILED, actor=ROOT)
@@ -91,6 +94,7 @@ async def test_a_job_that_fails_again_is_not_retried_twice(app, bulks, runner):
     assert await states(app) == {"failed": 10, "queued": 5}
 
 
+@pytest.mark.ci
 async def test_held_keys_are_counted_with_a_few_examples(app, bulks, runner):
     ids = [await one(app, "failed", dedupe=rota.open_key("k")) for _ in range(SKIPPED_MAX + 5)]
     started = await bulks.start(Action.RETRY, FAILED, actor=ROOT)
@@ -111,6 +115,7 @@ async def test_an_abort_stops_it_between_chunks(app, bulks, runner):
     assert await states(app) == {"cancelled": 10, "queued": 15}
 
 
+@pytest.mark.ci
 async def test_a_tenant_selects_its_own_jobs_and_sees_its_own_actions(app, bulks, runner):
     own, shared, other = [await one(app, tenant=tenant) for tenant in ("acme", None, "globex")]
     foreign = await bulks.start(Action.DELETE, SearchFilter(tenant="globex"), actor=ACME)
@@ -134,6 +139,7 @@ async def test_another_runner_continues_once_the_claim_has_lapsed(app, bulks, ru
     assert (await bulks.get(started.id, actor=ROOT)).outcomes == {"deleted": 25}
 
 
+@pytest.mark.ci
 async def test_racing_runners_count_each_job_once(app, bulks, monkeypatch):
     monkeypatch.setattr(bulk_runner, "CLAIM_S", -1.0)
     await add(app, "failed", count=100)
@@ -172,6 +178,7 @@ async def test_a_lasting_error_fails_the_action(app, bulks, runner):
     assert await states(app) == {"failed": 1}
 
 
+@pytest.mark.ci
 async def test_old_actions_are_pruned_when_one_starts(app, bulks, runner):
     await bulks.start(Action.RETRY, ANY, actor=ROOT)
     await drain(runner)

@@ -12,6 +12,7 @@ from rota.runners.failures import OpFailure
 from tests.integration.runners.containers.runtimes import LIMITS, Result, cancel, names_in, until
 
 
+@pytest.mark.matrix
 async def test_exit_codes_and_arguments_arrive_unchanged(sandbox):
     assert await sandbox.sh("pwd; echo e >&2; exit 7") == Result(7, None, "/workspace\n", "e\n")
     assert (await sandbox.sh("kill -TERM $$")).exit_code == 128 + signal.SIGTERM
@@ -68,6 +69,7 @@ async def test_an_exception_in_a_callback_ends_the_command(sandbox):
     await sandbox.assert_idle_and_usable()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("killed", ["supervisor", "runtime's process"])
 async def test_a_container_that_dies_fails_its_command_and_is_replaced(runtime, sandbox, killed):
     marker = f"marker-{os.getpid()}"

@@ -14,6 +14,7 @@ from tests.integration.runners.containers.runtimes import LIMITS, MIB, Result, c
 FORK_UNTIL_REFUSED = "$| = 1; while ($n < 200 and defined($pid = fork)) { $pid or sleep, exit; $n++ } print $n;"
 
 
+@pytest.mark.soak
 async def test_only_the_workspace_and_the_temporary_folders_are_writable(runtime, sandbox):
     result = await sandbox.sh(
         "for d in / /usr/bin /etc /node_modules /run /dev /sys /sys/fs/cgroup /workspace/.. /workspace /tmp /dev/shm;"
@@ -141,6 +142,7 @@ async def test_processes_that_keep_forking_at_the_pid_limit_are_all_killed(sandb
     await sandbox.assert_idle_and_usable()
 
 
+@pytest.mark.matrix
 async def test_the_memory_limit_applies_to_all_processes_together_and_is_named(sandbox):
     hold = "$memory = 'x'; $memory x= 50 << 20; sleep"
     result = await sandbox.perl(f"for (1 .. 3) {{ fork or do {{ {hold} }} }} wait; exit 3")
@@ -148,6 +150,7 @@ async def test_the_memory_limit_applies_to_all_processes_together_and_is_named(s
     await sandbox.assert_idle_and_usable()
 
 
+@pytest.mark.matrix
 async def test_the_temporary_folders_are_bounded(sandbox):
     result = await sandbox.sh("for d in /tmp /dev/shm; do head -c 100M /dev/zero >$d/full; wc -c <$d/full; done")
     assert result.stdout.split() == [str(64 * MIB), str(16 * MIB)]
@@ -175,6 +178,7 @@ async def test_a_cancelled_command_leaves_temporary_space_too(sandbox):
     assert await sandbox.run("ls", "/tmp") == Result(0, None, "", "")
 
 
+@pytest.mark.matrix
 async def test_cpu_time_is_kept_when_the_container_is_replaced(sandbox):
     await sandbox.sh("perl -e '1 while (times)[0] + (times)[1] < 0.2'; head -c 20M /dev/zero >/tmp/left")
     before_s = await sandbox.container.cpu_s()
@@ -182,6 +186,7 @@ async def test_cpu_time_is_kept_when_the_container_is_replaced(sandbox):
     assert await sandbox.container.cpu_s() >= before_s > 0.1
 
 
+@pytest.mark.matrix
 async def test_the_cpu_limit_applies(runtime, tmp_path):
     # Without cgroups, the limit is rounded up to whole CPUs.
     cpus = 0.5 if getattr(runtime, "cgroup_parents", True) else 1

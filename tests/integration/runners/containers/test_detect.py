@@ -71,6 +71,7 @@ async def test_bubblewrap_passes_the_probe_without_cgroups(tmp_path, monkeypatch
     assert detected.runtime == await runtime_named(WITHOUT_CGROUPS, tmp_path)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("dropped", "added", "violations"),
     [

@@ -262,6 +262,7 @@ def test_a_line_has_a_bounded_length(capsys: pytest.CaptureFixture[str]) -> None
     assert len(json.dumps(line)) < 6 * log.CHARS_MAX
 
 
+@pytest.mark.slow
 def test_cutting_a_long_text_leaves_no_partial_secret() -> None:
     for length in range(log.CHARS_MAX // 2 - 40, log.CHARS_MAX // 2 + 5):
         for far in (length, log.CHARS_MAX // 2 + length):

@@ -325,6 +325,7 @@ def test_subtitles_may_have_any_encoding_and_length(raw: bytes, right: bool, tmp
             compile_argv("ffmpeg", argv, SessionFolder(tmp_path))
 
 
+@pytest.mark.slow
 def test_repeated_long_subtitles_exceed_the_text_limit(tmp_path: Path) -> None:
     (tmp_path / "s.srt").write_bytes(b"1\n00:00:00,500 --> 00:00:02,000\n" + b"line\n" * 300_000)
     argv = ["-f", "lavfi", "-i", "color", "-vf", ",".join(["subtitles=s.srt"] * 100), "o.mp4"]

@@ -414,6 +414,7 @@ def test_pattern_comparisons_are_limited(monkeypatch: pytest.MonkeyPatch) -> Non
     assert compile_argv("ffmpeg", ["-i", "in.mp4", "-passlogfile", "p", "o_%d.mp4"], session)
 
 
+@pytest.mark.ci
 def test_oversized_commands_are_rejected() -> None:
     many = Listing(
         [f"{index}.mp4" for index in range(9000)], {"l.txt": "\n".join(f"file {n}.mp4" for n in range(9000))}

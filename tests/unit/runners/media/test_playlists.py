@@ -55,6 +55,7 @@ def test_an_mpd_is_expanded_and_renamed():
     assert listed == set(playlist.uris()) and read_playlist(rewritten).uris()[:2] == ["v/hd/v-i.mp4", "v/hd/v-5-01"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("text", "reason"),
     [

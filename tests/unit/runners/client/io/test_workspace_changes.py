@@ -70,6 +70,7 @@ async def basic_runner(step):
 
 
 @pytest.mark.parametrize("script", PLAIN + SPECIAL)
+@pytest.mark.slow
 async def test_the_changes_of_a_command_are_restored(rig, script):
     async with rig.process().workspace() as ws:
         await ws.write("colour", "red")

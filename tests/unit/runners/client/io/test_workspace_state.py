@@ -210,6 +210,7 @@ async def test_outside_a_job_a_block_counts_if_it_has_succeeded(rig, error):
         assert rig.files() == TEMPLATE | {"source": b"1"} | ({} if error else {"film": b"2"})
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("blocks", [1, 12])
 @pytest.mark.parametrize(
     "script",
@@ -240,6 +241,7 @@ async def test_twelve_builds_are_stored_and_restored_as_one(rig, downloads, scri
     assert sum(downloads) < 1.1 * BUILD_BYTES
 
 
+@pytest.mark.slow
 async def test_the_names_of_old_builds_are_forgotten_but_the_template_stays_deleted(rig):
     sizes = []
     for n in range(8):
@@ -252,6 +254,7 @@ async def test_the_names_of_old_builds_are_forgotten_but_the_template_stays_dele
     assert max(sizes) < 2 * sizes[0]
 
 
+@pytest.mark.slow
 async def test_the_builds_of_twelve_steps_are_stored_as_two_at_most(rig):
     async def handler(ctx):
         for n in range(12):
