@@ -46,9 +46,13 @@ def reap(command, parent, job):
     prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     child = os.posix_spawnp(command[0], command, os.environ, setpgroup=job, setsigdef=[signal.SIGINT, signal.SIGPIPE])
 
+    def send(number):
+        with suppress(ProcessLookupError):  # It may have been killed together with the parent.
+            os.kill(child, number)
+
     def interrupt(*_):
-        os.kill(child, signal.SIGINT)
-        signal.signal(signal.SIGALRM, lambda *_: os.kill(child, signal.SIGKILL))
+        send(signal.SIGINT)
+        signal.signal(signal.SIGALRM, lambda *_: send(signal.SIGKILL))
         signal.alarm(GRACE_S)
 
     signal.signal(signal.SIGTERM, interrupt)
