@@ -164,7 +164,6 @@ async def test_the_host_application_can_authenticate(app, notes):
         assert "host user" in page.text and "default-src 'none'" in page.headers["content-security-policy"]
 
 
-@pytest.mark.soak
 async def test_returning_to_a_tab_that_is_still_loading_causes_no_script_error(site, notes):
     async def switch_tab_before_the_body_is_parsed(route):
         response = await route.fetch()
@@ -178,7 +177,6 @@ async def test_returning_to_a_tab_that_is_still_loading_causes_no_script_error(s
     assert site.faults == []
 
 
-@pytest.mark.soak
 async def test_forms_and_live_updates_in_a_browser(site, notes):
     page = await site.page("/notes")
     await page.get_by_label("Text").fill(MARKUP)

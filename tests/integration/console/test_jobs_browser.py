@@ -67,7 +67,6 @@ async def test_finding_jobs_and_acting_on_selected_ones_by_keyboard(site):
     await expect(page.locator("h1")).to_have_text("build_index")
 
 
-@pytest.mark.soak
 async def test_a_live_update_keeps_typed_text_and_the_focus_on_a_button(site):
     page = await site.page("/jobs", "operator")
     await page.get_by_label("Job ID").fill("0192f0c1")
@@ -79,7 +78,6 @@ async def test_a_live_update_keeps_typed_text_and_the_focus_on_a_button(site):
     assert await page.evaluate("document.activeElement.textContent") == "Go"
 
 
-@pytest.mark.soak
 async def test_a_job_from_the_form_through_its_tries_to_its_deletion(site):
     app, proceed, runs = site.app, asyncio.Event(), []
 

@@ -148,7 +148,7 @@ async def test_the_page_works_when_the_health_checks_cannot_run(migrated_dsn, tm
     assert response.status_code == 200 and "the checks could not run" in response.text
 
 
-@pytest.mark.soak
+@pytest.mark.ci
 async def test_the_page_follows_the_queue_and_pauses_it(app, site):
     page = await site.page("/", "operator")
     await expect(page.get_by_text("No jobs yet")).to_be_visible()

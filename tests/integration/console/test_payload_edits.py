@@ -115,7 +115,7 @@ async def test_a_hidden_value_does_not_reach_another_kind_or_an_error_message(si
     assert response.status_code == 400 and "$.pin" in response.text and SECRET not in response.text
 
 
-@pytest.mark.soak
+@pytest.mark.ci
 async def test_the_forms_keep_hidden_values_and_every_digit(site):
     app, stored = site.app, f'{{"n": {NUMBERS}, "to": "ann", "pin": "{SECRET}"}}'
     job_id = await failed_with(app, stored, dedupe=rota.open_key("order:7"))

@@ -20,7 +20,6 @@ def app(studio):
     return studio.app
 
 
-@pytest.mark.soak
 async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(site, studio):
     app = site.app
     studio.broken.update({"part-3", "publish"})

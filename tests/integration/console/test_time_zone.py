@@ -19,7 +19,7 @@ async def job_id(site):
     return job.id
 
 
-@pytest.mark.soak
+@pytest.mark.ci
 async def test_the_first_page_of_a_browser_is_in_its_zone(site, job_id):
     page = await site.page("/jobs", timezone_id="Asia/Kolkata")
     await expect(page.locator("html")).not_to_have_attribute("data-zone", "UTC")
