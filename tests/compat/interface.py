@@ -40,7 +40,10 @@ PROTOCOL_METHODS = ("__aenter__", "__aiter__", "__await__", "__call__", "__enter
 def broken_promises(recorded, current):
     """Lists the recorded facts that are gone, and the new requirements that an old program does not meet."""
     gone = {fact for fact in recorded - current if not fact.endswith(REQUIRED)}
-    added = {fact for fact in current - recorded if fact.endswith(REQUIRED) and fact.rpartition(": ")[0] in recorded}
+    # A routine that only a grant names is recorded without its signature, which may change.
+    signed = {fact.partition(": ")[0] for fact in recorded if ": returns " in fact}
+    called = {fact for fact in recorded if not fact.startswith("sql routine") or fact in signed}
+    added = {fact for fact in current - recorded if fact.endswith(REQUIRED) and fact.rpartition(": ")[0] in called}
     return [f"gone: {fact}" for fact in sorted(gone)] + [f"new: {fact}" for fact in sorted(added)]
 
 

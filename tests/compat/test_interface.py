@@ -97,3 +97,9 @@ def test_a_removed_fact_and_a_new_required_argument_are_reported_but_additions_a
     before = {"f", "f: takes a", "f: a is required", "g"}
     after = {"f", "f: takes a", "f: takes b", "f: b is required", "h", "h: c is required"}
     assert interface.broken_promises(before, after) == ["gone: g", "new: f: b is required"]
+
+
+def test_only_a_routine_with_a_recorded_signature_must_keep_its_arguments():
+    before = {"sql routine granted", "sql routine f", "sql routine f: returns void"}
+    after = before | {"sql routine granted: a is required", "sql routine f: a is required"}
+    assert interface.broken_promises(before, after) == ["new: sql routine f: a is required"]
