@@ -25,6 +25,7 @@ FILES: Final = {
         "compat/test_older_workers.py",
         "compat/test_rolling_upgrade.py",
         "compat/test_workspace_releases.py",
+        "deploy/test_image.py",
         "faults/test_fleet.py",
         "faults/test_late_claims.py",
         "faults/test_shared_import.py",

@@ -118,7 +118,6 @@ def started(image, *args, options=(), **variables):
         podman("rm", "--force", "--time=0", "--ignore", name)
 
 
-@pytest.mark.soak
 def test_the_image_has_an_unprivileged_user_and_compiled_code(image):
     facts = json.loads(podman("run", "--rm", "--network=none", "--entrypoint=python", image, "-B", "-c", FACTS))
     assert facts["user"] == [10001, 10001, "rota"]
@@ -134,7 +133,6 @@ def test_the_image_has_the_time_zones_that_its_base_lacks(image):
     assert podman("run", *options, image, "-c", script) == "21600 Asia/Calcutta"
 
 
-@pytest.mark.soak
 def test_a_worker_runs_jobs_and_drains_on_sigterm(image, tcp_dsn, migrated_dsn, psql, tmp_path):
     def add(*args):
         done = run_rota(["jobs", "add", *args], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
@@ -164,7 +162,6 @@ def test_a_worker_runs_jobs_and_drains_on_sigterm(image, tcp_dsn, migrated_dsn, 
         assert result_of("wait_for_file") == '"finished"'
 
 
-@pytest.mark.soak
 def test_the_other_services_reap_orphans_and_stop_on_sigterm(image, tcp_dsn, tmp_path):
     credential = run_rota(["runner", "credential"], folder=tmp_path, environ={"ROTA_DSN": tcp_dsn}).out.strip()
     port = free_port()

@@ -128,7 +128,6 @@ def outcomes(
 # Runner failures, with healthy gateways.
 
 
-@pytest.mark.soak
 @CASES.case()
 async def test_a_killed_runner_loses_its_session_and_cleans_up_on_restart(fabric: Fabric) -> None:
     agent = await fabric.desktop("killed", "killed-1")

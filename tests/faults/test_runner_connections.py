@@ -119,7 +119,6 @@ def outcomes(
         yield CASES.run(request, site_of(dsn, tmp_path_factory.mktemp("links") / "site"))
 
 
-@pytest.mark.soak
 @CASES.case()
 async def test_a_session_survives_total_packet_loss_that_is_detected_by_silence(site: Site) -> None:
     remote = await site.busy_runner("both")
