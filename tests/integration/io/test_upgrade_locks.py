@@ -16,7 +16,6 @@ WAITING = """
 
 
 # A completion locks ended_jobs first if it is a prepared statement, and otherwise open_jobs.
-@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("first", "second"),
     [
