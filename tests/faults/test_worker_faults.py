@@ -336,7 +336,7 @@ def test_a_coroutine_that_swallows_cancellation_stops_running_when_its_lease_exp
 @pytest.mark.parametrize("kind", ["blocker", "deaf"])
 def test_an_unstoppable_job_makes_its_process_exit(jobs: Jobs, team: Workers, kind: str) -> None:
     """The process exits before the lease expires. Its other jobs are given back without a try and run elsewhere."""
-    worker = ready(team.start(FAULTS_DRAIN_S="0"))
+    worker = ready(team.start(FAULTS_DRAIN_S="0", FAULTS_MARGIN_S="5"))
     others = [jobs.add(other, until="go") for other in ("long_work", "long_work", "long_plain", "long_plain")]
     for other in others:
         jobs.until_step(other, MOVE)

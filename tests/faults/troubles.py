@@ -25,17 +25,20 @@ from types import SimpleNamespace
 import rota
 from rota.io import clock
 from rota.io.postgres import database
+from rota.lease import LeaseTable
 from rota.queue.io.store import Store
+from rota.worker.io import worker
 from rota.worker.io.execution import executor
 from rota.worker.io.leases import heartbeat, retirement
+from rota.worker.io.leases.table import LockedLeaseTable
 from tests.faults.records import END, MOVE, PULSE, START, STOPPED, Recorder
 
 LEASE_S = 2.0
 HEARTBEAT_S = 0.5
 FENCED_S = 6.0
-"""A lease that leaves half a second for the final writes, which is enough on a busy machine."""
+"""A lease for a stuck thread, which leaves its process time for the final writes on a busy machine."""
 CALM_S = 20.0
-"""A lease long enough for the watchdog to see which thread is busy."""
+"""A lease long enough for the watchdog to see which thread is busy, and for a margin of five seconds."""
 CALM_ASLEEP_S = 14
 """The watchdog samples CPU time in the eighteenth second of that lease, so the handler can sleep until then."""
 LONG_S = 60.0
@@ -59,6 +62,10 @@ if "FAULTS_GRACE_S" in os.environ:
 
 if "FAULTS_DRAIN_S" in os.environ:
     retirement.DRAIN_S = float(os.environ["FAULTS_DRAIN_S"])  # type: ignore[misc]
+
+if "FAULTS_MARGIN_S" in os.environ:
+    # Stop jobs earlier, which leaves an exiting process more than the default half second for its final writes.
+    worker.LockedLeaseTable = lambda: LockedLeaseTable(LeaseTable(margin_s=float(os.environ["FAULTS_MARGIN_S"])))
 
 if "FAULTS_STAND_STILL" in os.environ:
     # Suspend the process (SIGSTOP) between its final writes and its exit, and let it run briefly after it resumes.
@@ -245,7 +252,7 @@ def deaf(ctx: rota.Context) -> None:
         time.sleep(STEP_S)
 
 
-@app.job(limit=2, lease_s=FENCED_S, heartbeat_s=HEARTBEAT_S, max_tries=1, retry=SOON)
+@app.job(limit=2, lease_s=CALM_S, heartbeat_s=HEARTBEAT_S, max_tries=1, retry=SOON)
 async def blocker(ctx: rota.Context) -> None:
     """Blocks the event loop with a busy loop, so that other threads get the GIL only when it is preempted."""
     recorder.record(START, ctx.job)
