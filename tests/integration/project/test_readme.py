@@ -9,6 +9,8 @@ from tests.integration.project.reader import open_reader
 from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.postgres_servers import Psql
 
+PAGES_WITH_SQL = [page for page in PAGES if any(block.language == "sql" for block in blocks_of(page))]
+
 
 def test_the_example_runs_both_jobs_and_schedules_the_periodic_task(tmp_path: Path, dsn: str) -> None:
     blocks = blocks_of(ROOT / "README.md", heading="## Example")
@@ -24,7 +26,7 @@ def test_the_example_runs_both_jobs_and_schedules_the_periodic_task(tmp_path: Pa
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
+@pytest.mark.parametrize("page", PAGES_WITH_SQL, ids=name_of)
 def test_sql_runs(page: Path, migrated_dsn: str, psql: Psql) -> None:
     for block in blocks_of(page):
         if block.language == "sql":
