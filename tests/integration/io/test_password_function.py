@@ -132,7 +132,7 @@ def test_every_connection_of_a_worker_gets_a_new_token(migrated_dsn, psql, tmp_p
         if django:
             environ = {"DJANGO_SETTINGS_MODULE": "settings"}
         assert run([*ROTA, "migrate", "up"], folder=folder, environ=environ).status == 0
-        with running([*ROTA, "worker", "jobs:app"], folder=folder, environ=environ) as worker:
+        with running([*ROTA, "worker", "--alone", "jobs:app"], folder=folder, environ=environ) as worker:
             own = {"rota worker", "rota heart", "rota wake-up"}
             until(lambda: own <= names(), "the worker connects")
             worker.says("worker started")
