@@ -18,6 +18,8 @@ from rota.testing import in_memory
 from tests.workspace_rig import TEMPLATE, rig_in, shell, tree_of, write_files
 
 FIRST_SEED = int(os.environ.get("ROTA_DEV_SEED", "0"))
+SEEDS = [pytest.param(FIRST_SEED + n, marks=() if n < 9 else pytest.mark.soak) for n in range(24)]
+"""The first nine reach all the code that the others do."""
 SCRIPTS = (
     "mkdir out{n}; seq {n} 300 >out{n}/film",
     "echo {n} >>log",
@@ -87,7 +89,7 @@ def small_limits(monkeypatch):
     monkeypatch.setattr(workspace_archives, "PART_BYTES", 700)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 24))
+@pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("encloses", [False, True], ids=["a block in each part", "one block"])
 async def test_failed_work_leaves_nothing_and_finished_work_loses_nothing(tmp_path, seed, encloses):
     random = Random(seed)

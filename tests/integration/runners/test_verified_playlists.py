@@ -61,11 +61,19 @@ async def publish_set(session, folder, to):
 
 
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
+FILE_BY_FILE_IN_CI = {"ts", "segments named mp4", "encrypted", "dash in one file, with hls"}
+"""Beside the sets, the other formats reach no further code."""
+DELIVERIES = [
+    *((name, publish_set) for name in FORMATS),
+    *(
+        pytest.param(name, publish_each, marks=() if name in FILE_BY_FILE_IN_CI else pytest.mark.soak)
+        for name in FORMATS
+    ),
+]
 
 
 @pytest.mark.ci
-@BOTH_WAYS
-@pytest.mark.parametrize("name", FORMATS)
+@pytest.mark.parametrize(("name", "publish"), DELIVERIES)
 async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace_it(app, tmp_path, name, publish):
     async def deliver(seconds):
         async with session_of(app) as session:
