@@ -55,6 +55,14 @@ def ended(row: JobRow) -> bool:
     return row.finished_at is not None
 
 
+@pytest.fixture(scope="module", autouse=True)
+def no_earlier_zombies() -> None:
+    """Reaps the orphans that this process has adopted from the killed workers of other test files."""
+    for process in children():
+        with contextlib.suppress(ChildProcessError):
+            os.waitpid(process.pid, os.WNOHANG)
+
+
 def children() -> list[psutil.Process]:
     found = []
     for process in psutil.Process().children(recursive=True):
