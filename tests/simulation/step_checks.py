@@ -6,7 +6,8 @@ Each failure message starts with the name of its invariant:
 - replay: a recorded step never runs again, and every run gets its recorded outcome.
 - outcomes: an exception in `raises` is not retried, and every run gets it with its attributes.
 - again: a job has the arguments of its last `rota.Again`.
-- signals: the first signal of a name is stored, and the wait gets it unless it had timed out.
+- signals: the first signal of a name is stored, and the wait gets it unless it had timed out. A signal that no
+  run has received stays after `rota.Again`.
 - wake-ups: a suspended job is due as soon as one of its steps can continue, and a step does not end early.
 - fencing: a former holder records nothing.
 - children: a spawn adds one child, and a join gets the outcomes of its jobs, even after their retention.
@@ -45,6 +46,7 @@ class Record:
         step: The step as the last acknowledged write returned it.
         due_at: When a sleep ends, a wait times out, or the next try may start.
         signal: The value of the signal that was accepted.
+        returned_in: The epoch of the last run to which the call has returned.
         jobs: The jobs of a join.
         outcomes: Their rows when the join ended.
         key: The idempotency key that the step's function got.
@@ -53,6 +55,7 @@ class Record:
     step: Step | None = None
     due_at: datetime | None = None
     signal: str | None = None
+    returned_in: int | None = None
     jobs: tuple[JobId, ...] = ()
     outcomes: list[JobRow] = field(default_factory=list)
     key: str | None = None
@@ -115,7 +118,7 @@ class StepChecks:
         if not self.holds(lease):
             return
         record = self._records[lease.job_id][name]
-        step = record.step
+        step, record.returned_in = record.step, lease.epoch
         if step is None or not (record.has_ended or record.signal):
             self.fail(f"replay: {lease} continues after {name}, which is recorded as {step}")
         elif step.type is StepType.WAIT and json.dumps(value) != (record.signal or "null"):
@@ -276,10 +279,24 @@ class StepChecks:
             if not self.holds(finish.lease, before):
                 continue
             if finish.outcome is Outcome.AGAIN and row.state is State.QUEUED:
-                self.rounds[row.id] += 1
-                self.cleared(row.id)
+                self._next_round(finish.lease)
             elif finish.outcome is Outcome.DONE and (unfinished := self.open_calls[finish.lease]):
                 raise InvariantViolation(f"replay: {finish.lease} succeeded without {sorted(unfinished)}")
+
+    def _next_round(self, lease: Lease) -> None:
+        """Clears the steps after `rota.Again`, except for the signals of waits that a deployment has removed."""
+        self.rounds[lease.job_id] += 1
+        records = self._records[lease.job_id]
+        stored = {step.name for step in self._world.database.steps.load(lease.job_id).steps}
+        kept = {}
+        for name, record in records.items():
+            if record.signal is None or record.returned_in == lease.epoch:
+                continue
+            # An earlier run that got the signal may have ended before it could record that.
+            if name in stored or (record.returned_in is None and not record.has_ended):
+                kept[name] = Record(signal=record.signal)
+        self.cleared(lease.job_id)
+        records.update(kept)
 
     def _keeps_its_work(self, row: JobRow) -> None:
         if row.state is State.DONE and self.recorded_steps(row.id):
