@@ -12,7 +12,7 @@ import asyncpg
 import pytest
 
 from rota.errors import SettingsError
-from rota.runners.gateway.core import ops
+from rota.runners.gateway.core import events
 from rota.runners.gateway.io import internal_api
 from rota.runners.gateway.io.main import Pace, Replica
 from tests.integration.runners.gateways import (
@@ -348,7 +348,6 @@ async def test_an_op_forwarded_to_a_frozen_replica_follows_its_runner(
     replica: Replica, engine: Engine, device: Device, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(internal_api, "FORWARD_CHECK_S", 0.05)
-    monkeypatch.setattr(ops, "RECONNECT_WAIT_S", 0.0)
     taken = asyncio.Event()
 
     async def never_responds(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -364,11 +363,23 @@ async def test_an_op_forwarded_to_a_frozen_replica_follows_its_runner(
         while replica.driver.gateway.registry.connections:
             await asyncio.sleep(0.01)
         store = replica.driver.store
+        resume = store.resume
+
+        async def resume_slowly(*args, **kwargs):
+            """Lets the op see the new owner in the database before the replica knows that it has the session."""
+            resumed = await resume(*args, **kwargs)
+            await asyncio.sleep(0.1)
+            return resumed
+
+        monkeypatch.setattr(type(store), "resume", staticmethod(resume_slowly))
         await store.register_gateway("still", f"http://127.0.0.1:{still.sockets[0].getsockname()[1]}")
         await store.database.fetch("UPDATE rota.runner_sessions SET gateway_instance = 'still'")
+        # A real replica announces the move, and this one then forgets that the runner has left.
+        lease = events.Lease(assign["jobId"], assign["payload"]["leaseEpoch"])
+        replica.driver.post(events.RunnerReconnectedElsewhere(lease))
         requested = asyncio.create_task(engine.op(session, "stat", {"path": "a"}, opId="op-a"))
         await taken.wait()
-        held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
+        held = [{"jobId": lease.job_id, "leaseEpoch": lease.epoch}]
         async with connected(replica, device.auth(), running=held) as back:
             request = await back.answer(assign, {"exists": False, "bytes": 0})
             assert request["payload"]["opId"] == "op-a"
