@@ -619,6 +619,7 @@ async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) 
     async def progress(fraction: float) -> None:
         moved.set()
 
+    earlier = psutil.Process().children(recursive=True)  # such as the orphans of another file's killed worker
     run = asyncio.create_task(media.transcode(source, tmp_path / "out" / "a.mp4", tools=tools, progress=progress))
     await asyncio.wait_for(moved.wait(), TIMEOUT_S)
     run.cancel()
@@ -626,7 +627,7 @@ async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) 
         await run
 
     assert names(tmp_path / "out") == []
-    assert [p for p in psutil.Process().children(recursive=True) if "ffmpeg" in p.name()] == []
+    assert [p for p in psutil.Process().children(recursive=True) if p not in earlier and "ffmpeg" in p.name()] == []
 
 
 def test_probe_works_on_an_event_loop_in_another_thread(clips: Path, tools: Tools) -> None:

@@ -20,19 +20,22 @@ _results = {}
 def shared_ffmpeg_probes(monkeypatch):
     installed = {program for found in found_tools() for program in (found.ffmpeg, found.ffprobe)}
 
-    def share(module, name, programs_of):
+    def share(module, name, programs_of, succeeded=bool):
         probe = getattr(module, name)
 
         def shared(*args):
             if not installed.issuperset(map(Path, programs_of(*args))):
                 return probe(*args)
             # A probe runs in a temporary folder, which a test may take away.
-            if (key := (name, repr(args), tempfile.gettempdir())) not in _results:
-                _results[key] = probe(*args)
-            return _results[key]
+            if (key := (name, repr(args), tempfile.gettempdir())) in _results:
+                return _results[key]
+            result = probe(*args)
+            if succeeded(result):  # a failure may be a timeout under load
+                _results[key] = result
+            return result
 
         monkeypatch.setattr(module, name, shared)
 
     share(capabilities, "_version_of", lambda tools: [tools.ffmpeg, tools.ffprobe])
     share(sandbox_probe, "_installation", lambda program: [program])
-    share(sandbox_probe, "_failure", lambda _sandbox, program: [program])
+    share(sandbox_probe, "_failure", lambda _sandbox, program: [program], lambda failure: failure is None)

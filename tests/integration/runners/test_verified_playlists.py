@@ -62,7 +62,7 @@ async def publish_set(session, folder, to):
 
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
 FILE_BY_FILE_IN_CI = {"ts", "segments named mp4", "encrypted", "dash in one file, with hls"}
-"""Beside the sets, the other formats reach no further code."""
+"""CI publishes every format as a set. Publishing the other formats file by file too covers no additional code."""
 DELIVERIES = [
     *((name, publish_set) for name in FORMATS),
     *(
