@@ -553,9 +553,11 @@ async def test_cancelling_kills_processes_that_ignore_sigterm(tmp_path: Path, mo
 
 async def test_a_timeout_kills_the_tool_and_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
-    run, pids = await start_with_child(tmp_path, timeout_s=1.0, about="a.mp4")
+    run, pids = await start_with_child(tmp_path, timeout_s=500, about="a.mp4")
+    # A short timeout could end the tool before it has started its child, so the clock jumps instead.
+    monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: time.monotonic() + 500)
 
-    with pytest.raises(MediaError, match=r"on a\.mp4 did not end within 1 s and was stopped"):
+    with pytest.raises(MediaError, match=r"on a\.mp4 did not end within 500 s and was stopped"):
         await run
 
     assert not psutil.pid_exists(pids[0])
