@@ -23,7 +23,7 @@ class Shop:
         (folder / "shop.py").write_text(Path(__file__).with_name("shop.py").read_text() + code)
         (folder / "events").touch()
         conf = SWITCH | {"broker_url": "redis://127.0.0.1:1"} | conf
-        self.environ = {"ROTA_DSN": dsn, "SHOP_CONF": json.dumps(conf), "PYTHONWARNINGS": "default", "PYTHONPATH": "."}
+        self.environ = {"ROTA_DSN": dsn, "SHOP_CONF": json.dumps(conf), "PYTHONWARNINGS": "default"}
         self.app = Celery(set_as_current=False, fixups=[])
         self.app.conf.update(conf | {"broker_url": dsn, "broker_transport_options": {"priority_order": "lowest_first"}})
 
