@@ -25,6 +25,7 @@ FILES: Final = {
         "compat/test_older_workers.py",
         "compat/test_rolling_upgrade.py",
         "compat/test_workspace_releases.py",
+        "deploy/test_chart_each_value.py",
         "deploy/test_image.py",
         "faults/test_fleet.py",
         "faults/test_late_claims.py",
@@ -128,7 +129,12 @@ FILES: Final = {
         "integration/contrib/test_gevent.py",
         "integration/contrib/test_testing.py",
         "integration/databases/test_commands.py",
-        "integration/demo/*",
+        "integration/demo/test_demo_console.py",
+        "integration/demo/test_demo_pipeline.py",
+        "integration/demo/test_demo_runners.py",
+        "integration/demo/test_demo_slots.py",
+        "integration/demo/test_demo_tool_failures.py",
+        "integration/demo/test_demo_workspace.py",
         "integration/examples/test_agent_glue.py",
         "integration/examples/test_chat_agent.py",
         "integration/examples/test_examples.py",
@@ -170,7 +176,6 @@ FILES: Final = {
         "integration/runners/test_compute_targets.py",
         "integration/runners/test_concurrent_ops.py",
         "integration/runners/test_container_ffmpeg.py",
-        "integration/runners/test_durations.py",
         "integration/runners/test_encoder_threads.py",
         "integration/runners/test_exclusive_sessions.py",
         "integration/runners/test_gateway.py",
@@ -195,8 +200,6 @@ FILES: Final = {
         "integration/runners/test_runner_tools.py",
         "integration/runners/test_runner_why.py",
         "integration/runners/test_sandbox.py",
-        "integration/runners/test_verified_deliveries.py",
-        "integration/runners/test_verified_formats.py",
         "integration/runners/test_workspace_builds.py",
         "integration/runners/test_workspace_commands.py",
         "integration/runners/test_workspace_file_ops.py",
@@ -260,6 +263,8 @@ FILES: Final = {
     ),
 }
 """Patterns for paths below `tests`. The first match counts."""
+ON_EACH_SERVER_IN_CI: Final = ("conformance/*", "integration/io/*", "integration/monitor/*", "integration/scaling/*")
+"""The tests of `./dev test` that CI repeats on other PostgreSQL versions. `./dev soak` repeats the rest."""
 QUICK: Final = (
     "unit/*",
     "protocol/*",
@@ -286,7 +291,8 @@ def levels_of(items: list[pytest.Item], files: dict[Path, str]) -> Iterator[str]
         values = item.callspec.params.values() if hasattr(item, "callspec") else ()
         server = next((value for value in values if isinstance(value, str) and value in ALL_SERVERS), None)
         if server in ALL_SERVERS[1:]:
-            levels.append("ci")
+            is_repeat = set(levels) == {"test"} and not _matches(files[item.path], ON_EACH_SERVER_IN_CI)
+            levels.append("soak" if is_repeat else "ci")
         if item.get_closest_marker("matrix"):
             if (item.function, server) in matrices:
                 levels.append("soak")

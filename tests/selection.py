@@ -36,6 +36,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     file = _name_of(collection_path)
     if config.option.quick and not is_quick(file):
         return True
+    if config.option.markexpr == "not soak" and level_of_file(file) == "soak":
+        return True
     return (not _names_tests(config) and level_of_file(file) != "test") or None
 
 

@@ -61,18 +61,14 @@ async def publish_set(session, folder, to):
 
 
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
-FILE_BY_FILE_IN_CI = {"ts", "segments named mp4", "encrypted", "dash in one file, with hls"}
-"""CI publishes every format as a set. Publishing the other formats file by file too covers no additional code."""
+FILE_BY_FILE = {"ts", "segments named mp4", "encrypted", "dash in one file, with hls"}
+"""Every format is published as a set. Publishing the other formats file by file too covers no additional code."""
 DELIVERIES = [
     *((name, publish_set) for name in FORMATS),
-    *(
-        pytest.param(name, publish_each, marks=() if name in FILE_BY_FILE_IN_CI else pytest.mark.soak)
-        for name in FORMATS
-    ),
+    *(pytest.param(name, publish_each, marks=() if name in FILE_BY_FILE else pytest.mark.soak) for name in FORMATS),
 ]
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize(("name", "publish"), DELIVERIES)
 async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace_it(app, tmp_path, name, publish):
     async def deliver(seconds):
@@ -89,7 +85,6 @@ async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace
         assert await play(app, "films/1/" + FORMATS[name].rpartition("/")[2], tmp_path) == {128: 5 * SECONDS}
 
 
-@pytest.mark.ci
 @BOTH_WAYS
 @pytest.mark.parametrize(
     ("command", "path", "change", "reason"),
@@ -129,7 +124,6 @@ async def test_a_ladder_with_one_short_rendition_is_refused(app, publish):
     assert await keys_of(app) == []
 
 
-@pytest.mark.ci
 async def test_all_films_of_a_set_must_be_complete_unless_they_are_marked(app):
     async def deliver(expect):
         async with session_of(app) as session:
@@ -146,7 +140,6 @@ async def test_all_films_of_a_set_must_be_complete_unless_they_are_marked(app):
     assert published["small.mp4"].key == "films/1/small.mp4" and not published["small.mp4"].from_runner
 
 
-@pytest.mark.ci
 async def test_a_set_is_checked_without_an_order_too(app):
     async def deliver(options, **more):
         async with session_of(app, {}) as session:
@@ -178,7 +171,6 @@ async def deliver_ladder(app, seconds):
         return await session.publish_set("hls", to="films/1")
 
 
-@pytest.mark.ci
 async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, tmp_path, monkeypatch):
     first = await deliver_ladder(app, 4)
     write, left = FolderStore.write, 0
@@ -261,7 +253,6 @@ async def test_a_master_playlist_may_join_the_renditions_of_other_blocks(app, tm
     assert "films/1/master.m3u8" in await keys_of(app)
 
 
-@pytest.mark.ci
 async def test_a_playlist_cannot_borrow_segments_from_outside_the_prefix(app):
     async def deliver(prefix, text=None):
         async with session_of(app, prefix=prefix) as session:
@@ -276,7 +267,6 @@ async def test_a_playlist_cannot_borrow_segments_from_outside_the_prefix(app):
     assert "which was not published" in await refusal_of(deliver("ours", borrowed))
 
 
-@pytest.mark.ci
 async def test_a_cancelled_block_withdraws_its_short_playlist(tmp_path):
     published = asyncio.Event()
 
@@ -313,7 +303,6 @@ async def test_a_workspace_delivers_segments_that_no_ffmpeg_op_has_written(tmp_p
         assert await play(app, "films/1/film.m3u8", tmp_path) == {128: 40}
 
 
-@pytest.mark.ci
 @pytest.mark.matrix
 @pytest.mark.parametrize(("others", "warns"), [([], True), (["out/film.m3u8"], False)])
 async def test_segments_without_their_playlist_are_delivered_with_a_warning(app, caplog, others, warns):
