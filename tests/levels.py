@@ -25,7 +25,6 @@ FILES: Final = {
         "compat/test_older_workers.py",
         "compat/test_rolling_upgrade.py",
         "compat/test_workspace_releases.py",
-        "deploy/test_chart_each_value.py",
         "deploy/test_image.py",
         "faults/test_fleet.py",
         "faults/test_late_claims.py",
@@ -291,8 +290,8 @@ def levels_of(items: list[pytest.Item], files: dict[Path, str]) -> Iterator[str]
         values = item.callspec.params.values() if hasattr(item, "callspec") else ()
         server = next((value for value in values if isinstance(value, str) and value in ALL_SERVERS), None)
         if server in ALL_SERVERS[1:]:
-            is_repeat = set(levels) == {"test"} and not _matches(files[item.path], ON_EACH_SERVER_IN_CI)
-            levels.append("soak" if is_repeat else "ci")
+            left_to_soak = set(levels) == {"test"} and not _matches(files[item.path], ON_EACH_SERVER_IN_CI)
+            levels.append("soak" if left_to_soak else "ci")
         if item.get_closest_marker("matrix"):
             if (item.function, server) in matrices:
                 levels.append("soak")

@@ -121,6 +121,7 @@ def sample_of(path, current):
     return {str: MARK, dict: {"a": MARK}}[type(current)]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("path", DEFAULTS)
 def test_a_value_takes_effect_on_its_own(path):
     base = {key: value for prefix, needs in NEEDS.items() if path.startswith(prefix) for key, value in needs.items()}
