@@ -332,6 +332,10 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             await server.until(lambda: len(server.wants) == share - 1 and server.running)
             left = [await bench.app.enqueue(film) for _ in range(2)]
             urgent = await bench.app.enqueue(film, priority=5)
+            # An earlier report of the worker can also have two parked calls, but none that runs.
+            async with asyncio.timeout(WAIT_S):
+                while not ((turn := await bench.app.position(urgent)) and turn.eta_high_s):
+                    await asyncio.sleep(0.05)
             await wait_for_position(left[1], (4, 2))
             held = await wait_for_blockers(left[1], "exec_share")
             assert held.gates[0].details[0].endswith(f"{share} of {share}")
