@@ -61,13 +61,13 @@ if TYPE_CHECKING:
         WebhookError,
         WebhookNotFound,
     )
-    from rota.ids import BatchId, JobId
     from rota.interfaces.commands import Completed
     from rota.interfaces.compute import ComputePolicy
     from rota.interfaces.sessions import Session
     from rota.interfaces.workspaces import Workspace
     from rota.io.logs.records import JobLogFilter
     from rota.io.postgres.blocking import BlockingConnection
+    from rota.model.ids import BatchId, JobId
     from rota.objects.store import ObjectInfo
     from rota.queue.batch_results import BatchResult
     from rota.queue.conditions import KeyLimit
@@ -219,7 +219,7 @@ __all__ = [
 
 _EXPORTS = {
     "app": "App",
-    "ids": "BatchId JobId",
+    "model.ids": "BatchId JobId",
     "interfaces.commands": "Completed",
     "interfaces.compute": "ComputePolicy",
     "interfaces.sessions": "Session",

@@ -18,12 +18,11 @@ from uuid import UUID
 
 from rota.database_clients import DatabaseClients
 from rota.declarations import KindOrHandler
-from rota.durations import Duration, to_seconds
 from rota.errors import DatabaseError, EnqueueError, SettingsError
-from rota.ids import BatchId, JobId
+from rota.formats.durations import Duration, to_seconds
 from rota.io import tracing, waiting
 from rota.io.postgres import served
-from rota.lazy_types import lazy_type
+from rota.model.ids import BatchId, JobId
 from rota.queue.after import After, IfFailed
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import KeyLimit, checked_hold
@@ -43,6 +42,7 @@ from rota.queue.signals import encode_message, encode_signal, no_holder
 from rota.queue.streams import StreamItem, checked_offset
 from rota.queue.validation import checked_option
 from rota.queue.wakes import checked_sleep_name
+from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED as EMBEDDED  # noqa: PLC0414 - programs may import it from here
 from rota.worker.handler import Handler

@@ -8,8 +8,8 @@ from uuid import uuid4
 from rota.declarations import Declarations
 from rota.errors import SettingsError
 from rota.interfaces.compute import PolicyFunction
-from rota.lazy_attribute import lazy_attribute
-from rota.lazy_types import lazy_type
+from rota.reflection.lazy_attribute import lazy_attribute
+from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 
 if TYPE_CHECKING:

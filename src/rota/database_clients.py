@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from rota.compute_clients import ComputeClients
 from rota.errors import EnqueueError, SettingsError
-from rota.ids import BatchId, JobId
 from rota.io import at_exit  # noqa: F401 - it must precede the program's exit hooks
-from rota.lazy_attribute import lazy_attribute
-from rota.lazy_types import lazy_type
+from rota.model.ids import BatchId, JobId
+from rota.reflection.lazy_attribute import lazy_attribute
+from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 
 if TYPE_CHECKING:

@@ -16,12 +16,10 @@ from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Self, TypeVar, Unpack
 from msgspec import structs
 
 from rota import settings as settings_module
-from rota.durations import Duration, to_seconds
 from rota.errors import EnqueueError, SettingsError
-from rota.ids import JobId
-from rota.introspection import program_stacklevel, signature_of
+from rota.formats.durations import Duration, to_seconds
 from rota.io import tracing
-from rota.lazy_types import lazy_type
+from rota.model.ids import JobId
 from rota.queue.after import After, IfFailed
 from rota.queue.conditions import KeyLimit, Served
 from rota.queue.error_rules import ErrorClasses, as_tuple
@@ -41,6 +39,8 @@ from rota.queue.registry import Registry
 from rota.queue.retry import Fixed, RetryWaits
 from rota.queue.role import kinds_of, served_by
 from rota.queue.validation import PRIORITY_MAX, is_number
+from rota.reflection.introspection import program_stacklevel, signature_of
+from rota.reflection.lazy_types import lazy_type
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare

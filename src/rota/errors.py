@@ -8,9 +8,9 @@ import re
 from typing import Any
 from uuid import UUID
 
-from rota import failure_classes
-from rota.durations import Duration, to_seconds
-from rota.failure_classes import FailureClass
+from rota.formats.durations import Duration, to_seconds
+from rota.model import failure_classes
+from rota.model.failure_classes import FailureClass
 
 _URL_QUERY = re.compile(r"(://[^\s'\"?]*)\?[^\s'\"]*")
 """Matches the query of a URL within a text. A query may contain a signature."""

@@ -8,7 +8,7 @@ from functools import partial
 from rota import settings as settings_module
 from rota.database_clients import DatabaseClients
 from rota.io.postgres import served
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
 from rota.queue.declared_kinds import declared_kinds
 from rota.queue.monitor.io.recorder import StatsRecorder

@@ -1,6 +1,6 @@
 """Every way in which a job can end, for the tests of the jobs that wait for it."""
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import NewJob, Outcome, State
 from tests.conformance.queues import LEASE_S, Queue
 

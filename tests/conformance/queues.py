@@ -13,9 +13,9 @@ import asyncpg
 from msgspec import structs
 
 from rota.errors import EnqueueError
-from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres.database import Database, channel
-from rota.lease import Lease, Renewal
+from rota.model.ids import BatchId, Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.history import LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, Outcome, State, forever_key, open_key, queued_key
 from rota.queue.steps import NEVER, Dependency, Join, Rejected, Sleep, Spawn, StepState, StepType, Succeeded
 from tests.conformance.endings import ENDINGS, end

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from rota.errors import SignalRefused
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, Outcome, State, queued_key
 from rota.queue.steps import NEVER, Failed, Interrupt, Rejected, Sleep, Spawn, StepType, Succeeded, Wait
 from tests.conformance.step_calls import due_at, signal, started, states, suspend, write, write_all

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import Finish, FullKind, NewJob, Outcome, Retried, State, open_key, queued_key, replace_key
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID, Queue, claim_request
 

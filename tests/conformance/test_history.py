@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.failures import fingerprint, from_message
 from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
 from rota.queue.job import Answer, Finish, Outcome, Release, State, forever_key, open_key, queued_key

@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.job import NewJob, Outcome, State, replace_key
 from tests.conformance.queues import LEASE_S, Queue
 

@@ -3,7 +3,7 @@
 import pytest
 
 from rota.io.postgres.database import Target
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, Outcome, Scope, State, forever_key, open_key, queued_key
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer

@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from rota.errors import JobNotFound
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import Dedupe, NewJob, Outcome, Retried, State, forever_key, open_key, queued_key
 from tests.conformance.queues import FIRST_ID, LAST_ID, LEASE_S, UNKNOWN_ID, Queue
 

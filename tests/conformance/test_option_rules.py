@@ -6,8 +6,8 @@ from uuid import UUID
 import pytest
 
 import rota
+from rota.model.stored_options import OPTIONS
 from rota.queue.new_job import build_job
-from rota.stored_options import OPTIONS
 
 RULES = {
     "kept": lambda old, new: old,

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import Finish, JobRow, NewJob, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, key_of

@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from rota.io.postgres.database import Database, Target
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome
 from rota.queue.memory.store import MemoryStore

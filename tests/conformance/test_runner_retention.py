@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from rota.errors import JobNotFound
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.usage import UsageRecorder

@@ -10,7 +10,7 @@ import pytest
 
 from rota.errors import JobNotFound, OrganisationDisabled
 from rota.io.postgres.database import Database, Target
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.records import (
@@ -412,7 +412,7 @@ async def test_session_has_the_current_address_of_its_gateway(fleet: Fleet) -> N
 
 
 async def test_the_queue_leaves_runner_jobs_alone(fleet: Fleet) -> None:
-    from rota.ids import Holder
+    from rota.model.ids import Holder
     from rota.queue.io.store import Store
 
     await fleet.add()

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from rota.ids import Holder
 from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
+from rota.model.ids import Holder
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.periodic import Declared, PutPass
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow

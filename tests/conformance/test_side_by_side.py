@@ -14,9 +14,9 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from msgspec import structs
 
 from rota.errors import JobNotFound
-from rota.ids import JobId, uuid_v7s
 from rota.io.postgres.database import Database, Target
-from rota.lease import Lease, Renewal
+from rota.model.ids import JobId, uuid_v7s
+from rota.model.lease import Lease, Renewal
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.history import OverlapReport
 from rota.queue.io.store import Store

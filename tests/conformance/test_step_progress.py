@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.crashes import NOT_REPEATED
 from rota.queue.history import LOG_LINES_KEPT, LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry
 from rota.queue.job import Outcome, State

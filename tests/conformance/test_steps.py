@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from rota.errors import StepError
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.failures import from_message
 from rota.queue.history import TryEnd
 from rota.queue.job import NewJob, Outcome, State, open_key, queued_key, replace_key

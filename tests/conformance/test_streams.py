@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import Outcome
 from rota.queue.steps import Succeeded
 from rota.queue.streams import Append, Emitted, StoredItem, StreamPage, StreamTail

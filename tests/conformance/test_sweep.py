@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, Outcome, State, Swept, open_key, queued_key
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, Queue, claim_request
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Outcome, Release, State
 from rota.queue.limits import Limits, Rate, last_turn
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue

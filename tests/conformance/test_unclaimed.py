@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from tests.conformance.queues import UNKNOWN_ID, Queue
 
 

@@ -22,9 +22,9 @@ import psycopg
 import pytest
 
 import rota
-from rota.ids import JobId
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
+from rota.model.ids import JobId
 from rota.queue.job import NewJob
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults.conftest import assert_no_internal_errors

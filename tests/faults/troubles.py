@@ -25,7 +25,7 @@ from types import SimpleNamespace
 import rota
 from rota.io import clock
 from rota.io.postgres import database
-from rota.lease import LeaseTable
+from rota.model.lease import LeaseTable
 from rota.queue.io.store import Store
 from rota.worker.io import worker
 from rota.worker.io.execution import executor

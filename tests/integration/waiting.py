@@ -2,8 +2,8 @@
 
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release

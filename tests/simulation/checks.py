@@ -17,8 +17,8 @@ from datetime import timedelta
 from operator import is_
 from typing import Any
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ENDED, NEXT_STATES, Scope, State
 from tests.simulation.scripts import PLAIN, Program
 from tests.simulation.world import Rows, World

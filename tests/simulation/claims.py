@@ -14,7 +14,7 @@ from collections import Counter
 from functools import partial
 from random import Random
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import Finish, NewJob, Outcome, SharedClaim
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate

@@ -10,7 +10,7 @@ from uuid import UUID
 from msgspec import structs
 
 import rota
-from rota.ids import BatchId
+from rota.model.ids import BatchId
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.job import ENDED, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Every, parse

@@ -7,7 +7,7 @@ from typing import Any, Final
 import pytest
 from msgspec import structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue import periodic
 from rota.queue.job import Finish, JobRow, State
 from rota.queue.memory.batches import MemoryBatches

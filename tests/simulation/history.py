@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import NewJob, State, forever_key, open_key, queued_key
 from tests.simulation.checks import Checks
 from tests.simulation.scripts import KINDS, PLAIN, Program

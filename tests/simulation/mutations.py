@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import pytest
 
-from rota.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
+from rota.model.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.enqueue import MemoryEnqueue

@@ -13,8 +13,8 @@ from random import Random
 from typing import Any
 
 from rota.errors import DatabaseAway
-from rota.ids import Holder, JobId
-from rota.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
 from rota.queue.periodic import PutPass, reconcile

@@ -22,8 +22,8 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import rota
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ENDED, JobRow, NewJob, Outcome, State
 from rota.queue.steps import NEVER, Failed, Join, Rejected, Sleep, Spawn, Step, StepState, StepType, StepWrite, Wait
 from tests.simulation.checks import Checks, InvariantViolation

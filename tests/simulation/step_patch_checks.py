@@ -8,8 +8,8 @@ false for a job that had not passed the marker, which is safe: that job runs the
 
 from collections import defaultdict
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from tests.simulation.step_checks import StepChecks
 from tests.simulation.step_plans import Stage, follows
 

@@ -10,7 +10,7 @@ from functools import lru_cache
 from random import Random
 from typing import Final
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 
 PARENT, CHILD, CHANGING, AGENT, CHAT = "order", "part", "billing", "agent", "chat"
 SIMPLE: Final = ("step", "step", "step", "sleep", "wait")

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from rota.errors import DatabaseAway, JobTimeout
-from rota.ids import JobId
-from rota.lease import Lease, Loss
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected, Step, StepWrite
 from rota.steps.idle import Idle, Resume

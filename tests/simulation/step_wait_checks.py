@@ -13,8 +13,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from rota.ids import Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.steps import Step, StepState, StepType
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.step_checks import StepChecks

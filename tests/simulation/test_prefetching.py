@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, State
 from rota.queue.memory import leases
 from rota.worker.claiming import prefetch

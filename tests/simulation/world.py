@@ -13,7 +13,7 @@ from random import Random
 from typing import Any
 
 from rota.errors import DatabaseAway
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import JobRow
 from rota.queue.memory.store import MemoryStore
 

@@ -14,7 +14,7 @@ import typer.main
 import rota
 import rota.testing
 from rota.cli.main import app as rota_command
-from rota.metrics import Metric
+from rota.model.metrics import Metric
 from rota.queue.monitor.io import metrics as worker_metrics
 from rota.runners.gateway.io import metrics as gateway_metrics
 from rota.settings.fields import DATABASE_TABLES, LIMIT_TABLES

@@ -19,7 +19,7 @@ from rota.cli.reloader import Reloader
 from rota.cli.runtime import cancel_on_signals, interrupt_on_signals, on_signals, run
 from rota.cli.worker import setup_logging, supervise, worker_commands, worker_tree
 from rota.cli.worker_metrics import serve_metrics, stats_folder, stats_reader
-from rota.dsn import secrets_in
+from rota.formats.dsn import secrets_in
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import ProcessTree

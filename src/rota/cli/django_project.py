@@ -4,8 +4,8 @@ from dataclasses import replace
 from importlib.util import find_spec
 from typing import Final
 
-from rota.dsn import is_for_postgres
 from rota.errors import SettingsError
+from rota.formats.dsn import is_for_postgres
 from rota.io import preload
 from rota.io.importing import add_working_folder, import_module
 from rota.settings import Settings

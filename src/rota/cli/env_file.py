@@ -15,7 +15,7 @@ from typing import Annotated, Final
 import typer
 
 from rota.errors import SettingsError
-from rota.textfiles import TextFileError, read_text
+from rota.formats.textfiles import TextFileError, read_text
 
 FILE_BYTES_MAX: Final = 1024**2
 VARIABLE_BYTES_MAX: Final = 128 * 1024 - 1

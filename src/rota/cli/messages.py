@@ -8,8 +8,8 @@ import json
 import sys
 from typing import NoReturn
 
+from rota.formats.text import visible
 from rota.io import terminal
-from rota.text import visible
 
 
 def fail(message: str, *, error_type: str, status: int, as_json: bool, traceback: str | None = None) -> NoReturn:

@@ -8,10 +8,10 @@ import typer
 from rota.app import App
 from rota.cli.each_database import covered, run_on_each
 from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
+from rota.formats.text import visible
 from rota.io.postgres import migrate as migrations
 from rota.io.postgres.upgrade import TIMEOUT_S, Options
 from rota.io.terminal import out, print_table, write
-from rota.text import visible
 
 app = typer.Typer(
     help="Create or upgrade Rota's database schema. Without a subcommand, this runs `up`.",

@@ -22,12 +22,12 @@ from rota.cli import messages
 from rota.cli.options import Json, duration_option, read_settings
 from rota.cli.runtime import on_signals
 from rota.errors import ObjectError
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.objects.io.client import Objects, Progress
 from rota.objects.io.files import Source
 from rota.objects.keys import check_key
 from rota.objects.store import ABANDONED_AFTER_S, CHUNK_BYTES, EXPIRES_S_MAX, GET_S, ObjectInfo
-from rota.text import visible
 
 STANDARD_STREAM: Final = "-"
 INPUT_POLL_S: Final = 0.2

@@ -10,12 +10,12 @@ from rota.app import App
 from rota.cli import database_option, django_project
 from rota.contrib import celery_app
 from rota.errors import SettingsError
+from rota.formats.units import parse_duration
 from rota.io import preload
 from rota.io.importing import import_app
 from rota.queue.payloads.codec import check_text
 from rota.settings import Settings
 from rota.settings.loading import django_settings_module
-from rota.units import parse_duration
 
 Dsn = Annotated[
     str | None,

@@ -6,11 +6,11 @@ import typer
 
 from rota.cli.options import Json, duration_option
 from rota.errors import SettingsError
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.io.health import client
 from rota.io.health.state import LIVE_PATH, READY_PATH
 from rota.settings.loading import load_only
-from rota.text import visible
 
 TIMEOUT_S: Final = 3.0
 

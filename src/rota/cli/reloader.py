@@ -15,10 +15,10 @@ from typing import Final
 from rota.cli import messages
 from rota.cli.source_watcher import PAUSE_MAX_S, SourceWatcher
 from rota.errors import SettingsError
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.io.cancellation import cancel_and_wait
 from rota.io.process.supervisor import ProcessTree
-from rota.text import visible
 
 RELOAD_GRACE_S: Final = 5.0
 """How long a reload waits for running jobs. After that they are requeued without losing a try."""

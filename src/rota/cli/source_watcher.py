@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from rota.cli import messages
-from rota.text import visible
+from rota.formats.text import visible
 
 FOLDERS_MAX: Final = 5000
 """The most folders that are scanned."""

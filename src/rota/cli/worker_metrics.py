@@ -14,7 +14,7 @@ from rota.cli.each_database import covered
 from rota.io.health.state import Health
 from rota.io.logs import log
 from rota.io.postgres import served
-from rota.metrics import Family, labelled
+from rota.model.metrics import Family, labelled
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.metrics import QueueMetrics, QueueSnapshot, StatsFolder
 from rota.queue.monitor.io.queries import MonitorQueries

@@ -14,7 +14,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from rota.console import viewer_time
-from rota.units import DAY_S, HOUR_S, MINUTE_S
+from rota.formats.units import DAY_S, HOUR_S, MINUTE_S
 
 Y_INTERVALS_MAX: Final = 4
 X_TICKS_MAX: Final = 4

@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from rota.console import viewer_time
-from rota.durations import duration
+from rota.formats.durations import duration
 
 JSON_CHARS_MAX: Final = 50_000
 """JSON is cut to this many characters on a page. The API returns all of it."""

@@ -14,10 +14,10 @@ from urllib.parse import parse_qsl
 import msgspec
 from msgspec import Meta, Raw, Struct, inspect
 
-from rota import exact_json
 from rota.console import csrf, viewer_time
 from rota.console.problems import Problem, invalid
-from rota.units import parse_boolean, parse_duration
+from rota.formats import exact_json
+from rota.formats.units import parse_boolean, parse_duration
 
 FIELDS_MAX: Final = 2000
 """The most fields in a query string or form. A page of selected rows needs one field per row."""

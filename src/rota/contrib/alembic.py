@@ -11,11 +11,11 @@ from sqlalchemy.util import await_only
 
 from rota.contrib.migrating import HAS_HELD_JOBS, BlockingSession, is_pooled
 from rota.errors import SchemaError
+from rota.formats.text import visible
 from rota.io.loop_local import in_event_loop
 from rota.io.postgres import migrate
 from rota.io.postgres.upgrade import Options, Session, Upgrade
 from rota.settings import load
-from rota.text import visible
 from rota.version import __version__
 
 __all__ = ["upgrade"]

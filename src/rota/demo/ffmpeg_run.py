@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rota.errors import MediaError
+from rota.formats.text import HeadTailBuffer
 from rota.io.loop_local import LoopLocal
 from rota.io.process.command import start_command
 from rota.io.process.subreaper_pool import SubreaperDied, SubreaperPool
 from rota.runners.media.ffmpeg_output import ProgressReader
 from rota.runners.media.refused_format import refused_format
 from rota.runners.media.tool_faults import STDERR_BYTES, fault_of
-from rota.text import HeadTailBuffer
 
 OnProgress = Callable[[float], Awaitable[None]]
 """Called with a fraction from 0.0 to 1.0 whenever a run advances. If the length is unknown, it is 0.0 until the end."""

@@ -15,7 +15,7 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from rota.durations import measured
+from rota.formats.durations import measured
 from rota.io.terminal import STATE_STYLES, plain
 from rota.queue.job import ENDED, JobRow, State
 

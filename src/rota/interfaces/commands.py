@@ -12,9 +12,9 @@ from os import PathLike
 from pathlib import Path
 from typing import Any, BinaryIO, Final, Protocol, Self, TypedDict, runtime_checkable
 
-from rota.durations import Duration, to_seconds
 from rota.errors import ExecRefused
-from rota.metrics import ExecStats
+from rota.formats.durations import Duration, to_seconds
+from rota.model.metrics import ExecStats
 
 REPORTED_CALLS_MAX: Final = 50
 """How many calls a process lists individually in its capacity report. Further calls are only counted."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Literal, get_args
 
-from rota.durations import Duration, convert_fields
 from rota.errors import SettingsError
+from rota.formats.durations import Duration, convert_fields
 
 Preference = Literal["pool-only", "prefer-runner", "runner-only"]
 

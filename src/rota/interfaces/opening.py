@@ -6,8 +6,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 from urllib.parse import unquote
 
-from rota.durations import to_seconds, to_whole_seconds
 from rota.errors import SettingsError
+from rota.formats.durations import to_seconds, to_whole_seconds
 from rota.interfaces.command_owners import Owners
 from rota.interfaces.sessions import SessionRequest, Sessions, org_of
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest, Workspaces

@@ -12,9 +12,9 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
 from uuid import uuid4
 
-from rota.durations import Duration
 from rota.errors import SettingsError
-from rota.lazy_types import lazy_type
+from rota.formats.durations import Duration
+from rota.reflection.lazy_types import lazy_type
 
 if TYPE_CHECKING:
     from rota.interfaces.workspaces import WorkspaceEntry

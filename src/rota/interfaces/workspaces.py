@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, TypedDict, runtime_checkable
 
-from rota.durations import Duration
+from rota.formats.durations import Duration
 from rota.interfaces.command_owners import JobRecords, Owners
 from rota.interfaces.sessions import READ_BYTES_MAX, CommandProgress, OpResult, Published, SessionRequest, Transferred
 

@@ -12,9 +12,9 @@ import msgspec
 from rich.console import Console
 from rich.text import Text
 
-from rota.durations import measured
-from rota.text import visible
-from rota.units import parse_duration
+from rota.formats.durations import measured
+from rota.formats.text import visible
+from rota.formats.units import parse_duration
 
 STATE_STYLES = {
     "queued": "cyan",

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 from typing import Final, Literal
 from uuid import UUID, uuid4
 
-from rota.ids import JobId
 from rota.io.at_fork import after_fork_in_child
 from rota.io.logs.records import CURRENT_JOB
+from rota.model.ids import JobId
 
 Event = Literal["blocked", "polled", "over"]
 """A call has started to block, a lookup has found unfinished work, or the wait has ended."""

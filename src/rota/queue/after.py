@@ -5,7 +5,7 @@ from typing import Any, Final, Literal
 from uuid import UUID
 
 from rota.errors import EnqueueError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.validation import as_uuid
 

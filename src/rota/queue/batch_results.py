@@ -6,7 +6,7 @@ from typing import Any, Final, Protocol
 from msgspec import Struct
 
 from rota.errors import EnqueueError
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.job import State
 from rota.queue.record import Record
 from rota.queue.validation import is_number

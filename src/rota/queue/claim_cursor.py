@@ -21,7 +21,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest
 
 MARGIN_S: Final = 1.0

@@ -6,8 +6,8 @@ from uuid import UUID
 
 from msgspec import Struct
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 
 LASTING_S: Final = 1.0
 """A shorter wait is not reported."""

@@ -13,8 +13,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rota.errors import PayloadError
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.payloads.codec import cut_text, encode
 
 TRIES_KEPT: Final = 100

@@ -13,9 +13,9 @@ from uuid import UUID
 
 from msgspec import Struct, structs
 
-from rota.durations import Duration, to_seconds
-from rota.ids import BatchId, JobId
-from rota.lease import Lease
+from rota.formats.durations import Duration, to_seconds
+from rota.model.ids import BatchId, JobId
+from rota.model.lease import Lease
 from rota.queue.conditions import Conditions
 from rota.queue.failures import Failure, from_message
 from rota.queue.history import TryEnd

@@ -8,13 +8,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
 from rota.errors import SettingsError
+from rota.model.stored_options import TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.error_rules import class_faults
 from rota.queue.limits import NO_LIMITS, Limits
 from rota.queue.payloads.codec import check_text
 from rota.queue.retry import Fixed, RetryWaits, policy_faults
 from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, is_role
 from rota.queue.validation import PRIORITY_MAX, is_number
-from rota.stored_options import TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 
 Isolation = Literal["auto", "async", "thread", "process"]
 """Where a handler runs: on the worker's event loop, in a thread, or in a child process that can be killed."""

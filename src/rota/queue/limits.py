@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from rota.durations import Duration, convert_fields
+from rota.formats.durations import Duration, convert_fields
 from rota.queue.validation import is_number
 
 FLEET_LIMIT_MAX: Final = 100_000

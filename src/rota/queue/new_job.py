@@ -12,9 +12,10 @@ from typing import Any, Final, TypedDict
 
 from msgspec import Struct, structs
 
-from rota.durations import Duration, to_seconds
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
-from rota.ids import BatchId, JobId
+from rota.formats.durations import Duration, to_seconds
+from rota.model.ids import BatchId, JobId
+from rota.model.stored_options import LEFT_OUT, OPTIONS, refused_by
 from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
@@ -23,7 +24,6 @@ from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.round_trip import PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
-from rota.stored_options import LEFT_OUT, OPTIONS, refused_by
 
 TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""

@@ -11,11 +11,11 @@ from uuid import UUID
 from msgspec import Meta
 
 from rota.errors import EnqueueError
+from rota.model.stored_options import LEFT_OUT
 from rota.queue.after import IfFailed
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Dedupe, OnDuplicate, Scope
 from rota.queue.limits import Rate
-from rota.stored_options import LEFT_OUT
 
 DedupeScope = Literal["open", "queued", "forever", "throttle", "replace", "merge", "debounce"]
 # rota.console.parameters reads the extras.

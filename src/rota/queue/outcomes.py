@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import UNSET
 
-from rota.durations import Duration, convert_fields
+from rota.formats.durations import Duration, convert_fields
+from rota.formats.redaction import redact_whole
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import checked_option
-from rota.redaction import redact_whole
 
 _EXCEPTION_ATTRIBUTES: Final = frozenset(
     {"__traceback__", "__cause__", "__context__", "__suppress_context__", "__notes__"}

@@ -15,9 +15,9 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
-from rota.durations import to_seconds
 from rota.errors import SettingsError
-from rota.ids import JobId
+from rota.formats.durations import to_seconds
+from rota.model.ids import JobId
 from rota.queue.cron import normalize
 from rota.queue.pass_run import PassRun as PassRun  # noqa: PLC0414 - pickles may name this module
 from rota.queue.validation import is_number

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol, SupportsFloat
 
-from rota.durations import Duration, convert_fields, to_seconds
-from rota.introspection import signature_of
+from rota.formats.durations import Duration, convert_fields, to_seconds
 from rota.queue.validation import is_number
+from rota.reflection.introspection import signature_of
 
 WAIT_S_MAX: Final = 100 * 365.25 * 24 * 3600.0
 """The longest backoff: 100 years, as for `enqueue`. The database rejects an infinite one, along with its whole

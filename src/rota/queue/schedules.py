@@ -12,9 +12,10 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import Struct, structs
 
-from rota.durations import to_seconds
 from rota.errors import EnqueueError, PayloadError, SettingsError
-from rota.ids import JobId
+from rota.formats.durations import to_seconds
+from rota.model.ids import JobId
+from rota.model.stored_options import LEFT_OUT, refused_by, with_fields
 from rota.queue import periodic
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Enqueued, NewJob, State, open_key
@@ -25,7 +26,6 @@ from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.periodic import INTERVAL_S_MAX, INTERVAL_S_MIN, Cron, Every, next_due
 from rota.queue.validation import is_number
-from rota.stored_options import LEFT_OUT, refused_by, with_fields
 
 PAYLOAD_BYTES_MAX: Final = 256 * 1024
 """The largest payload. Workers and lists read a hundred schedules at once."""

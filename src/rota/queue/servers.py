@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.periodic import Declared
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at
 from rota.queue.payloads.codec import readable

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import NewJob, State
 
 NAME_LENGTH_MAX: Final = 200

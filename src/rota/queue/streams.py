@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from rota.errors import SettingsError
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.record import Record
 
 ITEM_BYTES_MAX: Final = 1024 * 1024

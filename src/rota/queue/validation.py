@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from uuid import UUID
 
-from rota.durations import to_seconds
 from rota.errors import EnqueueError
+from rota.formats.durations import to_seconds
+from rota.model.stored_options import CHECKS, Check
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
-from rota.stored_options import CHECKS, Check
 
 DELAY_S_MAX: Final = 3_155_760_000
 """The longest delay: 100 years, as in the SQL function `rota.enqueue`."""

@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.errors import JobNotFound, PayloadError, StepError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.payloads.codec import check_text
 from rota.queue.steps import NAME_LENGTH_MAX
 

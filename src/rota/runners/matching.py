@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from rota.failure_classes import is_platform_fault
+from rota.model.failure_classes import is_platform_fault
 from rota.runners.codes import FailureClass, JobType, RejectReason
 from rota.runners.failures import OpFailure
 from rota.runners.handshake import is_older

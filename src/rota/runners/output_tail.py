@@ -8,8 +8,8 @@ from typing import Final
 
 import msgspec
 
+from rota.formats.text import lines_of
 from rota.runners.messages import TAIL_CHARACTERS_MAX, OutputTail
-from rota.text import lines_of
 
 LINES_MAX: Final = 200
 LINE_BYTES_MAX: Final = 1000

@@ -13,8 +13,8 @@ from decimal import Decimal
 from typing import Any, Final
 from uuid import UUID
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 
 POOL: Final = "CloudPool"
 DESKTOP: Final = "OrgRunner"

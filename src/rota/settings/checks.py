@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Final, Generic, TypeVar
 
-from rota.hosts import proxy_url
-from rota.units import DAY_S, MIB, parse_duration, parse_size
+from rota.formats.hosts import proxy_url
+from rota.formats.units import DAY_S, MIB, parse_duration, parse_size
 
 DECIMAL_PLACES_MAX: Final = 6
 

@@ -4,8 +4,8 @@ import re
 from collections.abc import Hashable, Mapping
 from typing import Final
 
-from rota import dsn as dsns
 from rota.errors import SettingsError
+from rota.formats import dsn as dsns
 from rota.settings.checks import Check, text
 
 EMBEDDED: Final = "embedded:"

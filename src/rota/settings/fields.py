@@ -10,9 +10,9 @@ from datetime import timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from rota import dsn as dsns
-from rota.durations import Duration
 from rota.errors import SettingsError
+from rota.formats import dsn as dsns
+from rota.formats.durations import Duration
 from rota.settings import checks
 from rota.settings import databases as named
 from rota.settings.checks import Check

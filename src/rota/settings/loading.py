@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from rota import dsn as dsns
 from rota.errors import SettingsError
-from rota.service_links import is_service_link
+from rota.formats import dsn as dsns
+from rota.formats.textfiles import TextFileError, parse_toml, read_text
 from rota.settings.checks import Check, stripped
 from rota.settings.databases import NAME, NAME_RULE
 from rota.settings.fields import (
@@ -28,7 +28,7 @@ from rota.settings.fields import (
     Settings,
     in_unit_of,
 )
-from rota.textfiles import TextFileError, parse_toml, read_text
+from rota.settings.service_links import is_service_link
 
 PREFIX: Final = "ROTA_"
 DEV_PREFIX: Final = "ROTA_DEV_"

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import fields
 from typing import Final
 
-from rota.redaction import redact
+from rota.formats.redaction import redact
 from rota.settings.fields import LIMIT_TABLES, PER_SERVER, Settings, limit_variable
 
 SECRET_DIGITS: Final = 4

@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from rota.text import lines_of
+from rota.formats.text import lines_of
 
 ERROR_WORDS: Final = re.compile(
     r"error|exception|fatal|panic|fail|cannot|can't|could not|unable|invalid|denied|refused|not found|no such|no space"

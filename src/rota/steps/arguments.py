@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from rota.durations import to_seconds
 from rota.errors import JobNotFound, PayloadError, StepError
-from rota.ids import JobId
+from rota.formats.durations import to_seconds
+from rota.model.ids import JobId
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin

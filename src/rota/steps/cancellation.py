@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from rota.errors import JobCancelled
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.outcomes import Again, Cancelled, HandlerOutcome
 
 _OUTCOME: Final = "_outcome"

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from rota.errors import JobCancelled, JobEnded, JobFailed, PayloadError, StepError, StepFailed
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import State
 from rota.queue.steps import Dependency
 from rota.steps.replay import RUN_AGAIN

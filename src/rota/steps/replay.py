@@ -9,7 +9,7 @@ from typing import Final
 from uuid import uuid5
 
 from rota.errors import StepError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.failures import Failure
 from rota.queue.steps import RESULTS_BYTES_MAX, STEPS_MAX, Step, StepState, StepType, StoredSteps
 from rota.steps.position import Position

@@ -10,8 +10,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rota.errors import PayloadError, StepError
+from rota.formats.text import visible
 from rota.interfaces import commands
-from rota.introspection import annotations_of
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
 from rota.queue.payloads.adapters import Adapter, Takes
@@ -19,9 +19,9 @@ from rota.queue.payloads.codec import MASKED, decoder, encode
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
 from rota.queue.steps import RESULT_BYTES_MAX
+from rota.reflection.introspection import annotations_of
 from rota.slots.messages import Receipt
 from rota.steps.replay import RUN_AGAIN
-from rota.text import visible
 
 Decode = Callable[[str], Any]
 

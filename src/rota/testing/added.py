@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, TypedDict
 
-from rota.durations import Duration, to_seconds
-from rota.ids import JobId
+from rota.formats.durations import Duration, to_seconds
+from rota.model.ids import JobId
 from rota.queue.job import State
 from rota.queue.payloads.codec import encode
 from rota.queue.registry import kind_of

@@ -12,9 +12,9 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.durations import Duration, to_seconds
+from rota.formats.durations import Duration, to_seconds
 from rota.interfaces.commands import Args, Call, ExecCapacity, QueuePosition, Receipt, Stdin
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.slots.client.io.call import error_of
 from rota.slots.client.io.call_files import check_files
 from rota.slots.client.io.sources import chunks_of

@@ -12,9 +12,9 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.errors import ResultTimeout
-from rota.ids import BatchId, JobId
 from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
+from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems

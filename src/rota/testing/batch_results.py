@@ -3,7 +3,7 @@
 from collections import ChainMap
 from collections.abc import Sequence
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.batch_results import BatchResult, DecodeResult, FollowedBatch, batch_result
 from rota.queue.memory.store import MemoryStore
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from rota.durations import Duration, to_seconds
+from rota.formats.durations import Duration, to_seconds
 from rota.io.clock import lease_clock
 
 START: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)

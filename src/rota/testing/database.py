@@ -11,9 +11,9 @@ from typing import Any, Final, Unpack
 
 from rota.app import App
 from rota.declarations import KindOrHandler
-from rota.durations import Duration, to_seconds
-from rota.ids import Holder, JobId
+from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.statements import Statements
+from rota.model.ids import Holder, JobId
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql, queue_statements
 from rota.queue.io.store import Store

@@ -18,13 +18,13 @@ from uuid import UUID
 
 from rota.app import App
 from rota.declarations import KindOrHandler
-from rota.durations import Duration, to_seconds
 from rota.errors import EnqueueError
-from rota.ids import JobId
+from rota.formats.durations import Duration, to_seconds
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
-from rota.lease import Lease, Renewal
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.failures import from_message
 from rota.queue.history import Try
 from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State

@@ -17,7 +17,6 @@ from random import Random
 from typing import Any
 
 from rota.errors import PayloadError, SettingsError, StepError
-from rota.ids import JobId
 from rota.interfaces.commands import Call as ExecCall
 from rota.interfaces.commands import Commands, Completed
 from rota.interfaces.sessions import Sessions
@@ -25,7 +24,8 @@ from rota.io.logs.records import in_job
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
-from rota.lease import Lease, Loss
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
 from rota.queue.batch_results import BatchReader
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind

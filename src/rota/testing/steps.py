@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.monitor.waits import Waiting, WaitType

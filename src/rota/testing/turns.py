@@ -11,7 +11,7 @@ from uuid import UUID
 
 from msgspec import structs
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.declared_kinds import declared_kinds
 from rota.queue.job import ClaimedJob, JobRow
 from rota.queue.kind import on_failure_kinds

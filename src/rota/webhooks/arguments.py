@@ -10,8 +10,8 @@ from uuid import UUID
 
 import msgspec
 
-from rota import exact_json
 from rota.errors import PayloadError, WebhookError
+from rota.formats import exact_json
 from rota.queue.new_job import TENANT_MAX
 from rota.queue.payloads.codec import check_size, check_text, encode
 from rota.queue.payloads.round_trip import encode_output

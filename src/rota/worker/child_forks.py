@@ -1,4 +1,4 @@
-"""The messages between a worker and its fork server, in `rota.framing` format.
+"""The messages between a worker and its fork server, in `rota.formats.framing` format.
 
 A server that is a new interpreter first receives `Program`, and answers with `Serving`. To ask for a child, the worker
 sends the `MARK_BYTES` of its mark (`rota.io.process.marks`), with the child's two sockets and its shared memory.
@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from rota.framing import FrameDecoder
+from rota.formats.framing import FrameDecoder
 from rota.settings.fields import ForkMode
 from rota.worker.child_messages import FRAME_BYTES_MAX, HookSetup
 from rota.worker.import_paths import ModulePath

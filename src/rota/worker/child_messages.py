@@ -1,4 +1,4 @@
-"""The messages between a worker and the child processes that run its handlers, in `rota.framing` format.
+"""The messages between a worker and the child processes that run its handlers, in `rota.formats.framing` format.
 
 A child runs one job at a time. It sends `Ready` and receives `Run`. While the handler runs, the child sends
 `ProgressReported`, `Emitted` and `LogWritten`, and the worker may send `Stop` to end the job. Such
@@ -17,9 +17,9 @@ from uuid import UUID
 import msgspec
 from msgspec import Struct
 
-from rota.framing import HEADER, FrameDecoder, encode_frame
-from rota.ids import Holder
+from rota.formats.framing import HEADER, FrameDecoder, encode_frame
 from rota.interfaces.commands import OUTPUT_BYTES_MAX
+from rota.model.ids import Holder
 from rota.queue.error_rules import ErrorRules
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, NewJob

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import PayloadError, SettingsError
-from rota.introspection import signature_of
+from rota.reflection.introspection import signature_of
 from rota.worker.task_arguments import Argument, Arguments, split_fields
 
 _AS_JSON: Final = "$json"

@@ -19,12 +19,12 @@ from uuid import UUID
 from msgspec import Struct
 
 from rota.errors import SettingsError
-from rota.introspection import as_quoted, signature_of
 from rota.queue.job import ClaimedJob
 from rota.queue.kind import Isolation, Kind
 from rota.queue.payloads import annotations
 from rota.queue.payloads import codec as payloads
 from rota.queue.registry import Registry
+from rota.reflection.introspection import as_quoted, signature_of
 
 PAYLOAD_TYPE = "__rota_payload__"
 """The function attribute that holds a payload type given to the decorator, so that a child process can find it."""

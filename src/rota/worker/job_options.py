@@ -4,8 +4,8 @@ import difflib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, TypedDict
 
-from rota.durations import Duration
 from rota.errors import RotaError
+from rota.formats.durations import Duration
 from rota.queue.error_rules import ErrorClasses
 from rota.queue.kind import Isolation
 from rota.queue.limits import Rate

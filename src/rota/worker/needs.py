@@ -6,8 +6,8 @@ The database keeps older workers from starting such a job. See docs/adr/0022-rol
 from collections.abc import Callable
 from functools import cache
 
-from rota.introspection import signature_of
 from rota.queue.declared_kinds import needed_feature
+from rota.reflection.introspection import signature_of
 from rota.worker.decorated_arguments import DecoratedArguments
 from rota.worker.task_arguments import Arguments
 

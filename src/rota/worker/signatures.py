@@ -10,7 +10,7 @@ from collections.abc import Callable
 from inspect import Parameter
 from typing import Any, Final
 
-from rota.introspection import as_quoted, signature_of
+from rota.reflection.introspection import as_quoted, signature_of
 
 _CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
 

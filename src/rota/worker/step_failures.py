@@ -3,11 +3,11 @@
 from msgspec import structs
 
 from rota.errors import LeaseLost
+from rota.formats.redaction import redact_whole
 from rota.queue.failures import from_message
 from rota.queue.outcomes import Cancelled, Fail, GiveBack, Retry, Snooze
 from rota.queue.payloads.codec import cut_text
 from rota.queue.steps import POSTPONED
-from rota.redaction import redact_whole
 from rota.steps.tries import CANCELLED, FailedTry
 from rota.worker.child_messages import outcome_of
 from rota.worker.transitions import report_of

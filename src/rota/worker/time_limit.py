@@ -5,11 +5,11 @@ from typing import Final
 from msgspec import Struct
 
 from rota.errors import JobTimeout
+from rota.model.stored_options import TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.failures import from_message
 from rota.queue.job import ClaimedJob, Finish, Outcome
 from rota.queue.kind import Kind
 from rota.settings.fields import STALL_S_MAX, Settings, is_set
-from rota.stored_options import TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.worker.handler import CANNOT_REPORT, IS_TASK, Handler, why_no_timeout
 
 KILLED: Final = "and did not stop within {grace_s:g} s, so its process was killed"

@@ -14,8 +14,8 @@ from types import FrameType, TracebackType
 from typing import Final
 
 from rota.errors import JobTimeout
+from rota.formats.redaction import redact_whole
 from rota.queue.failures import Failure, message_pattern
-from rota.redaction import redact_whole
 from rota.steps.joins import final_error
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024

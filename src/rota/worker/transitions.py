@@ -13,8 +13,9 @@ from typing import Any, Final
 from msgspec import structs
 
 from rota.errors import ExecRefused, NotNow, PayloadError, SessionError
-from rota.ids import JobId
-from rota.lease import Lease, Loss
+from rota.formats.redaction import redact_whole
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
 from rota.queue import outcomes
 from rota.queue.crashes import INTERRUPTED
 from rota.queue.error_rules import ErrorRules, forbid_retry
@@ -26,7 +27,6 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.payloads.round_trip import encode_output
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
-from rota.redaction import redact_whole
 from rota.steps.joins import final_error
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker import raised

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 import rota
+from rota.model.stored_options import OPTIONS
 from rota.queue.limits import Limits
 from rota.queue.new_job import build_job
-from rota.stored_options import OPTIONS
 
 KINDS = {"plain": Limits(), "rated": Limits(rate=rota.Rate(2, 30)), "limited": Limits(fleet=2, tenant=1)}
 QUEUES = ["urgent", "bulk"]

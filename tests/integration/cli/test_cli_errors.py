@@ -5,7 +5,7 @@ import json
 import psycopg
 import pytest
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.failures import Failure, fingerprint
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome
 from tests.compat.deployment import RELEASE, Deployment

@@ -3,8 +3,8 @@
 import pytest
 
 from rota.cli.queue import history
-from rota.ids import Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.history import LogEntry, OverlapReport, TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State, open_key

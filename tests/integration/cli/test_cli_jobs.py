@@ -15,7 +15,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, open_key
 from rota.queue.retention import Rule

@@ -10,8 +10,8 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import JobId
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import NewJob, State
 from tests.integration.programs import (

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder, JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, forever_key, open_key, queued_key
 from rota.queue.monitor.explain import Explanation, explain

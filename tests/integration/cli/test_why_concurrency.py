@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from rota.cli.queue.top import read_summary
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.pause import PauseScope

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.failures import Failure, fingerprint
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from tests.integration.console.browser import expect

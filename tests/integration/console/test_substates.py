@@ -6,8 +6,8 @@ import json
 import pytest
 
 import rota
-from rota.ids import Holder
-from rota.metrics import collect
+from rota.model.ids import Holder
+from rota.model.metrics import collect
 from rota.queue.job import ClaimRequest, Finish, Outcome
 from rota.queue.monitor.io import search, statistics
 from rota.queue.monitor.io.metrics import DATABASE_METRICS, QueueSnapshot

@@ -12,7 +12,7 @@ from starlette.routing import Route
 import rota
 from rota.contrib.asgi import admin_jobs
 from rota.errors import SettingsError
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest, Finish, Outcome
 
 VIEWERS = {"ann": rota.Viewer.of_tenant("a"), "root": rota.Viewer.everything()}

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest
 from rota.queue.streams import Append, Emitted
 

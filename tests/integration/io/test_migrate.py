@@ -9,9 +9,9 @@ import psycopg
 import pytest
 
 from rota.errors import DatabaseAway, DatabaseError, SchemaError, SettingsError
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target, channel
 from rota.io.postgres.migrate import Migration, _connected, migrations, require_current, script, status, up
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from tests.postgres_servers import Server, run_psql

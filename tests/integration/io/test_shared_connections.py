@@ -7,10 +7,10 @@ from random import Random
 import pytest
 
 from rota.errors import DatabaseAway
-from rota.ids import Holder
 from rota.io.postgres import pool
 from rota.io.postgres.database import Database, Target
-from rota.lease import Renewal
+from rota.model.ids import Holder
+from rota.model.lease import Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob
 from rota.worker.io.leases.renewals import RenewalConnection

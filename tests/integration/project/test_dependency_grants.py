@@ -1,7 +1,7 @@
 """The roles that the manual recommends can add, resolve and read dependencies."""
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from rota.queue.steps import Join, Spawn, StepState

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 import rota
-from rota.ids import time_of, uuid_v7s
+from rota.model.ids import time_of, uuid_v7s
 from rota.testing import in_memory
 from tests.faults.proxy import Proxy
 

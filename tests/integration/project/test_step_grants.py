@@ -5,9 +5,9 @@ import re
 import asyncpg
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release

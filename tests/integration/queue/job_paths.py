@@ -6,8 +6,8 @@ The columns come from the database, so a new one is checked unless it is listed 
 from datetime import timedelta
 from typing import Any, NamedTuple
 
-from rota.ids import Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.admin.actions import Action, Actor
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.io.rows import one_finish

@@ -16,10 +16,10 @@ import asyncpg
 import pytest
 
 import rota
-from rota.ids import JobId
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
 from rota.io.postgres.embedded.server import EmbeddedPostgres
+from rota.model.ids import JobId
 from rota.queue.job import JobFilter, JobRow
 from tests.integration.programs import ROTA, nothing_runs, run
 from tests.postgres_servers import Psql

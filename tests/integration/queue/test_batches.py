@@ -11,8 +11,8 @@ import pytest
 from msgspec import Struct
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target, statement
+from rota.model.ids import Holder
 from rota.queue.io.rows import one_finish
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome, State

@@ -8,8 +8,8 @@ import asyncpg
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store, completions
 from rota.queue.job import ClaimRequest, Dedupe, Finish, NewJob, Outcome, Release, State
 from tests.integration.queue.test_lock_order import BLOCKED, MODES

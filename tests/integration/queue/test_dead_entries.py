@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import asyncpg
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import Connection, Database, Target, statement
+from rota.model.ids import Holder
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Poll

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, State
 from rota.worker.claiming.events import Claim

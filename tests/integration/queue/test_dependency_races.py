@@ -12,9 +12,9 @@ from random import Random
 import asyncpg
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.migrate import up
+from rota.model.ids import Holder
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State

@@ -9,8 +9,8 @@ import asyncpg
 import pytest
 
 import rota
-from rota.ids import Holder, JobId
 from rota.io.postgres import database
+from rota.model.ids import Holder, JobId
 from rota.queue.io.store.completions import SWEEP_WAITS_MAX
 from rota.queue.job import ClaimRequest, NewJob, State
 from rota.worker.io.completer import KEYED_AT_ONCE

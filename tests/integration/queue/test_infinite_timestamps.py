@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, JobFilter, NewJob, State
 from rota.queue.limits import Limits

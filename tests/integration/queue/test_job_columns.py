@@ -11,6 +11,7 @@ from msgspec import structs
 
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.statements import Statements
+from rota.model.stored_options import CHECKS
 from rota.queue.client.io import bulk
 from rota.queue.client.io.bulk import COPY_JOBS_MIN, copy_on
 from rota.queue.conditions import Conditions
@@ -20,7 +21,6 @@ from rota.queue.job import ClaimRequest, JobFilter, NewJob, forever_key
 from rota.queue.limits import Limits
 from rota.queue.new_job import build_job
 from rota.queue.steps import Spawn
-from rota.stored_options import CHECKS
 from tests.integration.queue.job_paths import ENDINGS, HOLDER, ONLY_OPEN, PATHS, RETRIES, follow, stored_row
 from tests.pages import SOURCE
 

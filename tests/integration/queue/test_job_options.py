@@ -13,7 +13,8 @@ from uuid import uuid4
 import pytest
 
 import rota
-from rota import stored_options, testing
+from rota import testing
+from rota.model import stored_options
 from rota.queue.client.io.bulk import COPY_JOBS_MIN
 from rota.queue.new_job import JobOptions, build_job
 from rota.tasks.io.schedules import RunOptions

@@ -9,8 +9,8 @@ from typing import Any
 import asyncpg
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import statement
+from rota.model.ids import Holder
 from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.job import Dedupe, NewJob, debounce_key, merge_key, replace_key, throttle_key
 

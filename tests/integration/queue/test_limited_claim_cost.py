@@ -3,9 +3,9 @@
 import asyncpg
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome
 from rota.queue.limits import Limits

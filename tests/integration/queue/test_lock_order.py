@@ -11,8 +11,8 @@ import psycopg
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.client.io import batches, bulk
 from rota.queue.io.store import Store, completions
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, Scope, State

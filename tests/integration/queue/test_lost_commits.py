@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 import rota
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Pooler, Target
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, JobFilter, NewJob, Outcome, Release, State
 from tests.integration.worker.test_worker import Bench, bench, until, working

@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 import pytest
 
 import rota
+from rota.model.stored_options import COLUMNS, OPTIONS
 from rota.queue.option_fields import FIELDS, SCHEDULE_FIELDS
-from rota.stored_options import COLUMNS, OPTIONS
 from tests.integration.console.sites import serving
 from tests.integration.rota_calls import Rota, refused
 

@@ -8,8 +8,8 @@ import os
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest
 from rota.queue.limits import Limits

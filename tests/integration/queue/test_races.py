@@ -13,10 +13,10 @@ from uuid import UUID
 import asyncpg
 import pytest
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.migrate import up
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, JobRow, NewJob, Outcome, Release, Retried, State, Swept
 from rota.queue.limits import Limits

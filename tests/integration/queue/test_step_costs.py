@@ -1,7 +1,7 @@
 """Writing a step, suspending a job and sending a signal read a few rows, however many steps and jobs there are."""
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, Release

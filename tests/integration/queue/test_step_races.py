@@ -9,10 +9,10 @@ import asyncpg
 import pytest
 
 from rota.errors import JobNotFound, SignalRefused
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Target, channel
 from rota.io.postgres.migrate import up
-from rota.lease import Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Renewal
 from rota.queue.client.io.steps import end_sleeps_on, record_on, signal_on
 from rota.queue.history import TryEnd
 from rota.queue.io.statements import queue_sql

@@ -9,8 +9,8 @@ import pydantic
 import pytest
 
 import rota
-from rota.ids import Holder
-from rota.lease import Lease
+from rota.model.ids import Holder
+from rota.model.lease import Lease
 from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.steps import Rejected, Succeeded
 from tests.integration.queue.callers_libraries import CALLERS

@@ -17,10 +17,10 @@ import asyncpg
 import pytest
 
 from rota.errors import DatabaseAway, PayloadError
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Target, channel
 from rota.io.postgres.migrate import up
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import (
     ClaimedJob,

@@ -6,8 +6,8 @@ from uuid import UUID
 import asyncpg
 import pytest
 
-from rota.ids import Holder
-from rota.lease import Lease
+from rota.model.ids import Holder
+from rota.model.lease import Lease
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from rota.runners.gateway.io.store import JobOutcome
 from tests.integration.programs import run_rota

@@ -15,7 +15,7 @@ import pytest
 import rota
 import rota.testing
 from rota import ComputePolicy
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.runners.client.io import channel
 from tests.integration.runners.gateways import ACME, TOKEN, WAIT_S, Engine, connected, gateway, pair
 

@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 
 import rota
 from rota.cli.main import app
-from rota.failure_classes import of_job
+from rota.model.failure_classes import of_job
 from rota.runners.gateway.core import op_gate
 from rota.settings import load
 from tests.integration.runners.gateways import ACME, NO_POLLING, TOKEN, Engine, connected, gateway, pair

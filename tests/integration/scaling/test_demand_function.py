@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimRequest
 from tests.integration.worker.test_worker import made_bench, until, working

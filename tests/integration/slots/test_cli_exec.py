@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 
 from rota.cli.slots.unclaimed import CACHE_S, UnclaimedCounter
-from rota.ids import Holder
 from rota.interfaces.commands import Call, ExecCapacity, KindShare
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.io.store import Store
 from rota.queue.job import NewJob

@@ -6,7 +6,7 @@ import asyncpg
 import pytest
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest
 from rota.testing import drain

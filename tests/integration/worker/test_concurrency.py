@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest, NewJob
 from tests.integration.worker.test_worker import NEVER_S, SOON_S, WAIT_S, made_bench, until, working
 

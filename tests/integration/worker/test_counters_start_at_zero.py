@@ -5,7 +5,7 @@ import socket
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from rota.metrics import ExecStats, collect
+from rota.model.metrics import ExecStats, collect
 from rota.queue.monitor.io.metrics import EXEC_METRICS
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.metrics import ExecServerMetrics

@@ -11,9 +11,9 @@ from sqlalchemy.ext.asyncio import AsyncSession
 from sqlalchemy.orm import Session
 
 import rota
-from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres.database import Database, Target
-from rota.lease import Lease
+from rota.model.ids import BatchId, Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.client.io import batches
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob

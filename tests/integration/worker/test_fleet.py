@@ -14,8 +14,8 @@ import pytest
 
 import rota
 from rota.errors import EnqueueError, SettingsError
-from rota.ids import Holder
-from rota.lease import Lease
+from rota.model.ids import Holder
+from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, State
 from rota.queue.periodic import Declared, PassRow, key_of

@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.io.store.completions import Completions
 from rota.queue.job import ClaimRequest, JobRow, State

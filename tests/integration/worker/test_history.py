@@ -13,7 +13,7 @@ import asyncpg
 import pytest
 
 import rota
-from rota.lease import LeaseTable
+from rota.model.lease import LeaseTable
 from rota.queue.client.io.results import Results
 from rota.queue.history import DROPPED, FULL, LOG_LINES_MAX, StoredLogEntry, Try
 from rota.queue.io.store import Store

@@ -1,7 +1,7 @@
 """A worker died during a job's last try, and the only live server has another role."""
 
 import rota
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, State
 from tests.integration.runners.test_runner_why import checks, run_json

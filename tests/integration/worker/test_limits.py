@@ -9,8 +9,8 @@ import asyncpg
 import pytest
 
 import rota
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.limits import Limits, Rate, last_turn

@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from rota.io.clock import lease_clock
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
 from rota.worker.child_messages import ForRun, Run, RunEnded, Stop, Waiting
 from rota.worker.io.children.child_run import handler_path

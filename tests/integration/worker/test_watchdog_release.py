@@ -5,8 +5,8 @@ from dataclasses import asdict
 
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, JobFilter, NewJob, State
 from rota.worker.io.leases import watchdog_release

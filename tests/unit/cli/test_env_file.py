@@ -7,7 +7,7 @@ import pytest
 
 from rota.cli.env_file import EnvFiles, parse
 from rota.errors import SettingsError
-from rota.textfiles import TextFileError
+from rota.formats.textfiles import TextFileError
 
 
 def test_quotes_comments_and_references():

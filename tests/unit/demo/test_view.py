@@ -11,7 +11,7 @@ from rich.cells import cell_len
 from rich.console import Console
 
 from rota.demo.view import LiveView, PlainView, fraction_of, worker_of
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 
 NOW = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)

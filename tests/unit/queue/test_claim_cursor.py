@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.claim_cursor import (
     FULL_SCAN_COST_FACTOR,
     FULL_SCAN_INTERVAL_S_MAX,

@@ -1,6 +1,6 @@
 """Which waits of a handler are reported."""
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.handler_waits import HandlerWait, RunWaits
 
 

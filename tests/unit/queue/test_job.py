@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import (
     ENDED,
     NEXT_STATES,

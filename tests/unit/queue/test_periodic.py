@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from rota.errors import SettingsError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue import periodic
 from rota.queue.periodic import (
     Cron,

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from random import Random
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.limits import Limits
 from rota.queue.memory.store import MemoryStore

@@ -8,8 +8,8 @@ import asyncpg
 import pytest
 
 from rota.errors import DatabaseAway, DatabaseError
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.steps import Rejected, Step, StepState, StepType, Succeeded, Wait
 from rota.steps.io import writer as writer_module
 from rota.steps.io.writer import StepWriter

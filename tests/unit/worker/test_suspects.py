@@ -2,7 +2,7 @@
 
 from uuid import uuid4
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
 from rota.worker.suspects import CHILDREN_MAX, PATIENCE_S, QUARANTINE_S, SOLO_AFTER, Suspects
 

@@ -13,8 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.errors import ExecRefused, NoSlot, PayloadError
-from rota.ids import JobId
-from rota.lease import Lease, Loss
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
 from rota.queue.failures import Failure
 from rota.queue.history import TryEnd
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.lease import Lease, LeaseTable, Loss
+from rota.model.lease import Lease, LeaseTable, Loss
 from rota.queue.job import Release
 from rota.worker.transitions import Stop, stopped
 from tests.unit.worker.test_transitions import KIND, LEASE, claimed

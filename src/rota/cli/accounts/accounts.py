@@ -16,9 +16,9 @@ from rota.console.accounts.io.store import Accounts
 from rota.console.accounts.records import FIRST_ACCOUNT_COMMAND, Account
 from rota.console.accounts.rights import parse_role
 from rota.errors import SettingsError
+from rota.formats.units import DAY_S
 from rota.io import terminal
 from rota.settings import Settings
-from rota.units import DAY_S
 
 LINK_VALID_S_MAX: Final = 7 * DAY_S
 

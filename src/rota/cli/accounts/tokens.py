@@ -9,8 +9,8 @@ from rota.cli.options import Dsn, Json, Schema, duration_option
 from rota.console.accounts.io.audit import ID_MAX
 from rota.console.accounts.io.tokens import VALID_DAYS_MAX, Tokens
 from rota.console.accounts.records import NewToken, Token
+from rota.formats.units import DAY_S
 from rota.io import terminal
-from rota.units import DAY_S
 
 app = typer.Typer(help="Create, list and revoke API tokens.", no_args_is_help=True, rich_markup_mode=None)
 

@@ -23,11 +23,11 @@ from rota.cli.queue.job_builder import JobBuilder
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.errors import EnqueueError, PayloadError, SettingsError
+from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.queue.admin.manual import check_kind
 from rota.queue.after import checked_after
 from rota.queue.job import Enqueued, NewJob, State
-from rota.textfiles import TextFileError, read_text
 
 STANDARD_INPUT: Final = "-"
 CHUNK_JOBS: Final = 5000

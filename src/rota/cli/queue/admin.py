@@ -9,8 +9,8 @@ from rich.text import Text
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.queue import job_ids
-from rota.ids import JobId
 from rota.io import terminal
+from rota.model.ids import JobId
 from rota.queue.job import State
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import EVERYTHING, Overview, Viewer

@@ -17,10 +17,10 @@ from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.cli.runtime import on_signals
 from rota.errors import RotaError, SettingsError
-from rota.ids import JobId
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import selection
 from rota.queue.admin.io.matching import MatchingJobs

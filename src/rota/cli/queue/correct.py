@@ -12,6 +12,7 @@ from rota.cli.queue import audit, json_input
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.errors import PayloadError, SettingsError, StepError
+from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, Actor
@@ -19,7 +20,6 @@ from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.manual import NOT_ENDED, NOT_ORDINARY, is_ordinary
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_text
-from rota.textfiles import TextFileError, read_text
 
 
 def correct(  # noqa: PLR0917 - the options of a command

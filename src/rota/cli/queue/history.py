@@ -7,12 +7,12 @@ from typing import Any
 
 from rich.text import Text
 
-from rota.durations import measured
+from rota.formats.durations import measured
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.history import StoredLogEntry, Try, TryEnd
 from rota.queue.job import JobRow
 from rota.queue.payloads.codec import readable
-from rota.text import visible
 
 OUTCOME_LABELS = {
     TryEnd.RETRY: "failed",

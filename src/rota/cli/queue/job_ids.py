@@ -10,9 +10,9 @@ from uuid import UUID
 from rota.app import App
 from rota.cli.each_database import covered
 from rota.errors import JobNotFound, RotaError, SettingsError
-from rota.ids import JobId, shortened
 from rota.io import terminal
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId, shortened
 from rota.queue.io.store import Store
 from rota.queue.job import Dedupe, JobRow, Scope
 from rota.queue.monitor.io.queries import MonitorQueries

@@ -14,10 +14,12 @@ from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.running import run_on_store
-from rota.durations import measured
 from rota.errors import SettingsError
-from rota.ids import JobId
+from rota.formats.durations import measured
+from rota.formats.text import visible
 from rota.io import terminal
+from rota.model.ids import JobId
+from rota.model.stored_options import labelled
 from rota.queue.admin.actions import Action
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.inspector import JobInspector
@@ -31,8 +33,6 @@ from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import check_text, readable
-from rota.stored_options import labelled
-from rota.text import visible
 
 app = typer.Typer(
     help="Add, list, inspect, retry, cancel and delete jobs.",

@@ -11,14 +11,14 @@ from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue import audit
 from rota.cli.queue.limit import parse_rate
 from rota.cli.queue.pause import with_app
-from rota.durations import duration
 from rota.errors import JobNotFound, SettingsError
+from rota.formats.durations import duration
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.conditions import KeyLimit
 from rota.queue.monitor.io.keys import key_backlogs, limit_backlog
 from rota.queue.monitor.keys import KEYS_MAX, KEYS_SHOWN, KeyBacklog, describe_change
 from rota.queue.payloads.codec import check_text
-from rota.text import visible
 
 app = typer.Typer(
     help="List the keys that jobs wait for, and change their limits.", no_args_is_help=True, rich_markup_mode=None

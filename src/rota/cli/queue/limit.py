@@ -13,6 +13,7 @@ from rota.cli.queue import audit
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
 from rota.errors import SettingsError
+from rota.formats.units import parse_duration
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.queue.admin.manual import check_limits
@@ -20,7 +21,6 @@ from rota.queue.io.overrides import read_overrides, reset_override, set_override
 from rota.queue.limits import Override, Rate
 from rota.queue.overrides import LimitOverride
 from rota.queue.payloads.codec import check_text
-from rota.units import parse_duration
 
 
 def limit(  # noqa: PLR0917 - the options of a command

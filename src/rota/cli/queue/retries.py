@@ -11,9 +11,9 @@ from rota.cli.options import confirm
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.names import suggestion
 from rota.errors import StepError
-from rota.ids import JobId
 from rota.io import terminal
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, ActionResult, outlasts_run_now
 from rota.queue.admin.io.retries import cancelled_again, read_awaited
 from rota.queue.admin.io.statements import admin_statements

@@ -16,6 +16,7 @@ from rota.cli.queue import json_input
 from rota.cli.queue.job_ids import find, holder_of
 from rota.cli.queue.running import opened_app
 from rota.errors import PayloadError, SettingsError
+from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.queue.job import JobRow
 from rota.queue.monitor.io.waits import WaitQueries
@@ -25,7 +26,6 @@ from rota.queue.signals import encode_message, encode_signal
 from rota.queue.steps import RESULT_BYTES_MAX
 from rota.queue.validation import as_uuid
 from rota.settings import shortened
-from rota.textfiles import TextFileError, read_text
 
 STANDARD_INPUT: Final = "-"
 NAMES_SHOWN: Final = 5

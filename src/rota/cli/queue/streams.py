@@ -10,9 +10,9 @@ import typer
 from rota.cli.options import Dsn, Schema
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.streams import StreamTail
-from rota.text import visible
 
 
 def stream(

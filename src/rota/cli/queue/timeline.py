@@ -8,9 +8,10 @@ from uuid import UUID
 
 from rich.text import Text
 
-from rota.durations import measured
-from rota.ids import JobId
+from rota.formats.durations import measured
+from rota.formats.text import visible
 from rota.io import terminal
+from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
 from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, Related, RelatedGroup, RelatedJob
@@ -20,7 +21,6 @@ from rota.queue.monitor.blockers import quoted
 from rota.queue.monitor.waits import describe_waits
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import POSTPONED, STEPS_MAX, StepState, StepType
-from rota.text import visible
 
 STATE_STYLES = {
     "done": "green", "failed": "bold red", "timed out": "yellow", "waiting": "cyan", "retrying": "yellow",

@@ -15,8 +15,9 @@ from rich.text import Text
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
-from rota.durations import measured
 from rota.errors import DatabaseAway
+from rota.formats.durations import measured
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.io.full_screen import FullScreen
 from rota.queue.io.store import Store
@@ -24,7 +25,6 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, summarize
-from rota.text import visible
 
 NAME_MIN = 12
 """The minimum width of the column of kind or worker names."""

@@ -12,6 +12,7 @@ from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.errors import JobNotFound, SettingsError
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
@@ -26,7 +27,6 @@ from rota.runners.monitor.io.status import RunnerStatus
 from rota.settings import Settings
 from rota.slots.client.io.from_settings import options_of
 from rota.slots.client.io.status import JobCall, calls_of, query_servers
-from rota.text import visible
 
 INDENT = 2
 KEY_DESCRIPTIONS = {

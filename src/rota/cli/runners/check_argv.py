@@ -12,10 +12,10 @@ import msgspec
 import typer
 
 from rota.errors import ArgvNotAllowed, SettingsError
+from rota.formats.textfiles import encoding_of
 from rota.io.terminal import fail, write
 from rota.runners.argv import Compiled, Listing, compile_argv
 from rota.runners.media.io.session_folder import SessionFolder
-from rota.textfiles import encoding_of
 
 LINE_BYTES_MAX = 16 * 1024 * 1024
 """The longest input line: four times the maximum payload of an op."""

@@ -13,11 +13,11 @@ from rota.cli.health import ServiceHealth
 from rota.cli.options import Dsn, Schema, read_settings
 from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
-from rota.ids import new_holder
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.server import require_websockets
 from rota.io.process.open_files import raise_limit
+from rota.model.ids import new_holder
 from rota.objects.io.from_settings import routes_of
 from rota.runners.gateway.io.main import Replica, keys_of, names_of
 from rota.settings import Settings

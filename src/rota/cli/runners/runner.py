@@ -10,6 +10,7 @@ from rota.cli.options import Json, read_settings
 from rota.cli.runners.image import build_image, prune_images
 from rota.cli.runtime import run as run_loop
 from rota.errors import SettingsError
+from rota.formats.units import MINUTE_S, parse_duration
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.tls import trusted
@@ -23,7 +24,6 @@ from rota.runners.agent.io.pairing import rotate as rotate_with
 from rota.runners.agent.io.pause import set_paused
 from rota.runners.pairing import OVERLAP_S_MAX
 from rota.settings import Settings
-from rota.units import MINUTE_S, parse_duration
 
 app = typer.Typer(
     help="Run this machine as a runner, which connects to a gateway and executes its jobs.",

@@ -15,8 +15,9 @@ import typer
 
 from rota.cli.options import duration_option, read_settings
 from rota.cli.runtime import run as run_loop
-from rota.durations import span
 from rota.errors import ExecFailed, ExecStopped, NoSlot, RotaError, SettingsError
+from rota.formats.durations import span
+from rota.formats.text import visible
 from rota.interfaces.commands import Call, QueuePosition, Receipt, Run, Stdin
 from rota.io import terminal
 from rota.io.logs import log
@@ -28,7 +29,6 @@ from rota.slots.client.io.client import SlotClient
 from rota.slots.client.io.from_settings import client_of
 from rota.slots.client.io.pending_file import PendingFile
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
-from rota.text import visible
 
 if TYPE_CHECKING:
     from rota.cli.slots.unclaimed import UnclaimedCounter

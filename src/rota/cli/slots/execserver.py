@@ -11,6 +11,7 @@ from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
 from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
+from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.io.health.state import DRAINING
 from rota.io.host import cpu_count
@@ -19,7 +20,6 @@ from rota.io.process.prctl import hide_from_same_user
 from rota.slots.server.config import ExecConfig, read_exec_config
 from rota.slots.server.io.main import missing_programs, run_exec_server
 from rota.slots.server.io.server import ExecServer
-from rota.textfiles import TextFileError, read_text
 
 FILE_NAME: Final = "exec.toml"
 

@@ -13,13 +13,13 @@ from rich.text import Text
 
 from rota.cli.options import Json, read_settings
 from rota.cli.slots.unclaimed import count_by_service
-from rota.durations import measured, span
+from rota.formats.durations import measured, span
+from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.monitor.io.unclaimed import Unclaimed
 from rota.slots.client.io.from_settings import options_of
 from rota.slots.client.io.status import ServerStatus, query_servers, services_of
 from rota.slots.messages import JobView, Overview
-from rota.text import visible
 
 INSTANCE_SHOWN = 12
 

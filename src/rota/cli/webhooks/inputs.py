@@ -9,10 +9,10 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 import typer
 
-from rota import textfiles
 from rota.app import App
 from rota.cli import options
 from rota.errors import SettingsError, WebhookError
+from rota.formats import textfiles
 from rota.io import terminal
 from rota.webhooks.arguments import DATA_BYTES_MAX
 from rota.webhooks.io.client import Webhooks

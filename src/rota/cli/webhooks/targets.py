@@ -8,8 +8,8 @@ import typer
 from rota.cli.options import Dsn, Json, Schema, duration_option
 from rota.cli.webhooks import deliveries, inputs, output
 from rota.cli.webhooks.inputs import After, Limit, SecretFile, TargetId, Yes, unquoted
-from rota.durations import duration
 from rota.errors import SettingsError
+from rota.formats.durations import duration
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.webhooks.io.client import Webhooks

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from rota.console.audit_details import PRIVATE_WORDS
-from rota.text import visible
+from rota.formats.text import visible
 
 OK: Final = "ok"
 """The outcome of an action that succeeded."""

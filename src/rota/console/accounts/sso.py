@@ -15,7 +15,7 @@ from rota.console.accounts.audit import storable
 from rota.console.accounts.credentials import checked_label, digest, lookup_name
 from rota.console.accounts.errors import AccountError
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host
+from rota.formats.hosts import is_loopback_host
 from rota.settings import Settings
 
 DISCOVERY_PATH: Final = "/.well-known/openid-configuration"

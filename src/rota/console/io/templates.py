@@ -13,10 +13,10 @@ from starlette.responses import Response
 
 from rota.console import formats, viewer_time
 from rota.console.problems import Problem
-from rota.durations import duration
+from rota.formats.durations import duration
+from rota.formats.text import visible
 from rota.queue.monitor.waits import describe_waits
 from rota.runners.monitor.containers import short_digest
-from rota.text import visible
 from rota.version import __version__
 
 MEDIA_TYPES: Final = {"css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"}

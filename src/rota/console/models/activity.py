@@ -8,8 +8,8 @@ from typing import Final
 from markupsafe import Markup
 
 from rota.console import charts
+from rota.formats.units import HOUR_S, MINUTE_S
 from rota.queue.monitor.series import Series, Span
-from rota.units import HOUR_S, MINUTE_S
 
 RECENT_MINUTES: Final = 15
 

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from rota.console.formats import path_with_query
 from rota.console.models.overview import KindCounts
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.queue.monitor.overview import Failure
 from rota.queue.monitor.webhook_health import TroubledTargets

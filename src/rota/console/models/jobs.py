@@ -7,6 +7,7 @@ from uuid import UUID
 
 from msgspec import Raw, Struct
 
+from rota.model.stored_options import LABELLED, with_fields
 from rota.queue.admin.actions import Action, Actor, Subject, is_built_in, is_periodic, outlasts_run_now, refusal
 from rota.queue.admin.details import BatchSummary, Relative, StoredJson, progress_of
 from rota.queue.history import StoredLogEntry, Try
@@ -14,7 +15,6 @@ from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.overview import ERROR_MAX, JobCount
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, due_at
-from rota.stored_options import LABELLED, with_fields
 
 
 class JobFields(Struct, frozen=True, kw_only=True):

@@ -7,7 +7,7 @@ from typing import Final
 
 from rota.console.formats import path_with_query
 from rota.console.job_graph import Node
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.admin.related import Related, RelatedGroup, RelatedJob
 from rota.queue.job import JobRow, State
 

@@ -7,11 +7,11 @@ from uuid import UUID
 from msgspec import Struct
 
 from rota.errors import EnqueueError
+from rota.model.stored_options import with_fields
 from rota.queue.job import State
 from rota.queue.monitor.passes import schedule_in_words
 from rota.queue.option_fields import SCHEDULE_FIELDS
 from rota.queue.schedules import LastRun, ScheduleRow, describe
-from rota.stored_options import with_fields
 
 
 @with_fields({name: of_type for name, of_type in SCHEDULE_FIELDS.items() if name != "metadata"}, required=True)

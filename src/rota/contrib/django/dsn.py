@@ -5,7 +5,7 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from rota.contrib.django import conf, passwords
-from rota.dsn import PASSWORD_FUNCTION, VARIABLES
+from rota.formats.dsn import PASSWORD_FUNCTION, VARIABLES
 from rota.settings.loading import django_settings_module
 
 _NOT_IN_QUERY: Final = ("host", "port", "user", "password", "dbname", "client_encoding")

@@ -7,8 +7,8 @@ from typing import Any, ClassVar
 from django.db import connections, models, transaction
 
 from rota.contrib.django import conf, dumps, fixtures
+from rota.model.stored_options import COLUMNS
 from rota.queue.payloads.codec import readable
-from rota.stored_options import COLUMNS
 
 
 class LenientJSONField(models.JSONField):

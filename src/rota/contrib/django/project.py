@@ -20,8 +20,8 @@ from rota.contrib.django.dsn import project_databases
 from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.importing import import_app
-from rota.lazy_types import lazy_type
 from rota.queue.role import WEBHOOK_ROLE, roles_of
+from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.settings.loading import django_settings_module
 from rota.worker.handler import AROUND, Handler

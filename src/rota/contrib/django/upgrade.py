@@ -17,10 +17,10 @@ from django.db import OperationalError
 from rota.contrib.django import conf, tables
 from rota.contrib.migrating import HAS_HELD_JOBS, BlockingSession, is_pooled
 from rota.errors import DatabaseError
+from rota.formats.text import visible
 from rota.io.loop_local import in_event_loop
 from rota.io.postgres import migrate
 from rota.io.postgres.upgrade import Options, Upgrade
-from rota.text import visible
 
 _IDLE: Final = 0
 """The status of a psycopg or psycopg2 connection on which no transaction has begun."""

@@ -27,7 +27,6 @@ from rota.demo.console.shop import VIDEO, make_app
 from rota.demo.console.traffic import RUNNER_TENANT, Traffic
 from rota.demo.runners.deployment import Deployment
 from rota.errors import MediaError
-from rota.ids import new_holder
 from rota.io import terminal
 from rota.io.cancellation import cancel_and_wait
 from rota.io.net.server import HttpServer, ListenAddress
@@ -35,6 +34,7 @@ from rota.io.net.tls import trusted
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree
+from rota.model.ids import new_holder
 from rota.objects.io.from_settings import folder_of, routes_of
 from rota.runners.agent.io.capabilities import system
 from rota.runners.agent.io.main import gateway_of

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.steps import Step, StepState
 
 

@@ -13,8 +13,8 @@ from rota.demo.media import WHOLE_TIMEOUT_S
 from rota.demo.pipeline.evidence import Call, tally
 from rota.demo.pipeline.video import PARTS, Video
 from rota.demo.probing import probe
-from rota.ids import JobId
 from rota.io import terminal
+from rota.model.ids import JobId
 from rota.queue.steps import Step, StepType
 from rota.runners.media.io.tools import Tools
 

@@ -26,10 +26,10 @@ from rota.demo.progress import ProgressLine
 from rota.demo.samples import make_samples
 from rota.demo.view import fraction_of, rota_command
 from rota.errors import MediaError
-from rota.ids import JobId
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree
+from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, JobFilter, State
 from rota.queue.steps import Step, StepState, StepType

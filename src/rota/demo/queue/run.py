@@ -24,14 +24,14 @@ from rota.demo.queue.handlers import KINDS, MediaJob, make_app, result_name
 from rota.demo.queue.page import DemoPage, JobLine, MediaCard, render
 from rota.demo.samples import make_samples
 from rota.demo.view import LiveView, PlainView, View, fraction_of, rota_command, worker_of
-from rota.durations import measured
 from rota.errors import MediaError
-from rota.ids import SHORT_ID, JobId
+from rota.formats.durations import measured
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree
 from rota.io.terminal import print_table, state
+from rota.model.ids import SHORT_ID, JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, JobFilter, JobRow, State
 from rota.runners.media.io.tools import Tools, find_tools

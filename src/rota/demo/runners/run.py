@@ -20,11 +20,11 @@ from rota.app import App
 from rota.demo.runners.deployment import TIMEOUT_S, Deployment, Processes, deploy, until
 from rota.demo.runners.handlers import KIND, Cut, make_app
 from rota.demo.samples import make_samples
-from rota.durations import measured
-from rota.ids import JobId
+from rota.formats.durations import measured
 from rota.interfaces.sessions import Target
 from rota.io.clock import lease_clock
 from rota.io.terminal import print_table, state
+from rota.model.ids import JobId
 from rota.objects.io.from_settings import folder_of
 from rota.objects.store import ObjectStore
 from rota.queue.job import JobRow, State

@@ -36,12 +36,12 @@ from rota.demo.slots.handlers import (
 )
 from rota.demo.slots.status import Fleet, count_grants, job_of
 from rota.demo.slots.view import LiveView, NoView, PlainView, View
-from rota.durations import measured
 from rota.errors import MediaError
-from rota.ids import JobId
+from rota.formats.durations import measured
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree
+from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, JobFilter, JobRow, State
 from rota.runners.media.io.tools import find_tools

@@ -12,7 +12,7 @@ from rich.text import Text
 
 from rota.demo.slots.handlers import PREVIEW
 from rota.demo.slots.status import Fleet, Grant
-from rota.durations import measured
+from rota.formats.durations import measured
 from rota.io.terminal import plain
 from rota.queue.job import ENDED, JobRow
 

@@ -16,7 +16,7 @@ from rota.demo.progress import ProgressLine
 from rota.demo.runners.deployment import POLL_S, TIMEOUT_S, Deployment, Processes, deploy
 from rota.demo.workspace import sandbox
 from rota.demo.workspace.handlers import KIND, make_app
-from rota.durations import measured
+from rota.formats.durations import measured
 from rota.interfaces.workspaces import Workspace
 from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock

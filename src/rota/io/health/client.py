@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host
+from rota.formats.hosts import is_loopback_host
 from rota.io.net.roots import missing_roots_hint
 
 BODY_BYTES_MAX: Final = 300

@@ -8,10 +8,10 @@ from typing import Final
 import msgspec
 
 from rota.errors import RotaError
+from rota.formats.text import visible
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.redaction import redacted
-from rota.text import visible
 
 LASTING_S: Final = 30.0
 """How long after its first failure a task must fail again to be reported. Retention's rounds are further apart."""

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import structlog
 
+from rota.formats.text import visible
 from rota.io.at_fork import after_fork_in_child
 from rota.io.logs.records import (
     RECORD_ATTRIBUTES,
@@ -31,7 +32,6 @@ from rota.io.logs.records import (
     traceback_text,
 )
 from rota.io.logs.redaction import redacted
-from rota.text import visible
 
 _LIBRARY_FOLDERS: Final = tuple(
     os.path.join(folder, "")

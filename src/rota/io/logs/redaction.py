@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rota.redaction import CHARS_MAX, redact, redact_whole
+from rota.formats.redaction import CHARS_MAX, redact, redact_whole
 
 __all__ = ["CHARS_MAX", "redact", "redact_whole", "redacted"]
 

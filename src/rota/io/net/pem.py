@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator
 
 from rota.errors import SettingsError
-from rota.textfiles import TextFileError, decode, read_bytes
+from rota.formats.textfiles import TextFileError, decode, read_bytes
 
 
 @contextlib.contextmanager

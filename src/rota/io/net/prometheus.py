@@ -16,7 +16,7 @@ from starlette.routing import Route
 from rota.errors import SettingsError
 from rota.io.health.state import LIVE_PATH, READY_PATH, Health
 from rota.io.net.server import HttpServer, ListenAddress, has_bearer_token, is_loopback
-from rota.metrics import Family, Histogram
+from rota.model.metrics import Family, Histogram
 
 SHUTDOWN_TIMEOUT_S: Final = 2
 """How long a scrape in progress may delay the server's shutdown."""

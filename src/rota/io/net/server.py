@@ -23,10 +23,10 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from rota.errors import SettingsError
+from rota.formats.textfiles import TextFileError
 from rota.io import private_api, timeouts
 from rota.io.net.pem import pem_file
 from rota.io.process import open_files
-from rota.textfiles import TextFileError
 
 BACKLOG: Final = 2048
 HEAD_S_MAX: Final = 10.0

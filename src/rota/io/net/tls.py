@@ -11,7 +11,7 @@ import ssl
 from urllib.request import getproxies, proxy_bypass
 
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host, proxy_url
+from rota.formats.hosts import is_loopback_host, proxy_url
 from rota.io.net.pem import ca_file
 
 _SOCKS = re.compile(r"socks\w*://", re.IGNORECASE)

@@ -30,7 +30,7 @@ async def tunnel(proxy: str, host: str, port: int, *, tls: ssl.SSLContext) -> As
     """Provides a socket that leads to a host until the block ends. The caller must close it.
 
     Args:
-        proxy: The result of `rota.hosts.proxy_url`.
+        proxy: The result of `rota.formats.hosts.proxy_url`.
         host: The host, which the proxy resolves.
         port: Its port.
         tls: Verifies an HTTPS proxy.

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
-from rota.durations import Duration, to_seconds
+from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.database import Connection
 
 Run = Callable[[Callable[[], Awaitable[Any]]], Any]

@@ -23,8 +23,8 @@ from typing import Any, Final, Literal
 
 import asyncpg
 
-from rota import dsn as dsns
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
+from rota.formats import dsn as dsns
 from rota.io.net.roots import missing_roots_hint
 from rota.io.postgres import fragments, served, shortage, startup
 from rota.io.postgres.dual_errors import also_as

@@ -4,7 +4,7 @@ import importlib.resources
 import re
 from typing import Final
 
-from rota.stored_options import COLUMNS
+from rota.model.stored_options import COLUMNS
 
 _FILES: Final = ("fragments.sql", "claim_fragments.sql")
 _SOURCE: Final = "".join(importlib.resources.files(__package__).joinpath(name).read_text("utf-8") for name in _FILES)

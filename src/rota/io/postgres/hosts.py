@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import asyncpg
 
-from rota import dsn
-from rota.dsn import Host
+from rota.formats import dsn
+from rota.formats.dsn import Host
 from rota.io import private_api, timeouts
 from rota.io.postgres.parameters import password_for, tls_context
 from rota.io.postgres.password_function import fresh_password

@@ -11,12 +11,13 @@ import ssl
 from collections.abc import Mapping
 from typing import Any, Final
 
-from rota import dsn, settings
-from rota.dsn import DsnError, Host
+from rota import settings
 from rota.errors import SettingsError
+from rota.formats import dsn
+from rota.formats.dsn import DsnError, Host
+from rota.formats.textfiles import TextFileError, read_text
 from rota.io.logs.log import get_logger
 from rota.io.net.pem import ca_file, pem_file
-from rota.textfiles import TextFileError, read_text
 
 log = get_logger(__name__)
 

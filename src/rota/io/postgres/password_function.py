@@ -12,11 +12,11 @@ import traceback
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from rota.dsn import PASSWORD_FUNCTION, Host
 from rota.errors import DatabaseAway, SettingsError
-from rota.introspection import signature_of
+from rota.formats.dsn import PASSWORD_FUNCTION, Host
 from rota.io import timeouts
 from rota.io.importing import add_working_folder, import_module
+from rota.reflection.introspection import signature_of
 
 TIMEOUT_S: Final = 8.0
 """Less than the timeout for connecting, so that the error names the function."""

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from random import SystemRandom
 from typing import Any, Final, Protocol
 
-from rota.durations import duration, measured
 from rota.errors import DatabaseError
+from rota.formats.durations import duration, measured
 from rota.io.backoff import Backoff
 from rota.io.postgres.migration_sql import LOCK, REPLACED_FUNCTIONS, Index, Migration, begin, record
 

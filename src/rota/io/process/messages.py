@@ -1,4 +1,4 @@
-"""The messages between a subreaper and the process that uses it (an exec server or a runner), in `rota.framing` format.
+"""The messages between a subreaper and its exec server or runner, in `rota.formats.framing` format.
 
 A subreaper runs one command at a time, so the messages need no ids.
 
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from msgspec import Struct
 
-from rota.framing import FrameDecoder, encode_frame
+from rota.formats.framing import FrameDecoder, encode_frame
 
 FRAME_BYTES_MAX: Final = 1024 * 1024
 """The limits on a command's arguments and environment are well below this."""

@@ -9,8 +9,8 @@ from datetime import timedelta
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from rota.durations import Duration, to_seconds, to_whole_seconds
 from rota.errors import ObjectError
+from rota.formats.durations import Duration, to_seconds, to_whole_seconds
 from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal
 from rota.objects.io.cleanup import sweep

@@ -19,11 +19,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from rota.errors import ObjectError, SettingsError
+from rota.formats.redaction import redact
 from rota.io import private_api, timeouts
 from rota.io.install_hint import install_command
 from rota.io.logs.log import get_logger
 from rota.objects.credentials import Credentials, needs_refresh, parse_credentials
-from rota.redaction import redact
 from rota.settings import path_of
 from rota.settings.loading import aws_variables
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.waits import Waiting, WaitType
 

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Final
 from uuid import UUID
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
 from rota.queue.monitor.search import SearchFilter
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.job import JobRow, State
 from rota.queue.metadata import metadata_json
 

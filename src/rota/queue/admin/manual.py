@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import msgspec
 
-from rota import exact_json
 from rota.errors import EnqueueError, PayloadError, SettingsError
+from rota.formats import exact_json
 from rota.queue.admin.actions import BUILT_IN_PREFIX, is_built_in, is_periodic
 from rota.queue.job import JobRow
 from rota.queue.limits import FLEET_LIMIT_MAX, Limits, Override

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import State
 from rota.queue.monitor.waits import Waiting
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 
 
 def awaited_first(ids: Sequence[JobId], edges: Iterable[tuple[JobId, JobId]]) -> list[JobId]:

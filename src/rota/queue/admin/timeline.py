@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
 from rota.queue.job import ENDED, State
 from rota.queue.steps import POSTPONED, StepState, StepType

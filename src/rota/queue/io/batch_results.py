@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.batch_results import BatchReader, BatchResult, DecodeResult, FollowedBatch, batch_result, pages_of
 from rota.queue.job import State
 

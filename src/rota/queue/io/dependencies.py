@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.statements import Statements
+from rota.model.ids import Holder, JobId
 from rota.queue.io.rows import STATES, many_jobs
 from rota.queue.steps import Dependency, Join, Spawn, StepWrite
 

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
-from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection
 from rota.io.postgres.statements import Statements
+from rota.model.ids import BatchId, JobId
 from rota.queue.io.rows import many_jobs
 from rota.queue.job import Enqueued, NewJob
 

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 from msgspec import structs
 
-from rota.ids import BatchId, Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import BatchId, Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.capacity_report import decode_facts
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store

@@ -12,9 +12,9 @@ import asyncpg
 import msgspec
 
 from rota.errors import JobNotFound, SignalRefused
-from rota.ids import Holder, JobId
 from rota.io.postgres.statements import Statements
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.io.dependencies import read_dependencies, read_joins, turn_columns, write_joins, write_spawns
 from rota.queue.steps import (
     LOST_WRITE,

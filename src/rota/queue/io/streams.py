@@ -5,8 +5,8 @@ from datetime import datetime
 
 import msgspec
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.statements import Statements
+from rota.model.ids import Holder, JobId
 from rota.queue import streams
 from rota.queue.streams import Append, Appended, StoredItem, StreamPage, StreamTail
 

@@ -12,7 +12,7 @@ from typing import Any
 from msgspec import structs
 
 from rota.errors import BatchNotFound
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue

@@ -2,7 +2,7 @@
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 
 
 class CompensationRequest(Struct, frozen=True):

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from math import inf
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import Admitted, JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.fleet import MemoryFleet

@@ -10,7 +10,7 @@ from itertools import compress
 
 from msgspec import structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ENDED, JobRow, NewJob, State
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.steps import NEVER, Dependency

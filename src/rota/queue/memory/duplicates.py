@@ -7,14 +7,14 @@ import json
 from datetime import datetime
 from typing import Any, Final
 
-from rota.ids import JobId
+from rota.model.ids import JobId
+from rota.model.stored_options import OPTIONS
 from rota.queue.job import Dedupe, JobRow, NewJob, OnDuplicate, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.new_job import values_of
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
-from rota.stored_options import OPTIONS
 
 REPLACING: Final = (OnDuplicate.REPLACE, OnDuplicate.DEBOUNCE)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.failures import CHAIN_MAX, PAYLOAD_BYTES_MAX, Failure, JobFailure, fingerprint
 from rota.queue.job import JobRow, NewJob
 from rota.queue.memory.enqueue import MemoryEnqueue

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.conditions import Conditions
 from rota.queue.declared_kinds import DeclaredKind

@@ -6,8 +6,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from rota.errors import JobNotFound, StepError
-from rota.ids import Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.capacity_report import UNCLAIMED_MAX
 from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.job import ENDED, Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, Scope, State

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import State
 from rota.queue.memory.rows import MemoryRows, after

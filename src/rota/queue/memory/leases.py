@@ -10,8 +10,8 @@ from itertools import chain
 from math import inf
 from typing import Final
 
-from rota.ids import Holder, JobId
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
 from rota.queue.failures import LEASE_EXPIRED

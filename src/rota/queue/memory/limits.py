@@ -11,7 +11,7 @@ from math import floor, inf
 
 from msgspec import structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimRequest, JobRow
 from rota.queue.limits import SLICES, Rate
 

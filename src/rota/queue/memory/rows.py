@@ -11,8 +11,8 @@ from operator import attrgetter
 from random import Random
 from typing import Any, Final
 
-from rota.ids import Holder, JobId, uuid_v7s
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId, uuid_v7s
+from rota.model.lease import Lease
 from rota.queue.crashes import CrashRecord
 from rota.queue.job import ENDED, NEXT_STATES, JobRow, OnDuplicate, Scope, State
 from rota.queue.memory.compensation import CompensationRequest

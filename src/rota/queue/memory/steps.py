@@ -7,8 +7,8 @@ from datetime import datetime
 from msgspec import structs
 
 from rota.errors import EnqueueError, JobNotFound, SignalRefused
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 from rota.queue.memory.dependencies import MemoryDependencies

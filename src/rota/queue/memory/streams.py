@@ -6,7 +6,7 @@ from datetime import datetime
 
 from msgspec import structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue import streams
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.streams import Append, Appended, StoredItem, StreamPage, StreamTail, repeats

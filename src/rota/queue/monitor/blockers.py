@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.job import JobRow
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
 from rota.queue.monitor.older_workers import advice, needed_worker

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from rota.durations import duration
-from rota.ids import JobId
+from rota.formats.durations import duration
+from rota.model.ids import JobId
 from rota.queue.conditions import describe_limit
 from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time

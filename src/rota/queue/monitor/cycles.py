@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.monitor.keys import limit_command
 
 SHOWN_MAX: Final = 5

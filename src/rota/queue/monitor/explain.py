@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from rota.durations import duration, span
+from rota.formats.durations import duration, span
 from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import (

@@ -9,8 +9,8 @@ from datetime import datetime
 from typing import Final
 from uuid import UUID
 
-from rota.ids import JobId
 from rota.interfaces.commands import KindShare, QueuedCall, QueuePosition
+from rota.model.ids import JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.limits import Override

@@ -10,7 +10,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.capacity_report import FEWER_CONNECTIONS
 from rota.queue.monitor.health import Check, Level
 from rota.queue.overrides import LimitOverride

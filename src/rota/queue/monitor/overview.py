@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from rota.errors import SettingsError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import Scope, State
 from rota.queue.monitor.substates import Substate
 

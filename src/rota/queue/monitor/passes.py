@@ -5,9 +5,9 @@ from typing import Final
 
 from cronsim import CronSim, CronSimError
 
+from rota.formats.units import DAY_S, HOUR_S, MINUTE_S
 from rota.queue.periodic import Every, PassRow, parse
 from rota.queue.steps import NEVER
-from rota.units import DAY_S, HOUR_S, MINUTE_S
 
 _UNITS: Final = ((DAY_S, "day"), (HOUR_S, "hour"), (MINUTE_S, "minute"))
 _ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)

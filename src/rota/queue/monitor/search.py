@@ -10,7 +10,7 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import PayloadError, SettingsError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.substates import Substate
 from rota.queue.payloads.codec import check_text

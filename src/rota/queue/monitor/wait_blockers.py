@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker, future_time, quoted
 from rota.queue.monitor.cycles import Cycle, describe_cycle

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from rota.durations import duration
-from rota.ids import JobId
+from rota.formats.durations import duration
+from rota.formats.units import DAY_S
+from rota.model.ids import JobId
 from rota.queue.monitor.cycles import Cycle, describe_cycle
 from rota.queue.monitor.health import Check, Level
 from rota.queue.monitor.waits import similar_name
-from rota.units import DAY_S
 
 ABOUT: Final = "waiting"
 OLD_S: Final = 7 * DAY_S

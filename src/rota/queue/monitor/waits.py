@@ -7,7 +7,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Final
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
 from rota.queue.steps import NEVER, StepType
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
-from rota.metrics import ExecStats, Histogram
+from rota.model.metrics import ExecStats, Histogram
 
 WAIT_S: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
 """Histogram buckets for a due job's wait: from the 2 ms of a notification to an hour in an overloaded queue."""

@@ -16,8 +16,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from rota.introspection import signature_of
 from rota.queue.payloads import annotations
+from rota.reflection.introspection import signature_of
 
 Takes = Literal["all", "pydantic", "none"]
 

@@ -20,11 +20,11 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import PayloadError
-from rota.introspection import signature_of
 from rota.queue.payloads import numbers
 from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.annotations import alternatives, members
 from rota.queue.payloads.scalars import from_json, to_builtin
+from rota.reflection.introspection import signature_of
 
 PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
 """The most bytes of JSON in one payload or result. Larger data belongs in an object store, with its key in the job."""

@@ -11,11 +11,11 @@ from pathlib import PurePath
 from typing import Any, Final
 from uuid import UUID
 
-from rota.introspection import program_stacklevel
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import fields_of, short_path
 from rota.queue.payloads.differences import ATOMS
 from rota.queue.payloads.scalars import to_builtin
+from rota.reflection.introspection import program_stacklevel
 
 PATHS_MAX: Final = 64
 """The most paths that are remembered for a kind, because keys may be data. Further paths share one warning."""

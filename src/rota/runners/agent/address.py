@@ -12,7 +12,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host
+from rota.formats.hosts import is_loopback_host
 
 REDIAL_FIRST_S: Final = 1.0
 REDIAL_CAP_S: Final = 30.0

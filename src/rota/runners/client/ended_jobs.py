@@ -3,8 +3,8 @@
 A gateway answers 410 `session_lost` however a job has ended, even if its runner found the input invalid.
 """
 
-from rota import failure_classes
 from rota.errors import OpFailed, SessionError, SessionLost
+from rota.model import failure_classes
 from rota.runners.client.responses import JobView
 
 

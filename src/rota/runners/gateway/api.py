@@ -14,7 +14,7 @@ from uuid import UUID
 import msgspec
 from msgspec import Meta, Struct
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.runners import pairing, records
 from rota.runners.codes import FailureClass
 from rota.runners.gateway.usage import Rates, usage_of

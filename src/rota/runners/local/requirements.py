@@ -1,10 +1,10 @@
 """Checks a job's requirements against this machine. No other machine can take the job, so it fails at once."""
 
+from rota.formats.units import MIB
 from rota.runners.handshake import is_older
 from rota.runners.messages import Assign
 from rota.runners.ops import OPS
 from rota.settings import Settings
-from rota.units import MIB
 
 
 def unmet_requirement(assign: Assign, settings: Settings, digest: str | None, fonts: str) -> str | None:

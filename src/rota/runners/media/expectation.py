@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from rota.durations import Duration, convert_fields
+from rota.formats.durations import Duration, convert_fields
 from rota.runners.media.film import Stream, played_streams, seconds, shown_size, span_s
 
 TOLERANCE_S: Final = 0.5

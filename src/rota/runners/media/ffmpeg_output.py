@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer, lines_of
 from rota.runners.media.refused_format import with_refusals_explained
-from rota.text import HeadTailBuffer, lines_of
 
 TAIL_BYTES: Final = 64 * 1024
 TAIL_CHARACTERS: Final = 16_000

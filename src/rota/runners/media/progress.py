@@ -8,8 +8,8 @@ bytes read therefore count as progress too. A program that only waits produces n
 from collections.abc import Sequence
 from typing import Final
 
+from rota.model.stall import StallDetector
 from rota.runners.media.ffmpeg_output import ProgressReader, expected_s
-from rota.stall import StallDetector
 
 QUIET_S: Final = 1.5
 """Resource usage is reported after this long without news from ffmpeg, which reports once a second."""

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
+from rota.formats.text import lines_of
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.text import lines_of
 
 INTERNAL_ERROR: Final = "internal_error"
 STDERR_BYTES: Final = 4096

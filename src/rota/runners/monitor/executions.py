@@ -6,7 +6,7 @@ from datetime import datetime
 from decimal import Decimal
 from uuid import UUID
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation

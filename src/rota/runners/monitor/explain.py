@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 from uuid import UUID
 
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker, paused
 from rota.queue.monitor.explain import Explanation, explain, headline

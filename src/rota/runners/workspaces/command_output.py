@@ -3,8 +3,8 @@
 import re
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer
 from rota.runners.output_tail import TailWriter
-from rota.text import HeadTailBuffer
 
 HEAD_BYTES: Final = 128 * 1024
 TAIL_BYTES: Final = 192 * 1024

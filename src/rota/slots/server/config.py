@@ -12,6 +12,8 @@ from typing import Any, Final, Literal, TypeVar
 
 from rota import settings
 from rota.errors import SettingsError
+from rota.formats.textfiles import TextFileError, parse_toml
+from rota.formats.units import parse_boolean, parse_size
 from rota.slots.server.files import Files, file_names
 from rota.slots.server.service import DEFAULT_WAITGROUP, Limits, Service, Waitgroup
 from rota.slots.server.template import (
@@ -25,8 +27,6 @@ from rota.slots.server.template import (
     argument_type,
     parse_word,
 )
-from rota.textfiles import TextFileError, parse_toml
-from rota.units import parse_boolean, parse_size
 
 T = TypeVar("T")
 

@@ -2,10 +2,10 @@
 
 from typing import Final, TypeVar
 
+from rota.formats.text import HeadTailBuffer, lines_of
 from rota.slots.digest import DIGEST_OF_NOTHING, Digest
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
 from rota.slots.stderr import ERROR_WORDS
-from rota.text import HeadTailBuffer, lines_of
 
 STDERR_BYTES_MAX: Final = 32 * 1024
 """How much of stderr is kept by default: a quarter from its start, and the rest from its end."""

@@ -16,8 +16,8 @@ from typing import Any, Final
 from msgspec import structs
 
 from rota.errors import EnqueueError, PayloadError, StepError
-from rota.ids import JobId
 from rota.io.logs.log import get_logger
+from rota.model.ids import JobId
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.steps import (
     CANCELLED,

@@ -15,11 +15,11 @@ from typing import Any, Final, TypeVar
 from asyncpg.exceptions import LockNotAvailableError
 
 from rota.errors import RotaError
-from rota.ids import JobId
 from rota.io.backoff import Backoff
 from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_data_error, is_outage
+from rota.model.ids import JobId
 from rota.queue.steps import (
     Discard,
     Failed,

@@ -7,8 +7,8 @@ from typing import Any, NoReturn
 from uuid import UUID
 
 from rota.errors import RotaError
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, Finish
 from rota.worker.handler import Handler
 from rota.worker.io.execution.context import Context

@@ -5,8 +5,8 @@ from contextlib import contextmanager
 from typing import Any, Protocol, TypedDict, Unpack
 from zoneinfo import ZoneInfo
 
-from rota.durations import Duration
 from rota.errors import EnqueueError
+from rota.formats.durations import Duration
 from rota.queue.client.io.backend import Backend
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Enqueued, NewJob

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self
 import msgspec
 
 from rota.errors import EnqueueError, PayloadError, SettingsError
-from rota.introspection import as_quoted
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.kind import Kind
+from rota.reflection.introspection import as_quoted
 from rota.worker.handler import PAYLOAD_TYPE, Handler
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of

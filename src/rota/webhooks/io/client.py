@@ -8,8 +8,8 @@ from functools import wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 from uuid import UUID, uuid4
 
-from rota.durations import Duration, to_seconds
 from rota.errors import WebhookError, WebhookNotFound
+from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io import adapters

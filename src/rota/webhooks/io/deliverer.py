@@ -19,11 +19,11 @@ import asyncpg
 from msgspec import structs
 
 from rota.errors import DatabaseAway, DatabaseError
-from rota.ids import Holder
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.statements import Statements
-from rota.lease import Lease
+from rota.model.ids import Holder
+from rota.model.lease import Lease
 from rota.queue.io.rows import claimed_jobs
 from rota.queue.job import ClaimedJob
 from rota.queue.kind import Kind

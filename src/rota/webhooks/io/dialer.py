@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from itertools import zip_longest
 from typing import Final
 
-from rota.hosts import proxy_url
+from rota.formats.hosts import proxy_url
 from rota.io import timeouts
 from rota.io.net.tunnel import ProxyError, ProxyForbids, connect_to_proxy, open_tunnel, proxy_headers
 from rota.webhooks.addresses import AddressRule, Origin, is_literal

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from dataclasses import fields
 from typing import TYPE_CHECKING, Final
 
-from rota.ids import Holder
 from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
+from rota.model.ids import Holder
 from rota.queue.job import ClaimedJob
 from rota.queue.role import WEBHOOK_ROLE, delivers_webhooks, roles_of
 from rota.settings import WEBHOOK_KIND, Settings, limit_of

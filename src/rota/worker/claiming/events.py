@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.kind import Kind
 from rota.queue.pause import Paused

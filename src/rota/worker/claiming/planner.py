@@ -16,7 +16,7 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming import events, overtaking

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct, structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Release
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import Slots, at_least

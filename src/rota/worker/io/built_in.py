@@ -7,9 +7,9 @@ a program that sends no webhooks pays only for one probe of an empty index in ea
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
-from rota.ids import Holder
 from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
+from rota.model.ids import Holder
 from rota.queue.job import ClaimedJob
 from rota.worker.handler import Handler
 

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Iterable
 from typing import Final
 
-from rota.ids import Holder
 from rota.io.backoff import Backoff
+from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.kind import Kind, on_failure_kinds
 

@@ -10,10 +10,10 @@ from contextvars import Context as Variables
 from dataclasses import dataclass
 from typing import Any
 
-from rota.ids import JobId
 from rota.io import sentry
 from rota.io.logs.records import event_record
 from rota.io.logs.redaction import redacted
+from rota.model.ids import JobId
 from rota.queue.failures import Failure, message_pattern
 from rota.queue.job import ClaimedJob
 from rota.queue.outcomes import HandlerOutcome

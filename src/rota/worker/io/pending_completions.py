@@ -10,9 +10,9 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from rota.ids import JobId
 from rota.io.logs.log import get_logger
-from rota.lease import Lease, Loss
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
 from rota.queue.history import TryEnd
 from rota.queue.job import ClaimedJob, Finish, Release, State

@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from random import Random
 from typing import Final
 
-from rota.ids import JobId
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.health.database import DatabaseHealth
 from rota.io.logs.log import get_logger
+from rota.model.ids import JobId
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.crashes import is_strict
 from rota.queue.failures import Failure

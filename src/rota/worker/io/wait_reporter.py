@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final
 from uuid import UUID
 
-from rota.ids import JobId
 from rota.io import waiting
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.handler_waits import LASTING_S, HandlerWait, RunWaits
 
 REPEAT_S: Final = 15.0

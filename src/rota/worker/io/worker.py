@@ -6,7 +6,7 @@ executor runs the claimed jobs (`execution.executor`), and their completions go 
 (`leases.heartbeat`).
 
 This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.transitions` what happens to
-a job after its run, and `rota.lease` when a lease ends. See docs/ARCHITECTURE.md.
+a job after its run, and `rota.model.lease` when a lease ends. See docs/ARCHITECTURE.md.
 """
 
 import asyncio
@@ -24,7 +24,6 @@ from typing import Final
 from uuid import UUID
 
 from rota.errors import DatabaseAway, RotaError, SettingsError
-from rota.ids import Holder, JobId, new_holder
 from rota.interfaces.commands import Call, Commands, ExecCapacity
 from rota.interfaces.sessions import Sessions
 from rota.io import sentry, tracing
@@ -41,7 +40,8 @@ from rota.io.postgres.database import Database, Target
 from rota.io.postgres.listener import Listener
 from rota.io.process import buffered_files, exit_hooks, flush, gc_tuning
 from rota.io.process.system_check import log_missing_features
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId, new_holder
+from rota.model.lease import Lease, Renewal
 from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declared_kinds import DeclaredKind

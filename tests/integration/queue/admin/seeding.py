@@ -1,6 +1,6 @@
 """Puts jobs into any state, through the statements that a worker uses."""
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest, Finish, Outcome
 
 HOLDER = Holder("web-1:7:aa")

@@ -5,7 +5,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from rota.errors import SettingsError
 from rota.io.net.prometheus import MetricsServer, render
-from rota.metrics import Family, Histogram, Metric, collect
+from rota.model.metrics import Family, Histogram, Metric, collect
 
 AWKWARD_LABEL = 'a "kind"\\ with\nall, {that}=hurts \\n ü'
 

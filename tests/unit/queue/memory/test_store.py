@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
 from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule

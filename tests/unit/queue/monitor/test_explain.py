@@ -7,8 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import JobId
 from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
+from rota.model.ids import JobId
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker

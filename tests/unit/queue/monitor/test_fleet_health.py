@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from rota.ids import Holder
+from rota.model.ids import Holder
 from rota.queue.monitor.fleet_health import FleetHealth, examine_fleet
 from rota.queue.monitor.health import Check, Level
 from rota.queue.pause import Pause, PauseScope

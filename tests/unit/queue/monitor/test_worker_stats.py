@@ -2,7 +2,7 @@
 
 import msgspec
 
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.queue.monitor import worker_stats
 from rota.queue.monitor.worker_stats import WorkerStats, add_up
 

@@ -9,7 +9,7 @@ from uuid import UUID
 import msgspec
 import pytest
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.runners import records
 from rota.runners.gateway import api, responses, routing
 from rota.runners.gateway.core.state import GatewayStats

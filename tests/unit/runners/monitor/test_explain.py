@@ -8,7 +8,7 @@ from uuid import UUID
 import msgspec
 import pytest
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.facts import PauseFacts
 from rota.queue.monitor.health import Level

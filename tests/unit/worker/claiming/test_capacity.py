@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, ClaimRequest, Release
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate

@@ -5,7 +5,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate

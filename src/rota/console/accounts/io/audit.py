@@ -8,8 +8,8 @@ from rota.console.access import User
 from rota.console.accounts.audit import AuditPage, Entry, clean_details, storable
 from rota.console.accounts.io.statements import statements
 from rota.console.accounts.records import Identity
+from rota.formats.units import DAY_S
 from rota.io.postgres.database import Database
-from rota.units import DAY_S
 
 ID_MAX: Final = 2**63 - 1
 PRUNE_BATCH: Final = 100

@@ -15,7 +15,7 @@ from rota.console.accounts.io.statements import statements
 from rota.console.accounts.io.store import Accounts
 from rota.console.accounts.records import Account
 from rota.console.accounts.sso import ProviderUser
-from rota.durations import duration
+from rota.formats.durations import duration
 from rota.io.postgres.database import Database
 from rota.settings import Settings
 

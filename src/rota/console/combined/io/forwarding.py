@@ -22,7 +22,7 @@ from rota.console.openapi import Signature
 from rota.console.parameters import from_text
 from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
-from rota.ids import JobId
+from rota.model.ids import JobId
 
 _OF_A_JOB = "/jobs/{id}"
 

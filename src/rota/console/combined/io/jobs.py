@@ -12,7 +12,7 @@ from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, inspector_of, job_
 from rota.console.models.jobs import JobList
 from rota.console.problems import Problem, invalid
 from rota.console.views import Page, Redirect
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.monitor.overview import JobCount
 
 section = Section("All databases", combined=True)

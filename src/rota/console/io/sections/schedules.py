@@ -16,6 +16,7 @@ from rota.console.parameters import ExactName, Name, Params, Seconds, Verbatim
 from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
+from rota.model.stored_options import with_fields
 from rota.queue.io.store import Store
 from rota.queue.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.schedules import (
@@ -28,7 +29,6 @@ from rota.queue.schedules import (
     define,
 )
 from rota.queue.validation import PRIORITY_MAX
-from rota.stored_options import with_fields
 
 PAGE_SIZE: Final = 50
 LIST_PATH: Final = "/periodic/schedules"

@@ -8,7 +8,7 @@ from rota.console.io.section import Section
 from rota.console.models.slots import CallingJob, ExecServerInfo, SlotGroup, SlotStatus, exec_calls, job_id_of
 from rota.console.parameters import Params
 from rota.console.views import LIVE_S, Page
-from rota.durations import span
+from rota.formats.durations import span
 from rota.queue.io.statements import queue_statements
 from rota.queue.monitor.io.unclaimed import Unclaimed, read_unclaimed
 from rota.slots.client.io.from_settings import options_of

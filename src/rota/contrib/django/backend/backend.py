@@ -24,11 +24,11 @@ from rota.contrib.django.backend.interface import (
 from rota.contrib.django.backend.kinds import DEFAULT, Arguments, Route
 from rota.contrib.django.backend.registry import REGISTRY
 from rota.errors import EnqueueError, SettingsError
-from rota.ids import JobId
-from rota.introspection import signature_of
 from rota.io import waiting
+from rota.model.ids import JobId
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
+from rota.reflection.introspection import signature_of
 from rota.worker.job_options import check_names
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))

@@ -16,7 +16,7 @@ from rota.contrib.django import conf
 from rota.contrib.django.backend import interface
 from rota.contrib.django.backend.interface import TaskError, TaskResult, TaskResultStatus
 from rota.contrib.django.backend.kinds import Arguments, Route
-from rota.ids import JobId, time_of
+from rota.model.ids import JobId, time_of
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.history import UNCOUNTED, Try, TryEnd
 from rota.queue.io.rows import job_from_row

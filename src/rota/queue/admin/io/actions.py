@@ -11,8 +11,8 @@ from datetime import datetime
 from typing import Any, Final
 
 from rota.errors import DatabaseAway, StepError
-from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection, Database
+from rota.model.ids import BatchId, JobId
 from rota.queue.admin.actions import (
     Action,
     ActionOutcome,

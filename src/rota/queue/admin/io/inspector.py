@@ -8,8 +8,8 @@ from typing import Final, Literal
 
 from msgspec import structs
 
-from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Database
+from rota.model.ids import BatchId, JobId
 from rota.queue.admin.details import (
     BATCH_JOBS_MAX,
     STORED_BYTES_MAX,

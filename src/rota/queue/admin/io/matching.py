@@ -4,8 +4,8 @@ from collections.abc import AsyncIterator, Set
 from dataclasses import dataclass, replace
 from typing import Final
 
-from rota.ids import JobId
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.io.actions import ActionTransaction, JobActions
 from rota.queue.admin.io.retries import read_awaited

@@ -6,8 +6,8 @@ A job is retried with or after the selected jobs that it waits for, and counts a
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from rota.ids import JobId
 from rota.io.postgres.database import Connection, Database
+from rota.model.ids import JobId
 from rota.queue.admin.io.statements import admin_sql, admin_statements
 from rota.queue.admin.retry_order import awaited_first
 from rota.queue.io.statements import queue_sql

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.related import Related, RelatedGroup, RelatedJob

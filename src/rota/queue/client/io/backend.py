@@ -10,12 +10,12 @@ from datetime import datetime
 from typing import Any, Final, Protocol, TypeVar
 
 from rota.errors import EnqueueError, RotaError
-from rota.ids import BatchId, JobId
 from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal, in_event_loop
 from rota.io.postgres.bursts import Bursts, may_run_directly
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import BatchId, JobId
 from rota.queue.batch_results import BatchReader
 from rota.queue.client.io import adapters, batches, bulk, steps
 from rota.queue.client.io.results import Decode, Results, as_json

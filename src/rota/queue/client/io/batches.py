@@ -6,7 +6,7 @@ from uuid import uuid4
 
 from msgspec import structs
 
-from rota.ids import BatchId, JobId
+from rota.model.ids import BatchId, JobId
 from rota.queue.client.io import adapters, bulk
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.io.rows import many_jobs, one_batch

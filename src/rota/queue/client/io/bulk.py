@@ -21,7 +21,8 @@ from typing import Any, Final
 from asyncpg.pgproto.pgproto import UUID
 from msgspec import Struct, structs
 
-from rota.ids import JobId
+from rota.model.ids import JobId
+from rota.model.stored_options import CHECKS, COLUMNS
 from rota.queue.client.io.adapters import fetch_on, is_asyncpg, translate_error, uses_utf8
 from rota.queue.client.io.transactions import atomic
 from rota.queue.client.placeholders import numbered
@@ -29,7 +30,6 @@ from rota.queue.conditions import Conditions
 from rota.queue.io.rows import many_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, NewJob
-from rota.stored_options import CHECKS, COLUMNS
 
 COPY_JOBS_MIN: Final = 50
 """From this many jobs on, COPY is faster despite its three extra round trips (measured on one machine)."""
@@ -159,7 +159,7 @@ async def _stream(jobs: Sequence[NewJob], ids: Iterable[bytes], columns: Mapping
 
 
 def _new_ids(count: int, *, unix_us: int) -> Iterator[bytes]:
-    """Like `rota.ids.uuid_v7s`, but yields bytes and takes a fifth of the time."""
+    """Like `rota.model.ids.uuid_v7s`, but yields bytes and takes a fifth of the time."""
     tail = (0x8000_0000_0000_0000 | int.from_bytes(os.urandom(8), "big") >> 2).to_bytes(8, "big")
     suffixes = [(0x7000 | us * 4096 // 1000).to_bytes(2, "big") + tail for us in range(1000)]
     return ((us // 1000).to_bytes(6, "big") + suffixes[us % 1000] for us in range(unix_us, unix_us + count))

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import DatabaseAway, JobCancelled, JobFailed, JobNotFound, ResultTimeout
-from rota.ids import JobId
 from rota.io import timeouts, waiting
+from rota.model.ids import JobId
 from rota.queue.job import ENDED, Answer, State
 
 PAUSE_MIN_S: Final = 0.02

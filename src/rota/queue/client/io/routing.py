@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from typing import Any, Final, TypeVar
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
-from rota.ids import BatchId, JobId
 from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
+from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode

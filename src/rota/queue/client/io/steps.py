@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from rota.errors import EnqueueError
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.steps import LEASE_LOST, record_parameters, recorded_step, signal_from_row

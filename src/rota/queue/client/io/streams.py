@@ -14,11 +14,11 @@ from typing import Any, Final
 from uuid import UUID
 
 from rota.errors import DatabaseAway
-from rota.ids import JobId
 from rota.io import timeouts, waiting
 from rota.io.cancellation import cancel_and_wait
 from rota.io.postgres.database import Target
 from rota.io.postgres.listener import Listener
+from rota.model.ids import JobId
 from rota.queue.client.io.results import PAUSE_GROWTH, PAUSE_MAX_S, PAUSE_MIN_S, not_found
 from rota.queue.streams import StoredItem, StreamItem, StreamPage
 

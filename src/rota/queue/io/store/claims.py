@@ -9,8 +9,8 @@ from uuid import UUID
 
 import msgspec
 
-from rota.ids import Holder, JobId
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.capacity_report import UNCLAIMED_MAX
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.io.rows import (

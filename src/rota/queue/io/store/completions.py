@@ -19,10 +19,10 @@ import asyncpg
 from msgspec import structs
 
 from rota.errors import DatabaseAway
-from rota.ids import BatchId, JobId
 from rota.io.cancellation import run_shielded
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
-from rota.lease import Lease
+from rota.model.ids import BatchId, JobId
+from rota.model.lease import Lease
 from rota.queue import periodic
 from rota.queue.failures import Failure
 from rota.queue.history import TRIES_KEPT, TryEnd

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from rota.errors import BatchNotFound
-from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection
+from rota.model.ids import BatchId, JobId
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.enqueue import BATCHES_MAX, close_batches, enqueue_many
 from rota.queue.io.rows import enqueue_statement, one_batch

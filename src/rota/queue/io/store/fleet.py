@@ -7,8 +7,8 @@ from datetime import datetime
 
 import msgspec
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Connection
+from rota.model.ids import Holder, JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts, encode_facts
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.handler_waits import HandlerWait

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from rota.ids import Holder, JobId
 from rota.io.postgres.database import Connection
-from rota.lease import Lease
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
 from rota.queue.history import (
     LOG_LINES_KEPT,
     LOG_LINES_MAX,

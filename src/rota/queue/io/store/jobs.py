@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from rota.errors import JobNotFound, StepError
-from rota.ids import JobId
 from rota.io.postgres.database import Connection
+from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from rota.errors import DatabaseAway
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.io.store.part import StorePart
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from rota.ids import Holder, JobId
-from rota.lease import Lease, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Renewal
 from rota.queue.io.store.part import StorePart
 from rota.queue.payloads.codec import encode
 from rota.queue.servers import CLOCK_AHEAD_S

@@ -1,7 +1,7 @@
 """The state that the parts of `Store` share."""
 
-from rota.ids import Holder
 from rota.io.postgres.database import Database
+from rota.model.ids import Holder
 from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.io.schedules import SqlSchedules
 from rota.queue.io.statements import queue_statements

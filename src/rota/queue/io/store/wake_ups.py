@@ -4,7 +4,7 @@ import json
 from collections.abc import Collection, Sequence
 from datetime import datetime
 
-from rota.ids import Holder, JobId
+from rota.model.ids import Holder, JobId
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.io.store.claims import cursor_columns
 from rota.queue.io.store.part import StorePart

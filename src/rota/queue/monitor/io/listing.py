@@ -4,7 +4,7 @@ import sys
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter
 from rota.queue.monitor.io.search import JobSearch

@@ -18,7 +18,7 @@ import msgspec
 from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecStats, Family, Metric, collect
+from rota.model.metrics import ExecStats, Family, Metric, collect
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.overview import JobCount
 from rota.queue.monitor.queues import QueueSummary

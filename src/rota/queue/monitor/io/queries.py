@@ -10,9 +10,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from rota.ids import JobId
 from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store

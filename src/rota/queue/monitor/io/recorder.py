@@ -19,7 +19,7 @@ import msgspec
 from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.queue.job import ClaimedJob
 from rota.queue.monitor.worker_stats import WorkerStats
 

@@ -9,9 +9,9 @@ from dataclasses import replace
 from math import inf
 from typing import Any, Final
 
-from rota.ids import JobId
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
 from rota.queue.job import State
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of

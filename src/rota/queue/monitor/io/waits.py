@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
-from rota.ids import JobId
 from rota.io.postgres.database import Connection, Database
+from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.cycles import Cycle, Waiter, cycle_of, cycles_among
 from rota.queue.monitor.facts import AwaitedJob, WaitFacts

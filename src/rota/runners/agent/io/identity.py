@@ -16,7 +16,7 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.errors import SettingsError
-from rota.textfiles import decode
+from rota.formats.textfiles import decode
 
 FILE_NAME: Final = "device.json"
 NEXT_NAME: Final = "device.next.json"

@@ -5,6 +5,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from rota.formats.units import MIB
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
 from rota.runners.failures import OpFailure
@@ -12,7 +13,6 @@ from rota.runners.media.io.supervision import MediaTools
 from rota.runners.messages import TEMPLATES_MAX
 from rota.runners.workspaces.job_spec import offered_templates
 from rota.runners.workspaces.runtime import TEMPLATES, ContainerLimits, Runtime
-from rota.units import MIB
 
 TIMEOUT_S: Final = 60.0
 NO_FONTSET: Final = "0"

@@ -11,7 +11,7 @@ from random import Random
 from typing import Final, TypeVar
 
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host
+from rota.formats.hosts import is_loopback_host
 from rota.io.health.state import DRAINING, Health
 from rota.io.host import memory_bytes
 from rota.io.logs.rotating import RotatingLog

@@ -22,9 +22,9 @@ from rota.errors import (
     SessionLost,
     VerificationFailed,
 )
-from rota.failure_classes import is_platform_fault
 from rota.interfaces.sessions import Published, SessionRequest, Transferred, marked
 from rota.io.logs.log import get_logger
+from rota.model.failure_classes import is_platform_fault
 from rota.objects.keys import staging_key
 from rota.objects.store import CONTENT_TYPE, ObjectStore
 from rota.runners import ops

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import uuid4
 
-from rota.durations import to_whole_seconds
 from rota.errors import OpFailed, ProgramFailed
+from rota.formats.durations import to_whole_seconds
 from rota.interfaces.sessions import (
     READ_BYTES_MAX,
     FfmpegDone,

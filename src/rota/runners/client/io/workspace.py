@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
-from rota.durations import to_whole_seconds
 from rota.errors import OpFailed, ProgramFailed, RotaError
+from rota.formats.durations import to_whole_seconds
 from rota.interfaces.sessions import READ_BYTES_MAX, Published, Transferred, marked
 from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import (

@@ -8,11 +8,11 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from rota.errors import SessionError, SessionLost
-from rota.failure_classes import FailureClass
 from rota.interfaces.sessions import Session, SessionRequest
 from rota.interfaces.workspaces import Recovery
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
+from rota.model.failure_classes import FailureClass
 from rota.runners.client.io.channel import SessionChannel
 from rota.runners.client.io.http import WAIT_S
 from rota.runners.client.io.keepalive import keepalive

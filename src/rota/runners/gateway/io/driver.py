@@ -17,11 +17,11 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import DatabaseAway, ProtocolError
-from rota.ids import JobId
 from rota.io.backoff import Backoff
 from rota.io.driver import Driver
 from rota.io.logs.log import get_logger
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.runners import handshake
 from rota.runners.codes import CloseCode
 from rota.runners.frames import Frame, encode

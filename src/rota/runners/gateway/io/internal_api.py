@@ -24,7 +24,7 @@ from rota.io import timeouts
 from rota.io.logs.log import get_logger
 from rota.io.net.lazy_session import LazySession
 from rota.io.net.server import has_bearer_token
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.runners import pairing
 from rota.runners.gateway import api, responses, routing
 from rota.runners.gateway.api import Problem

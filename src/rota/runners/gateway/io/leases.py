@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.runners.gateway.io.tables import GatewayTables, json_text
 from rota.runners.messages import LEASE_S
 from rota.runners.records import POOL, Assigned, RunnerClaimRequest

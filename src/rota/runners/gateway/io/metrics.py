@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from rota.io.net.prometheus import render
-from rota.metrics import Metric, collect
+from rota.model.metrics import Metric, collect
 from rota.runners.gateway.core.state import Registry
 from rota.runners.matching import RunnerKind
 from rota.runners.records import DESKTOP, POOL, Depth

@@ -9,8 +9,8 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from rota import exact_json
 from rota.errors import DatabaseAway, JobNotFound, OrganisationDisabled
+from rota.formats import exact_json
 from rota.runners.frames import check_depth
 from rota.runners.gateway import api
 from rota.runners.gateway.api import Problem

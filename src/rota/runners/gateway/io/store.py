@@ -10,9 +10,9 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import JobNotFound, OrganisationDisabled
-from rota.ids import JobId, uuid_v7s
 from rota.io.postgres.database import Connection
-from rota.lease import Lease
+from rota.model.ids import JobId, uuid_v7s
+from rota.model.lease import Lease
 from rota.runners.codes import FailureClass
 from rota.runners.gateway.io.leases import LeaseStore
 from rota.runners.gateway.io.tables import json_text

@@ -1,5 +1,6 @@
 """Builds the sessions for `compute_mode = "local"` and `"auto"` from the settings."""
 
+from rota.formats.units import MIB
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.from_settings import store_of
 from rota.runners.client.io.client import Engine
@@ -17,7 +18,6 @@ from rota.runners.local.io.sessions import FallbackSessions, LocalSessions
 from rota.runners.local.io.store import LocalStore
 from rota.runners.local.io.transfers import LocalTransfers
 from rota.settings import Settings, secrets_of
-from rota.units import MIB
 
 
 def local_sessions_of(settings: Settings, policy: PolicyLookup) -> LocalSessions | FallbackSessions:

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.cancellation import run_shielded
 from rota.io.logs.log import get_logger
@@ -36,7 +37,6 @@ from rota.runners.media.io.supervision import (
 )
 from rota.runners.media.tool_faults import STDERR_BYTES, cannot_start, fault_of, is_crash, last_line, signal_of
 from rota.runners.workspaces.runtime import CommandExit, Container, ContainerLimits, Runtime
-from rota.text import HeadTailBuffer
 
 PIDS_MIN: Final = 4096
 """Threads count as processes, and ffmpeg starts up to 16 for each input and more for each encoder and filter graph."""

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rota.errors import ArgvNotAllowed, MediaError
+from rota.formats.text import HeadTailBuffer
 from rota.runners.argv import compile_argv
 from rota.runners.failures import OpFailure
 from rota.runners.media.duration import (
@@ -35,7 +36,6 @@ from rota.runners.media.io.session_folder import SessionFolder
 from rota.runners.media.refused_format import refused_format
 from rota.runners.media.spot_checks import SPOT_ENTRIES, SPOT_S, lacks_key_frame, undecoded_stream
 from rota.runners.media.tool_faults import is_crash, last_line, signal_of
-from rota.text import HeadTailBuffer
 
 PROBE_S: Final = 60.0
 """The timeout for reading a file's headers."""

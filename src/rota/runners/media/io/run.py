@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.host import memory_bytes
 from rota.io.process.command import RunningCommand, start_command
@@ -43,7 +44,6 @@ from rota.runners.media.tool_faults import (
     last_line,
     signal_of,
 )
-from rota.text import HeadTailBuffer
 
 MEMORY_SHARE: Final = 0.75
 """The default share of the available memory that a command's processes may use together."""

@@ -4,6 +4,7 @@ import socket
 from pathlib import Path
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.scratch import Scratch
 from rota.runners.failures import OpFailure
@@ -11,7 +12,6 @@ from rota.runners.workspaces import probe
 from rota.runners.workspaces.cgroups import CPU_QUOTA_FILES
 from rota.runners.workspaces.frames import INTERPRETER
 from rota.runners.workspaces.runtime import CommandExit, Container, Runtime, Unusable
-from rota.text import HeadTailBuffer
 
 SCRIPT: Final = Path(__file__).with_name("probe.pl").read_text(encoding="ascii")
 COMMAND_TIMEOUT_S: Final = 60.0

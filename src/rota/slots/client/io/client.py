@@ -22,7 +22,7 @@ from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, Kin
 from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.slots.client import claim_share, demand, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance

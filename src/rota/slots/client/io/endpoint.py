@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecStats
+from rota.model.metrics import ExecStats
 from rota.slots.client.address import Address
 from rota.slots.client.io.connection import SocketConnection
 from rota.slots.client.io.legacy import LegacyConnection

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from rota.durations import span
+from rota.formats.durations import span
 from rota.io import timeouts
 from rota.slots.client.address import Address
 from rota.slots.client.io.connection import NoBroker, SocketConnection

@@ -18,6 +18,7 @@ from rota.io.logs.log import get_logger
 from rota.io.process.messages import CommandExited, Outputs, RunCommand
 from rota.io.process.subreaper_pool import Subreaper, SubreaperDied
 from rota.io.process.usage import SAMPLE_INTERVAL_S, UsageSample
+from rota.model.stall import StallDetector
 from rota.slots.messages import EndedBy, Receipt
 from rota.slots.server.files import Routes
 from rota.slots.server.io.command_files import CommandFiles, FileProblem
@@ -27,7 +28,6 @@ from rota.slots.server.output import Data, Stderr, Stdout
 from rota.slots.server.receipts import Reason, RunFacts, receipt, refused, succeeded
 from rota.slots.server.service import Plan
 from rota.slots.server.stall import ProgressSample
-from rota.stall import StallDetector
 
 DELIVERED_AFTER: Final = frozenset({EndedBy.TIMEOUT, EndedBy.STALL, EndedBy.MEMORY})
 """After these terminations the caller still gets all that the command wrote to stdout. The others abort the stream."""

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from rota.io.net.prometheus import render
-from rota.metrics import Histogram, Metric, collect
+from rota.model.metrics import Histogram, Metric, collect
 from rota.slots.messages import EndedBy, Receipt
 from rota.slots.server.broker import Broker
 

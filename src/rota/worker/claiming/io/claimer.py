@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.ids import Holder
 from rota.io.clock import lease_clock
+from rota.model.ids import Holder
 from rota.queue.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Poll, SharedClaim

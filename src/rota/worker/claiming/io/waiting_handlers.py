@@ -5,8 +5,8 @@ import contextlib
 from collections.abc import Callable, Iterator
 from uuid import UUID
 
-from rota.ids import JobId
 from rota.io import waiting
+from rota.model.ids import JobId
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import Lent
 

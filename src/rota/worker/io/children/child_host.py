@@ -10,7 +10,6 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.errors import ExecRefused, LeaseLost, SettingsError
-from rota.ids import Holder, JobId
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io import waiting
@@ -18,6 +17,7 @@ from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
+from rota.model.ids import Holder, JobId
 from rota.queue.history import JobLog, LogEntry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected

@@ -7,7 +7,7 @@ from collections import deque
 
 from msgspec import Struct
 
-from rota.framing import encode_frame
+from rota.formats.framing import encode_frame
 from rota.worker.child_messages import READ_BYTES
 
 

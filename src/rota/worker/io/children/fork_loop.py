@@ -15,7 +15,7 @@ import traceback
 from collections.abc import Iterator
 from typing import Final
 
-from rota.framing import encode_frame
+from rota.formats.framing import encode_frame
 from rota.io.clock import lease_clock
 from rota.io.process import fd_passing, forking, signals
 from rota.io.process.marks import marks_of, set_mark

@@ -11,7 +11,7 @@ import socket
 from collections.abc import Iterable
 from functools import partial
 
-from rota.framing import encode_frame
+from rota.formats.framing import encode_frame
 from rota.io.process import exit_hooks, flush, forking, import_watch, signals
 from rota.io.process.fork_safety import why_never, why_unsafe
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal

@@ -21,7 +21,7 @@ from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
 from rota.io.process import exit_hooks
 from rota.io.process.tree import signal_group
-from rota.lease import HeldLease
+from rota.model.lease import HeldLease
 from rota.settings.fields import ForkMode
 from rota.worker.child_forks import Program
 from rota.worker.child_messages import (

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from rota.errors import BatchNotFound, SettingsError
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.batch_results import BatchReader, BatchResult, pages_of
 from rota.worker.io.execution.borrowed import block_on, would_block
 from rota.worker.io.execution.host import Host

@@ -15,12 +15,12 @@ from typing import Final, Protocol, TypeVar
 import asyncpg
 
 from rota.errors import DatabaseError, LeaseLost, SettingsError
-from rota.ids import JobId
 from rota.io import sync_bridge
 from rota.io.loop_local import in_event_loop
 from rota.io.postgres.blocking import BlockingConnection
 from rota.io.postgres.database import Connection
 from rota.io.postgres.job_pool import RELEASE_S, JobPool
+from rota.model.ids import JobId
 from rota.worker.handler import Handler
 
 T = TypeVar("T")

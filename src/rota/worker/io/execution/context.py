@@ -8,15 +8,15 @@ from typing import Any, Final, Unpack
 
 import msgspec
 
-from rota.durations import Duration
 from rota.errors import EnqueueError, LeaseLost, StepError
-from rota.ids import JobId
+from rota.formats.durations import Duration
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin, call_of
 from rota.interfaces.opening import enter_workspace, session_request
 from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Target
 from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceOptions
 from rota.io import tracing
 from rota.io.logs.records import CURRENT_JOB
+from rota.model.ids import JobId
 from rota.queue.after import After, IfFailed
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import ClaimedJob, Dedupe, NewJob

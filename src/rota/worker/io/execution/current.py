@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from rota.errors import RotaError
 from rota.io.postgres import shortage
-from rota.lazy_types import lazy_type
 from rota.queue import outcomes
+from rota.reflection.lazy_types import lazy_type
 
 if TYPE_CHECKING:
     from rota.worker.io.execution.context import Context

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from msgspec import structs
 
 from rota.io.clock import lease_clock
-from rota.lease import HeldLease, Lease, Loss
+from rota.model.lease import HeldLease, Lease, Loss
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Uncommitted

@@ -20,7 +20,6 @@ from typing import Final
 from msgspec import structs
 
 from rota.errors import PayloadError, RotaError
-from rota.ids import BatchId, JobId
 from rota.interfaces.commands import Commands
 from rota.interfaces.sessions import Sessions
 from rota.io import sentry, tracing
@@ -30,7 +29,8 @@ from rota.io.logs.records import enter_job
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres import served
 from rota.io.postgres.job_pool import JobPool
-from rota.lease import Lease, Loss
+from rota.model.ids import BatchId, JobId
+from rota.model.lease import Lease, Loss
 from rota.queue.failures import Failure
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store

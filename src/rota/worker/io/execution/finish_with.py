@@ -17,8 +17,8 @@ from typing import Any, Protocol, Self
 from uuid import UUID
 
 from rota.errors import LeaseLost, StepError
-from rota.ids import BatchId, Holder
-from rota.lease import Lease
+from rota.model.ids import BatchId, Holder
+from rota.model.lease import Lease
 from rota.queue.client.io.adapters import Row, fetch_on, fetch_on_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.history import TryEnd

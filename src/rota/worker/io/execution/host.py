@@ -16,12 +16,12 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 
 from rota.errors import LeaseLost, RotaError, StepError
-from rota.ids import BatchId, Holder, JobId
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io import sync_bridge
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
+from rota.model.ids import BatchId, Holder, JobId
 from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql

@@ -8,9 +8,9 @@ from math import inf
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from rota.ids import JobId
 from rota.io.logs.log import get_logger
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob

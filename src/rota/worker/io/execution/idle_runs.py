@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import structs
 
-from rota.ids import JobId
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.steps.idle import Evict, Idle, Resume
 from rota.worker import eviction

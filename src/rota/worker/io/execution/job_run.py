@@ -23,7 +23,6 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rota.errors import LeaseLost, SettingsError
-from rota.ids import Holder
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io import waiting
@@ -34,7 +33,8 @@ from rota.io.loop_local import LoopLocal
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
 from rota.io.tracing import Span
-from rota.lease import HeldLease, Loss
+from rota.model.ids import Holder
+from rota.model.lease import HeldLease, Loss
 from rota.queue.history import LogEntry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected

@@ -17,7 +17,7 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_outage
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.queue.history import JobLog, LogEntry
 from rota.queue.io.store import Store
 

@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Any, Final, TypeVar, TypeVarTuple, Unpack, cast, overload
 from uuid import UUID
 
-from rota.durations import Duration
 from rota.errors import LeaseLost, StepError
+from rota.formats.durations import Duration
 from rota.queue.job import ClaimedJob, Enqueued, NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.retry import RetryWaits

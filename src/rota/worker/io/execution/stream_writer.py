@@ -20,7 +20,7 @@ from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_data_error, is_outage
-from rota.lease import HeldLease, Lease, Loss
+from rota.model.lease import HeldLease, Lease, Loss
 from rota.queue.failures import from_message
 from rota.queue.job import Finish, Outcome
 from rota.queue.steps import Rejected

@@ -6,9 +6,9 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from rota.introspection import signature_of
 from rota.queue.failures import JobFailure
 from rota.queue.pass_run import PassRun
+from rota.reflection.introspection import signature_of
 from rota.worker.decorated_arguments import DecoratedArguments
 from rota.worker.handler import IS_TASK, PAYLOAD_TYPE
 from rota.worker.io.execution.wrappers import shape_of

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from random import Random
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Order, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Succeeded
 from rota.worker.io.execution.host import Host

@@ -15,7 +15,7 @@ from inspect import Parameter
 from types import CodeType, FunctionType
 from typing import Any, ForwardRef
 
-from rota.introspection import signature_of
+from rota.reflection.introspection import signature_of
 from rota.worker.decorated_arguments import CallShape
 from rota.worker.task_arguments import POSITIONAL, VARIADIC
 

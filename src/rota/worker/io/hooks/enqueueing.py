@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rota.durations import Duration
 from rota.errors import EnqueueError
+from rota.formats.durations import Duration
+from rota.model.stored_options import OPTIONS
 from rota.queue import metadata as job_metadata
 from rota.queue.after import After, IfFailed
 from rota.queue.conditions import KeyLimit
@@ -18,7 +19,6 @@ from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.limits import Rate
 from rota.queue.new_job import KindRules, build_job, values_of, with_tenant
 from rota.queue.registry import Registry
-from rota.stored_options import OPTIONS
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
 

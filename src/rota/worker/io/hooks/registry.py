@@ -14,7 +14,7 @@ from types import FunctionType, MethodType
 from typing import Any, Final, TypeVar, cast, overload
 
 from rota.errors import SettingsError
-from rota.introspection import signature_of
+from rota.reflection.introspection import signature_of
 from rota.worker.import_paths import CHILD_MAIN, HookPath, HookType, ModulePath
 
 Function = TypeVar("Function", bound=Callable[..., Any])

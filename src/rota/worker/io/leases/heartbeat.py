@@ -7,7 +7,7 @@ If a job cannot be stopped in any other way, this thread exits the process: for 
 let the other jobs finish. It first freezes all jobs, and then gives back the others with a delay, so that they restart
 after the process is gone. It also polls for cancelled jobs when the event loop has not done so for a while.
 
-The timing rules are in `rota.lease.LeaseTable`. Log events and the connection's name call this thread the "heart".
+`rota.model.lease.LeaseTable` has the timing rules. Log events and the connection's name call this thread the "heart".
 """
 
 import asyncio
@@ -23,13 +23,13 @@ from random import Random
 from typing import Final
 
 from rota.errors import RotaError
-from rota.ids import Holder, JobId
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Target
 from rota.io.process.kill_timer import KillTimer
 from rota.io.timeouts import is_set_within
-from rota.lease import Lease, Loss, Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease, Loss, Renewal
 from rota.queue.io.rows import has_outcome_already
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Release, State

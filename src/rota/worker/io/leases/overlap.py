@@ -11,10 +11,10 @@ from collections.abc import Callable
 from typing import Final
 
 from rota.errors import RotaError
-from rota.ids import Holder
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.lease import Lease
+from rota.model.ids import Holder
+from rota.model.lease import Lease
 from rota.queue.history import OverlapReport
 from rota.queue.io.store import Store
 

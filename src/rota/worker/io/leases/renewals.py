@@ -12,12 +12,12 @@ from random import Random
 from typing import Final
 
 from rota.errors import RotaError
-from rota.ids import Holder, JobId
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database, Target
-from rota.lease import Renewal
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Renewal
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 

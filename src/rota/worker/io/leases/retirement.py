@@ -9,7 +9,7 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.worker.io.leases.table import LockedLeaseTable
 
 DRAIN_S: Final = 3600.0

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
-from rota.ids import JobId
 from rota.io.clock import lease_clock
-from rota.lease import HeldLease, Lease, LeaseTable
+from rota.model.ids import JobId
+from rota.model.lease import HeldLease, Lease, LeaseTable
 from rota.worker.io.leases.watchdog_state import WatchdogState
 
 

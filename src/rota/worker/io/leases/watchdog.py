@@ -20,9 +20,9 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
 
-from rota.ids import Holder
 from rota.io.logs.log import get_logger, log_settings
 from rota.io.postgres.database import Target
+from rota.model.ids import Holder
 from rota.worker.io.leases import watchdog_process
 from rota.worker.io.leases.orphans import Family
 from rota.worker.io.leases.watchdog_state import WatchdogState

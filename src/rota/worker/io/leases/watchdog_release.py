@@ -11,9 +11,9 @@ from uuid import UUID
 import asyncpg
 
 from rota.errors import RotaError
-from rota.ids import Holder, JobId
 from rota.io.logs.log import get_logger, setup_as
 from rota.io.postgres.database import Database, Target
+from rota.model.ids import Holder, JobId
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.worker.io.leases.orphans import Family

@@ -14,8 +14,8 @@ import threading
 import weakref
 from typing import Final
 
-from rota.ids import JobId
 from rota.io.process import shared_memory
+from rota.model.ids import JobId
 from rota.worker.io.leases.watchdog_process import ENTRIES_MAX, ENTRY, ID_BYTES, OVERFLOW, OVERFLOW_AT, STATE_BYTES
 
 FREE: Final = bytes(ID_BYTES)

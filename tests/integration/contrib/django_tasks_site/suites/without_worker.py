@@ -21,7 +21,7 @@ from store.jobs import app
 import rota
 from rota.contrib.django import job_options, project_app
 from rota.contrib.django.models import Job
-from rota.stored_options import OPTIONS
+from rota.model.stored_options import OPTIONS
 from rota.testing import in_memory
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from rota.ids import uuid_v7s
+from rota.model.ids import uuid_v7s
 from rota.queue.client.io import bulk
 from rota.queue.client.io.bulk import CHUNK_BYTES, COPY_PAYLOAD_CHARS_MAX
 from rota.queue.job import NewJob, forever_key, open_key, queued_key

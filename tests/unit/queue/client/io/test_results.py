@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 
 import rota
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.client.io import results as results_module
 from rota.queue.client.io.results import Results
 from rota.queue.job import Answer, State

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from rota.errors import DatabaseAway
-from rota.metrics import ExecStats, Family, Value, collect
+from rota.model.metrics import ExecStats, Family, Value, collect
 from rota.queue.job import State
 from rota.queue.monitor.io.metrics import (
     CACHE_S,

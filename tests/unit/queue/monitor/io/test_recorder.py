@@ -9,8 +9,8 @@ from uuid import UUID
 import msgspec
 import pytest
 
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.monitor.worker_stats import WorkerStats

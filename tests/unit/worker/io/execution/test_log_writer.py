@@ -10,8 +10,8 @@ import asyncpg
 import pytest
 
 from rota.errors import DatabaseAway
-from rota.ids import JobId
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.history import LOG_LINES_MAX, LogEntry
 from rota.worker.io.execution import log_writer
 from rota.worker.io.execution.log_writer import LogWriter

@@ -10,10 +10,10 @@ from uuid import UUID
 import pytest
 
 import rota
-from rota.ids import JobId
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Target
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, Finish, Outcome, State
 from rota.queue.kind import Kind

@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 
 from rota.io.postgres.database import Target
-from rota.lease import Lease
+from rota.model.lease import Lease
 from rota.worker.io.leases import heartbeat, table
 
 CALLBACKS = ("through_pool", "stop", "cancelled", "loop_late", "stuck", "must_exit", "final_writes", "on_final_writes")

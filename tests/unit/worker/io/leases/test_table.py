@@ -5,9 +5,9 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import JobId
 from rota.io.clock import lease_clock
-from rota.lease import Lease
+from rota.model.ids import JobId
+from rota.model.lease import Lease
 from rota.worker.io.leases.table import LockedLeaseTable
 
 LEASE = Lease(JobId(UUID(int=1)), 1)

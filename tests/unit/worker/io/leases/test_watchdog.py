@@ -5,8 +5,8 @@ import resource
 
 import pytest
 
-from rota.ids import Holder
 from rota.io.postgres.database import Target
+from rota.model.ids import Holder
 from rota.worker.io.leases.watchdog import Watchdog
 from rota.worker.io.leases.watchdog_state import WatchdogState
 

@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from rota.lease import Lease, LeaseTable
+from rota.model.lease import Lease, LeaseTable
 from rota.worker.io.leases.watchdog_process import prepare_time
 
 

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.worker.io.leases.watchdog_process import (
     BUSY_TICKS,
     ENTRIES_MAX,

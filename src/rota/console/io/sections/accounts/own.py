@@ -17,7 +17,7 @@ from rota.console.io.section import Section
 from rota.console.parameters import ExactName, Name, Params, Verbatim
 from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
-from rota.units import DAY_S
+from rota.formats.units import DAY_S
 
 section = Section("Your account", needs_own_login=True)
 

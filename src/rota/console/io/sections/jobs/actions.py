@@ -14,7 +14,7 @@ from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import Redirect
-from rota.ids import JobId
+from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.io.actions import JobActions
 

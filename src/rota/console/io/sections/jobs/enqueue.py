@@ -16,6 +16,7 @@ from rota.console.parameters import ExactName, Name, Params, Seconds
 from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
 from rota.errors import EnqueueError
+from rota.model.stored_options import COLUMNS, with_fields
 from rota.queue.admin.actions import is_built_in
 from rota.queue.admin.details import JobDetails
 from rota.queue.admin.manual import check_kind
@@ -23,7 +24,6 @@ from rota.queue.io.store import Store
 from rota.queue.job import JobRow
 from rota.queue.option_fields import JOB_FIELDS, given_fields
 from rota.queue.validation import PRIORITY_MAX
-from rota.stored_options import COLUMNS, with_fields
 
 AFTER_MAX: Final = 100
 """Each job of `after` is looked up with the rights of the user."""

@@ -28,7 +28,8 @@ from rota.console.models.runner_progress import RunnerProgress, runner_progress
 from rota.console.models.steps import step_chart
 from rota.console.views import LIVE_S, Page
 from rota.errors import JobNotFound
-from rota.ids import JobId
+from rota.model.ids import JobId
+from rota.model.stored_options import LABELLED, labelled
 from rota.queue.admin.actions import is_built_in
 from rota.queue.admin.details import JobDetails, Relative
 from rota.queue.admin.manual import is_ordinary
@@ -47,7 +48,6 @@ from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.executions import ExecutionJob, with_workspaces
 from rota.runners.monitor.explain import explain_runner
 from rota.runners.monitor.io.status import RunnerStatus
-from rota.stored_options import LABELLED, labelled
 
 CHILDREN_SHOWN: Final = 10
 STEPS_SHOWN: Final = 25

@@ -19,8 +19,8 @@ from rota.console.models.jobs import JobList, ListedJob, listed_job, tab_counts
 from rota.console.parameters import Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import LIVE_S, Page, Redirect
-from rota.ids import JobId
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, Action
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.overview import JobCount, counted_at

@@ -9,8 +9,8 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.parameters import Params
 from rota.console.problems import Problem
-from rota.ids import JobId
 from rota.io.postgres.database import Database
+from rota.model.ids import JobId
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, Actor, is_built_in
 from rota.queue.admin.details import JobDetails
 from rota.queue.admin.io.inspector import JobInspector

@@ -10,10 +10,10 @@ from rota.console.io.call import Call
 from rota.console.problems import Problem
 from rota.errors import EnqueueError, PayloadError
 from rota.io import tracing
+from rota.model.stored_options import LEFT_OUT
 from rota.queue.job import NewJob
 from rota.queue.new_job import build_job
 from rota.queue.option_fields import FIELDS, Field, as_options
-from rota.stored_options import LEFT_OUT
 
 _CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
 """So can `delay_s`, but release 0.3.0 accepts that for a copy."""

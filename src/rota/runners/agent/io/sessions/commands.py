@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, Literal, Protocol
 
 from rota.errors import ArgvNotAllowed
+from rota.formats.text import HeadTailBuffer
 from rota.io.process.usage import UsageSample, read_bytes
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import is_full
@@ -28,7 +29,6 @@ from rota.runners.media.io.session_folder import SessionFolder
 from rota.runners.media.io.supervision import MediaTools, ToolExit
 from rota.runners.media.progress import RunProgress
 from rota.runners.messages import OutputTail
-from rota.text import HeadTailBuffer
 
 PROGRESS_ARGS: Final = ("-progress", "pipe:3", "-nostats", "-stats_period", "1")
 """Makes ffmpeg report progress on a pipe of its own, so that stdout and stderr hold only what the caller asked for."""

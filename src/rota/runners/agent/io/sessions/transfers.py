@@ -24,7 +24,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from yarl import URL
 
 from rota.errors import SettingsError
-from rota.hosts import is_loopback_host, is_machine_local
+from rota.formats.hosts import is_loopback_host, is_machine_local
 from rota.io.net.lazy_session import LazySession
 from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to

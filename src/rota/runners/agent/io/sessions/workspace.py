@@ -16,8 +16,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from rota.failure_classes import was_interrupted
 from rota.io import timeouts
+from rota.model.failure_classes import was_interrupted
 from rota.runners import ops
 from rota.runners.agent.io.sessions.batch_publish import BatchPublish
 from rota.runners.agent.io.sessions.commands import OnProgress

@@ -7,7 +7,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
+from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
+from rota.model.stall import StallDetector
 from rota.runners.agent.io.sessions.commands import OnProgress
 from rota.runners.agent.io.sessions.dispatch import in_thread, stop_task
 from rota.runners.agent.io.sessions.workspace_cleanup import remove_command_files
@@ -17,8 +19,6 @@ from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.workspaces.command_output import CommandOutput
 from rota.runners.workspaces.runtime import CommandExit, Container
-from rota.stall import StallDetector
-from rota.text import HeadTailBuffer
 
 QUOTA_INTERVAL_S: Final = 0.25
 """The pause between two measurements of the workspace. A command can exceed the quota by what it writes meanwhile."""

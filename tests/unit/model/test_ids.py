@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.ids import new_holder, uuid_v7s
+from rota.model.ids import new_holder, uuid_v7s
 
 NOW_US = 1_790_000_000_123_456
 

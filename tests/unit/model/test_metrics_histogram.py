@@ -2,7 +2,7 @@
 
 import msgspec
 
-from rota.metrics import ExecStats, Histogram
+from rota.model.metrics import ExecStats, Histogram
 
 
 def test_histogram_bounds_are_inclusive() -> None:

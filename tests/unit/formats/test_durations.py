@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.durations import duration, measured, span
+from rota.formats.durations import duration, measured, span
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from rota.ids import JobId
+from rota.model.ids import JobId
 
 GIVE_BACK_S: Final = 2.0
 """The time allowed for killing a worker from outside and giving back its other jobs."""

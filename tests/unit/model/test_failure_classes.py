@@ -4,7 +4,8 @@ import pytest
 
 import rota
 import rota.testing
-from rota import State, failure_classes
+from rota import State
+from rota.model import failure_classes
 
 
 def op(code, message="It failed.", *, retryable=False):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.textfiles import TextFileError, decode, parse_toml, read_text
+from rota.formats.textfiles import TextFileError, decode, parse_toml, read_text
 
 TEXT = 'name = "Zoë"\nsize = 1\n'
 

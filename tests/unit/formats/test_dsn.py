@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from psycopg import pq
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from rota import dsn
-from rota.dsn import DsnError, Host
+from rota.formats import dsn
+from rota.formats.dsn import DsnError, Host
 
 AS_LIBPQ = [
     "postgresql://",

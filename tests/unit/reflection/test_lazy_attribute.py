@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
 
 import rota
-from rota.lazy_attribute import lazy_attribute
+from rota.reflection.lazy_attribute import lazy_attribute
 
 
 def test_threads_that_create_it_together_get_the_same_value() -> None:

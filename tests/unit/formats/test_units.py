@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.units import DAY_S, MIB, MINUTE_S, parse_boolean, parse_duration, parse_size
+from rota.formats.units import DAY_S, MIB, MINUTE_S, parse_boolean, parse_duration, parse_size
 
 
 @pytest.mark.parametrize(

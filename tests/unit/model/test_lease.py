@@ -10,8 +10,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from rota.ids import JobId
-from rota.lease import Lease, LeaseTable, Loss, Renewal
+from rota.model.ids import JobId
+from rota.model.lease import Lease, LeaseTable, Loss, Renewal
 
 LEASE_S = 300.0
 HEARTBEAT_S = 30.0

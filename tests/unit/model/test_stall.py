@@ -1,6 +1,6 @@
 """What counts as a command's progress."""
 
-from rota.stall import CPU_STEP_S, StallDetector
+from rota.model.stall import CPU_STEP_S, StallDetector
 
 
 def test_bytes_and_cpu_time_count_as_progress_but_being_alive_does_not() -> None:

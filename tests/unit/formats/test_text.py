@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.text import HeadTailBuffer, lines_of
+from rota.formats.text import HeadTailBuffer, lines_of
 
 
 def filled(data, *, chunk_bytes, head_bytes=4, tail_bytes=6):

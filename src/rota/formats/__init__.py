@@ -1,0 +1,1 @@
+"""Parses and formats text and bytes: connection strings, durations, sizes, JSON and frames. Pure."""

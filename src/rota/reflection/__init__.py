@@ -1,0 +1,1 @@
+"""Inspects functions, and defers imports until a name is used."""
