@@ -8,7 +8,7 @@ from tests.tidy.files import assert_none, files
 
 def exists(name: str) -> bool:
     if name.endswith("()"):
-        return any(f"FUNCTION rota.{name[:-1]}" in path.read_text() for path in files("docs/schema/*.sql"))
+        return any(f'FUNCTION :"schema".{name[:-1]}' in path.read_text() for path in files("src/rota/schema/*.sql"))
     if name.startswith(":"):
         return any(re.search(rf"(?m)^{name}\b", path.read_text()) for path in files("src/rota/io/postgres/*.sql"))
     file, _, symbol = name.partition(":")

@@ -1,4 +1,4 @@
-"""Regenerates the reference pages, docs/schema and the chart's schema, and builds the manual in build/site."""
+"""Regenerates the reference pages and the chart's schema, and builds the manual in build/site."""
 
 import argparse
 import contextlib
@@ -7,7 +7,7 @@ import sys
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tools import chart_schema, schema
+from tools import chart_schema
 from tools.docs import ROOT, reference, site
 
 
@@ -22,8 +22,6 @@ def main() -> int:
         if not path.exists() or path.read_text(encoding="utf-8") != text:
             path.write_text(text, encoding="utf-8")
             print(f"Updated {name}", flush=True)
-
-    schema.write()
 
     built = site.build(ROOT, ROOT / "build")
     if built is None:

@@ -22,6 +22,7 @@ from rota.cli.worker_metrics import serve_metrics, stats_folder, stats_reader
 from rota.formats.dsn import secrets_in
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
+from rota.io.postgres.upgrade import Options
 from rota.io.process.supervisor import ProcessTree
 from rota.io.terminal import out
 from rota.settings import Settings
@@ -136,9 +137,9 @@ async def _run(
             # This stops the named databases that are embedded.
             stack.push_async_callback(app.stop)
         targets = [app.on(name).target for name in covered(app.settings)] or [app.target]
+        options = Options(applied=lambda steps: out.print(migrate.describe(steps, app.settings.schema)))
         for target in targets:
-            for step in await migrate.up(target):
-                out.print(f"applied {step.number:04}_{step.name}")
+            await migrate.up(target, options)
         if shared:
             out.print("Another process started the database in this folder, and stops it on exit.", soft_wrap=True)
         if compute is not None:

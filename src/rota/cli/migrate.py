@@ -69,7 +69,7 @@ def up(
         options = Options(
             timeout_s=timeout_s,
             report=lambda line: print(label + visible(line), file=sys.stderr),
-            applied=lambda step: announce(f"applied {step.label}"),
+            applied=lambda steps: announce(migrations.describe(steps, program.settings.schema)),
         )
         try:
             applied = await migrations.up(program.target, options, wait_s=wait_s)

@@ -9,7 +9,7 @@ from typing import Any
 from alembic import op
 from sqlalchemy.util import await_only
 
-from rota.contrib.migrating import HAS_HELD_JOBS, BlockingSession, is_pooled
+from rota.contrib.migrating import HAS_HELD_JOBS, IS_NEW, BlockingSession, is_pooled
 from rota.errors import SchemaError
 from rota.formats.text import visible
 from rota.io.loop_local import in_event_loop
@@ -29,11 +29,12 @@ def upgrade(to: int, *, schema: str | None = None) -> None:
     If the schema has held jobs, this commits Alembic's transaction first, and then works like `rota migrate up`.
 
     Args:
-        to: The last migration to apply. Write the number itself, so that the revision means the same in later releases.
+        to: The last migration that the revision needs. An existing schema stops there if the number is at most 74.
+            Otherwise, and in a new database, the schema becomes that of the installed release.
         schema: The name of the schema. The default is the setting `schema`.
 
     Raises:
-        SchemaError: The installed Rota has no such migration.
+        SchemaError: The installed Rota has no such migration, or a live worker is too old for its schema.
         DatabaseError: Other transactions held up a migration for five minutes.
     """
     schema = schema or load().schema
@@ -52,7 +53,8 @@ def upgrade(to: int, *, schema: str | None = None) -> None:
         if bind.exec_driver_sql(HAS_HELD_JOBS.format(schema)).scalar() and _leave_transaction(stack):
             _upgrade_in_use(schema, to)
         else:
-            for statement in migrate.statements(schema, last=to):
+            is_new = bool(bind.exec_driver_sql(IS_NEW.format(schema)).scalar())
+            for statement in migrate.statements(schema, last=to, is_new=is_new):
                 bind.exec_driver_sql(statement, execution_options={"no_parameters": True})
 
 

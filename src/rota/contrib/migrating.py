@@ -10,6 +10,8 @@ from rota.settings import load
 HAS_HELD_JOBS: Final = """
     SELECT pg_relation_size(to_regclass('"{0}".open_jobs')) + pg_relation_size(to_regclass('"{0}".ended_jobs')) > 0"""
 """A query with the schema's name to fill in. If it returns false or null, a migration blocks no job."""
+IS_NEW: Final = """SELECT to_regclass('"{0}".migrations') IS NULL"""
+"""Another such query: whether Rota is not installed in the schema yet."""
 
 
 def is_pooled() -> bool:

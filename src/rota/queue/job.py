@@ -236,7 +236,7 @@ class NewJob(Struct, frozen=True, gc=False):
     after: tuple[JobId, ...] = ()
     runs_after_failure: bool = False
     conditions: Conditions | None = None
-    # The columns needs, tenant_from, execution_id and baggage, which docs/schema/jobs.sql describes.
+    # The columns needs, tenant_from, execution_id and baggage, which schema/jobs.sql describes.
     _needs: str | None = None
     _tenant_from: JobId | None = None
     _execution_id: str | None = None

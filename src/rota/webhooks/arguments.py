@@ -22,7 +22,7 @@ from rota.settings.checks import stripped
 from rota.webhooks.addresses import AddressRule, is_literal, split_url
 from rota.webhooks.records import DeliveryState
 
-# The SQL functions of docs/schema/webhooks.sql have the same limits, for their own callers.
+# The SQL functions of schema/webhooks.sql have the same limits, for their own callers.
 URL_MAX: Final = 2000
 NAME_MAX: Final = 200
 PATTERNS_MAX: Final = 100

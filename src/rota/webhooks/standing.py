@@ -24,7 +24,7 @@ a recovery is noticed within half an hour, and 24 failures take about six hours.
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A target's recent record. docs/schema/webhooks.sql describes the columns of the same names.
+    """A target's recent record. schema/webhooks.sql describes the columns of the same names.
 
     Attributes:
         off_reason: Why the target must be turned off, if a try has just decided that.

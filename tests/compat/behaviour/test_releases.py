@@ -17,5 +17,5 @@ def test_the_producer_the_worker_and_the_schema_are_those_of_the_release(site, r
     site.worker()
     package = Path(environ_of(release).get("PYTHONPATH", Path(rota.__file__).parents[1]), "rota")
     assert site.outcomes() == [("done", [str(package)] * 2)]
-    migrations = list(package.glob("io/postgres/migrations/*.sql"))
+    migrations = list(package.glob("**/0???_*.sql"))
     assert site.sql("SELECT count(*) FROM rota.migrations") == [(len(migrations),)]

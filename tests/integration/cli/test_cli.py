@@ -51,7 +51,7 @@ def test_migrations_are_shown_applied_and_shown_again(folder: Path, dsn: str) ->
     assert missing["applied"] == [] and missing["missing"][0]["name"] == "jobs"
     assert re.search(r"^0001_jobs +missing  run: rota migrate up$", rota("migrate", "status").out, flags=re.MULTILINE)
     first, again = rota("migrate", "up"), rota("migrate")
-    assert first.out.startswith("applied 0001_jobs\n") and again.out == "The schema is up to date.\n"
+    assert first.out.startswith("Created the schema rota.\n") and again.out == "The schema is up to date.\n"
     assert (first.status, again.status, first.err, again.err) == (0, 0, "", "")
     assert rota.json("migrate", "up") == {"applied": []}
     applied = rota.json("migrate", "status")

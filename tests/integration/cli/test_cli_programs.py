@@ -162,7 +162,7 @@ def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql
         until(lambda: psql(dsn, f"SELECT state FROM rota.jobs WHERE id = '{job_id}'") == "done", "the job")
         program.signal(signal.SIGINT)
         assert program.status() == 0
-        assert program.out.startswith("applied 0001_jobs\n")
+        assert program.out.startswith("Created the schema rota.\n")
     nothing_runs(folder)
     assert (folder / ".rota" / "data").is_dir(), "in the default folder"
 

@@ -14,6 +14,7 @@ from tests.integration.console.history import OWN, fill, shop
 from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
 from tests.integration.monitor.test_statistics import add
+from tests.old_schemas import archived_sql
 from tests.pages import ROOT, blocks_of
 
 PUBLISH = "CREATE PUBLICATION everything FOR ALL TABLES"
@@ -60,7 +61,7 @@ async def test_a_published_database_is_migrated_and_pruned(any_dsn, installed):
     with psycopg.connect(any_dsn, autocommit=True) as conn:
         conn.execute(PUBLISH)
         if installed:
-            conn.execute("\n".join(migrate.statements("rota", last=installed)))
+            conn.execute(archived_sql(installed))
             add(conn)
         await migrate.up(database.target)
         add(conn)

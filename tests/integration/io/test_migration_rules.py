@@ -11,6 +11,7 @@ import pytest
 
 from rota.io.postgres import migrate
 from rota.io.postgres.migrate import Migration
+from tests.old_schemas import archived_sql
 
 FIRST = 23
 STEPS = migrate.migrations("rota")
@@ -57,8 +58,7 @@ async def conn(dsn):
     conn = await asyncpg.connect(dsn)
     try:
         await conn.execute("BEGIN")
-        for number in range(1, FIRST):
-            await conn.execute(";".join(migrate.step_sql("rota", number)))
+        await conn.execute(archived_sql(FIRST - 1))
         yield conn
     finally:
         await conn.close()

@@ -15,6 +15,7 @@ from rota.io.postgres.upgrade import Options
 from tests.integration.contrib.django_project import SITE, environment
 from tests.integration.io.test_migrate import content
 from tests.integration.programs import ROTA, WAIT_S, run_rota, running
+from tests.old_schemas import install_archived
 from tests.poolers import pgbouncer
 from tests.postgres_servers import run_psql
 
@@ -46,10 +47,7 @@ async def work(dsn):
 
 async def install(dsn, last=RELEASED):
     """Creates an older schema whose job tables have been used."""
-    with pytest.MonkeyPatch.context() as patch:
-        steps = migrate.migrations("rota")[:last]
-        patch.setattr(migrate, "migrations", lambda _schema: steps)
-        await migrate.up(Target(dsn))
+    install_archived(dsn, last)
     await work(dsn)
 
 

@@ -3,7 +3,8 @@
 import asyncpg
 
 from rota.io.postgres.database import Target
-from rota.io.postgres.migrate import migrations, up
+from rota.io.postgres.migrate import up
+from tests.old_schemas import install_archived
 
 FILES = "SELECT pg_relation_filenode('rota.open_jobs'), pg_relation_filenode('rota.ended_jobs')"
 MAY_CALL = """
@@ -12,10 +13,8 @@ MAY_CALL = """
 """
 
 
-async def test_the_job_tables_and_the_grants_stay(dsn, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr("rota.io.postgres.migrate.migrations", lambda schema: migrations(schema)[:21])
-        await up(Target(dsn))
+async def test_the_job_tables_and_the_grants_stay(dsn):
+    install_archived(dsn, 21)
     conn = await asyncpg.connect(dsn)
     try:
         await conn.execute(

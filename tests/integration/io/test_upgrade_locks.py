@@ -6,7 +6,8 @@ import asyncpg
 import pytest
 
 from rota.io.postgres.database import Target
-from rota.io.postgres.migrate import migrations, require_current, up
+from rota.io.postgres.migrate import require_current, up
+from tests.old_schemas import install_archived
 
 RELEASED = 14
 WAITING = """
@@ -25,10 +26,8 @@ WAITING = """
         ("open_jobs IN ACCESS SHARE MODE", "jobs"),
     ],
 )
-async def test_a_writer_may_lock_the_job_tables_in_any_order(dsn, monkeypatch, first, second):
-    with monkeypatch.context() as patch:
-        patch.setattr("rota.io.postgres.migrate.migrations", lambda schema: migrations(schema)[:RELEASED])
-        await up(Target(dsn))
+async def test_a_writer_may_lock_the_job_tables_in_any_order(dsn, first, second):
+    install_archived(dsn, RELEASED)
     writer = await asyncpg.connect(dsn)
     try:
         async with asyncio.timeout(60), asyncio.TaskGroup() as tasks, writer.transaction():

@@ -14,6 +14,7 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.upgrade import Options
 from tests.integration.contrib import django_project
 from tests.integration.programs import WAIT_S
+from tests.old_schemas import archived_sql
 from tests.postgres_servers import run_psql
 
 SCHEMA = "order"  # a reserved word, so that a missing pair of quotes shows
@@ -56,8 +57,7 @@ class Site:
 
     def install(self, last):
         """Creates an older schema that holds jobs."""
-        steps = (";".join(migrate.step_sql(SCHEMA, number)) for number in range(1, last + 1))
-        self.sql(f"BEGIN; {';'.join(steps)}; {ENQUEUE} {COMPLETE} COMMIT")
+        self.sql(f"BEGIN; {archived_sql(last, schema=SCHEMA)} {ENQUEUE} {COMPLETE} COMMIT")
 
     def allow_one_connection(self):
         self.server.psql(f"ALTER ROLE {self.role} CONNECTION LIMIT 1")

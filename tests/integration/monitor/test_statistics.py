@@ -19,6 +19,7 @@ from rota.queue.monitor.io.statistics import Statistics
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.monitor.series import STEPS, Span
 from rota.worker.io.pruner import Pruner
+from tests.old_schemas import archived_sql
 
 VIEWERS = (EVERYTHING, Viewer("acme"), Viewer("all"), Viewer("nobody"))
 ADD = """
@@ -185,8 +186,7 @@ async def test_a_reader_rolls_up_the_history_of_an_upgrade(dsn: str, monkeypatch
     monkeypatch.setattr(statistics, "ROLLUP_ROWS", 8)
     database = Database(Target(dsn), size=1)
     with psycopg.connect(dsn, autocommit=True) as conn:
-        for number in range(1, 16):
-            conn.execute(";".join(migrate.step_sql("rota", number)))
+        conn.execute(archived_sql(15))
         add(conn)
         await migrate.up(database.target)
         try:

@@ -84,7 +84,7 @@ def test_the_wheel_contains_exactly_the_source_files(built: Built) -> None:
     assert program == source_files(*PACKAGED)
     assert "rota/py.typed" in program
     assert {name for name in program if name.endswith(".sql")} > {
-        "rota/io/postgres/migrations/0001_jobs.sql", "rota/queue/io/sql/claims/claim.sql",
+        "rota/schema/archive/0001_jobs.sql", "rota/schema/jobs.sql", "rota/queue/io/sql/claims/claim.sql",
     }  # fmt: skip
     assert {name.removeprefix(info) for name in built.in_wheel - program} == {
         "METADATA", "RECORD", "WHEEL", "entry_points.txt", "licenses/LICENSE",

@@ -13,6 +13,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release
 from rota.queue.steps import Receive, Succeeded, Wait
 from rota.queue.streams import Append, Emitted
+from tests.old_schemas import archived_sql
 from tests.pages import ROOT, blocks_of
 
 STEPS_MIGRATION = 25
@@ -34,10 +35,11 @@ def grants_on_what_exists(grants, schema):
 async def stores(request, dsn):
     """A store for each of the roles worker, enqueuer, reader and gateway, where new functions are private."""
     (block,) = [block for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
-    script = [";".join(migrate.step_sql("rota", step.number)) for step in migrate.migrations("rota")]
-    at = STEPS_MIGRATION - 1 if request.param == "upgraded" else len(script)
     grants = block.text.replace(" rota_", " steps_")
-    script.insert(at, grants_on_what_exists(grants, "".join(script[:at])) if at < len(script) else grants)
+    script = [*migrate.statements("rota"), grants]
+    if request.param == "upgraded":
+        old = archived_sql(STEPS_MIGRATION - 1)
+        script = [old, grants_on_what_exists(grants, old), *migrate.statements("rota")]
     conn = await asyncpg.connect(dsn)
     databases = [Database(Target(dsn.replace("//rota@", f"//{role}@")), size=1) for role in ROLES[:4]]
     async with conn.transaction():

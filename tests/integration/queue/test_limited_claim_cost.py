@@ -3,7 +3,6 @@
 import asyncpg
 import pytest
 
-from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
@@ -11,6 +10,7 @@ from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome
 from rota.queue.limits import Limits
 from rota.worker.claiming.io import claimer as claimer_module
 from rota.worker.claiming.io.claimer import Claimer
+from tests.old_schemas import archived_sql
 
 HOLDER = Holder("here:1:aa")
 ENTRIES = """
@@ -119,15 +119,13 @@ async def test_a_role_and_a_lease_from_before_the_upgrade_keep_the_limit(dsn):
     conn = await asyncpg.connect(dsn)
     try:
         await conn.execute("BEGIN")
-        for number in range(1, 40):
-            await conn.execute(";".join(migrate.step_sql("rota", number)))
+        await conn.execute(archived_sql(39))
         await conn.execute(
             "GRANT USAGE ON SCHEMA rota TO pg_monitor; GRANT ALL ON ALL TABLES IN SCHEMA rota TO pg_monitor; "
             "SELECT rota.enqueue('work') FROM generate_series(1, 300)"
         )
         assert await conn.fetchval(OLD_CLAIM, 20) == 20
-        for number in (40, 41):
-            await conn.execute(";".join(migrate.step_sql("rota", number)))
+        await conn.execute(archived_sql(41, first=40))
         await conn.execute("SET ROLE pg_monitor")
         assert [await conn.fetchval(OLD_CLAIM, 100) for _ in range(4)] == [100, 100, 30, 0]
     finally:

@@ -16,6 +16,7 @@ from rota.queue.io.store import Store
 from rota.queue.kind import Kind
 from rota.queue.retention import SCAN_ROWS
 from rota.worker.io.pruner import Pruner
+from tests.old_schemas import archived_sql
 from tests.postgres_servers import Server
 
 JOBS = 2 * SCAN_ROWS + 1000
@@ -105,8 +106,7 @@ async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_d
 async def test_migration_keeps_a_prebuilt_index_only_if_it_is_valid(dsn: str, complete: bool) -> None:
     index = "SELECT indexrelid, indisvalid FROM pg_index WHERE indexrelid = 'rota.ended_jobs_age'::regclass"
     with psycopg.connect(dsn, autocommit=True) as conn, psycopg.connect(dsn) as writer:
-        for number in range(1, 13):
-            conn.execute(";".join(migrate.step_sql("rota", number)))
+        conn.execute(archived_sql(12))
         if not complete:
             writer.execute("DELETE FROM rota.ended_jobs")
             conn.execute("SET lock_timeout = '50ms'")

@@ -16,7 +16,6 @@ from rota.contrib.django import conf, tables
 from rota.contrib.django.connections import close_shared_connections
 from rota.contrib.django.isolation import DATABASES
 from rota.io import private_api
-from rota.io.postgres import migrate
 
 
 def prepare(**_signal: Any) -> None:
@@ -31,8 +30,7 @@ def on_post_migrate(using: str, **_signal: Any) -> None:
     connection = connections[using]
     if _is_test_database(connection) and not tables.existing(connection):
         with transaction.atomic(using=using):
-            for step in migrate.migrations(conf.schema()):
-                tables.apply_migration(connection, step.number)
+            tables.apply_migrations(connection)
 
 
 def _is_test_database(connection: Any) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from django.db import router
+from django.db import migrations, router
 from django.db.migrations.operations.base import Operation
 
 from rota.contrib.django import conf, upgrade
@@ -14,13 +14,14 @@ class RotaStep(Operation):
 
     Args:
         number: The number of the migration.
+        first: An earlier migration to begin with.
     """
 
     reversible = True
     reduces_to_sql = True
 
-    def __init__(self, number: int) -> None:
-        self.number = number
+    def __init__(self, number: int, *, first: int | None = None) -> None:
+        self.number, self.first = number, first or number
 
     def state_forwards(self, app_label: str, state: Any) -> None:
         """Does nothing, because Django's model state does not change."""
@@ -32,11 +33,10 @@ class RotaStep(Operation):
             return
         conf.connection(connection.alias)
         if schema_editor.collect_sql:
-            begin, _done, step, record = migrate.step_sql(conf.schema(), self.number)
-            for statement in (begin, step, record):
+            for statement in migrate.statements(conf.schema(), first=self.first, last=self.number):
                 schema_editor.execute(statement, params=None)
         else:
-            upgrade.apply(connection, self.number)
+            upgrade.apply(connection, first=self.first, last=self.number)
 
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
         """Does nothing, because the tables hold jobs. `DROP SCHEMA rota CASCADE` removes them permanently."""
@@ -44,3 +44,13 @@ class RotaStep(Operation):
     def describe(self) -> str:
         """Returns the description that `manage.py migrate --plan` prints."""
         return f"Rota's migration {self.number:04}"
+
+
+def migration(number: int, *, after: str) -> type[Any]:
+    """Returns the Django migration that applies Rota's migration of this number, after the one with that name."""
+
+    class Migration(migrations.Migration):
+        dependencies = (("rota", after),)
+        operations = (RotaStep(number),)
+
+    return Migration

@@ -3,6 +3,7 @@
 from typing import Any
 
 from rota.contrib.django import conf
+from rota.contrib.migrating import IS_NEW
 from rota.io.postgres import migrate
 
 
@@ -11,15 +12,13 @@ def holds_jobs(connection: Any) -> bool:
     return bool(connection.alias in conf.aliases() and connection.vendor == "postgresql")
 
 
-def apply_migration(connection: Any, number: int) -> None:
-    """Applies one of Rota's migrations in the caller's transaction, unless the database has it already."""
-    begin, done, step, record = migrate.step_sql(conf.schema(), number)
+def apply_migrations(connection: Any, *, first: int = 1, last: int | None = None) -> None:
+    """Applies the pending ones of Rota's migrations in this range, in the caller's transaction."""
     with connection.cursor() as cursor:
-        cursor.execute(begin)
-        cursor.execute(done)
-        if cursor.fetchone() is None:
-            cursor.execute(step)
-            cursor.execute(record)
+        cursor.execute(IS_NEW.format(conf.schema()))
+        (is_new,) = cursor.fetchone()
+        for statement in migrate.statements(conf.schema(), first=1 if is_new else first, last=last, is_new=is_new):
+            cursor.execute(statement)
 
 
 def existing(connection: Any) -> list[str]:

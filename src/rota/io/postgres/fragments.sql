@@ -1,5 +1,5 @@
 -- Text that statements share: :name or :name(arguments) is replaced by the indented lines. Only the last argument may
--- contain a comma. Migrations cannot use fragments, because their text must never change.
+-- contain a comma. The files of schema/ can use them too, but not migrations, whose text must never change.
 -- :each_kept(TEXT) lists TEXT with the {name} of each column in stored_options.py that a retry keeps. :each_public and
 -- :each_private do so for the columns that are listed to all readers, and only to the job's owner.
 
@@ -17,7 +17,7 @@
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage
 
 -- The last migration that has added something which jobs need from a worker, in four digits. See older_workers.sql in
--- docs/schema.
+-- schema/.
 :program =
     '0068'
 

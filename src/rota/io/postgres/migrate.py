@@ -1,14 +1,14 @@
 """Lists and applies the numbered migrations of Rota's schema, and checks that a schema supports this program.
 
-Each file `migrations/NNNN_name.sql` is applied once, in order, by `upgrade`. A program is identified by the number of
-its last migration. It runs on a schema that has all its migrations, and on a newer one unless a later migration has
-recorded a higher number as its oldest program.
+A new schema is created directly from the files in `rota/schema/`. An existing one gets each pending `NNNN_name.sql` of
+the folders `archive` and `migrations` there, in order. A program is identified by the number of its last migration.
+It runs on a schema that has all its migrations, and on a newer one unless a later migration has recorded a higher
+number as its oldest program.
 """
 
 import asyncio
 import contextlib
 import functools
-import importlib.resources
 import re
 import time
 from collections.abc import AsyncIterator, Sequence
@@ -19,8 +19,10 @@ from typing import Any, Final
 import asyncpg
 
 from rota.errors import DatabaseAway, DatabaseError, SchemaError
+from rota.io.postgres import migration_sql as sql
+from rota.io.postgres import schema_source
 from rota.io.postgres.database import Connection, Target, connect, fill_in, to_rota_error, why_read_only
-from rota.io.postgres.migration_sql import HAS_OBJECTS, LOCK, begin, in_order, record, structure_only, unless_applied
+from rota.io.postgres.migration_sql import HAS_OBJECTS, LAST_ARCHIVED, LOCK, in_order, structure_only
 from rota.io.postgres.migration_sql import Migration as Migration  # noqa: PLC0414 - this exports the name
 from rota.io.postgres.upgrade import Options, Upgrade
 from rota.version import SERVER_VERSION_MIN, __version__
@@ -30,6 +32,10 @@ ENCODINGS: Final = frozenset({"UTF8", "SQL_ASCII"})
 
 RECONNECT_S: Final = 1.0
 """The pause between two attempts to reach an unavailable database."""
+
+_MAY_COMPLETE_GRANTS: Final = """
+    SELECT has_function_privilege(to_regproc(':"schema".complete_grants'), 'EXECUTE')
+           AND current_setting('transaction_read_only') = 'off'"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +68,7 @@ def migrations(schema: str) -> list[Migration]:
 def _read_migrations(schema: str) -> Sequence[Migration]:
     """Reads the files, which takes 20 ms. Django asks for them once for each of its own migrations."""
     found = []
-    for entry in importlib.resources.files("rota.io.postgres.migrations").iterdir():
+    for entry in (entry for folder in ("archive", "migrations") for entry in (schema_source.FOLDER / folder).iterdir()):
         match = re.fullmatch(r"(\d{4})_(\w+)\.sql", entry.name)
         if match:
             text = fill_in(entry.read_text(encoding="utf-8"), schema=schema)
@@ -70,29 +76,35 @@ def _read_migrations(schema: str) -> Sequence[Migration]:
     return in_order(found)
 
 
-def statements(schema: str, *, last: int | None = None) -> list[str]:
-    """Returns the statements that apply the pending migrations up to number `last`, in the caller's transaction."""
-    steps = [step for step in migrations(schema) if last is None or step.number <= last]
-    lock = f"DO $$ BEGIN PERFORM pg_advisory_xact_lock({LOCK}, hashtext('{schema}')); END $$;"
-    return [lock, begin(schema), *(f"-- {step.label}\n{unless_applied(schema, step)}" for step in steps)]
+def statements(schema: str, *, first: int = 1, last: int | None = None, is_new: bool = False) -> list[str]:
+    """Returns the statements that apply the pending migrations in a range, in the caller's transaction.
+
+    A new schema becomes the current one, whatever `last` is, because the caller's next migration may use this program.
+
+    Args:
+        schema: The name of the schema.
+        first: The first migration that may be pending.
+        last: The migration to stop at, if it is in the archive.
+        is_new: Whether the schema is known to be new, which leaves out the SQL of an upgrade.
+    """
+    steps = migrations(schema)
+    last = last or steps[-1].number
+    goal = sql.goal(steps, last)
+    found = [f"DO $$ BEGIN PERFORM pg_advisory_xact_lock({LOCK}, hashtext('{schema}')); END $$;", sql.begin(schema)]
+    if goal > LAST_ARCHIVED:
+        found.append(sql.refuse_old_workers(schema, goal))
+    if first == 1:
+        found.append(sql.create(schema, steps))
+    if not is_new:
+        found += [f"-- {step.label}\n{sql.unless_applied(schema, step)}" for step in steps[first - 1 : goal]]
+    if first == 1 or goal > LAST_ARCHIVED:
+        found.append(sql.routines(schema, steps))
+    return [*found, sql.hand_over(schema, found), sql.inherit_grants(schema, last)]
 
 
 def script(schema: str) -> str:
     """Returns an SQL script that creates or upgrades the schema, for users who apply changes with their own tools."""
     return "BEGIN;\n\n" + "\n\n".join(statements(schema)) + "\n\nCOMMIT;\n"
-
-
-def step_sql(schema: str, number: int) -> tuple[str, str, str, str]:
-    """Returns the SQL of one migration, for a caller that runs it in its own transaction.
-
-    Returns:
-        Four texts: the preamble, which takes the migration lock and is safe to repeat; a query that returns a row
-        if the migration is already applied; the migration itself; and the statements that record it.
-    """
-    step = next(step for step in migrations(schema) if step.number == number)
-    lock = f"SELECT pg_advisory_xact_lock({LOCK}, hashtext('{schema}'));"
-    done = fill_in(f'SELECT 1 FROM :"schema".migrations WHERE number = {step.number}', schema=schema)  # noqa: S608
-    return f"{lock}\n{begin(schema)}", done, step.text, record(schema, step)
 
 
 async def status(target: Target) -> tuple[list[Applied], list[Migration]]:
@@ -118,11 +130,11 @@ async def up(target: Target, options: Options | None = None, *, wait_s: float = 
     steps: list[Migration] = []
     deadline, reported = None, None
 
-    def note(step: Migration) -> None:
+    def note(committed: Sequence[Migration]) -> None:
         nonlocal deadline, reported
         deadline = reported = None
-        steps.append(step)
-        options.applied(step)
+        steps.extend(committed)
+        options.applied(committed)
 
     while True:
         try:
@@ -152,15 +164,24 @@ async def _up(target: Target, options: Options) -> None:
         await upgrade.run(last=steps[-1].number)
 
 
-@functools.cache
+def describe(committed: Sequence[Migration], schema: str) -> str:
+    """Returns the line that reports one commit of `up`."""
+    return f"Created the schema {schema}." if len(committed) > 1 else f"applied {committed[0].label}"
+
+
 def table_names() -> tuple[str, ...]:
-    """Returns the tables that the migrations create. The schema may have the application's own tables too."""
-    return tuple(name for step in migrations("rota") for name in step.created_tables)
+    """Returns Rota's tables, except `migrations`. The schema may have the application's own tables too."""
+    return tuple(table.name for table in schema_source.definitions("TABLE"))
 
 
 async def require_current(target: Target) -> None:
-    """Raises `SchemaError` unless this program can run on the database's schema."""
-    applied, missing = await status(target)
+    """Raises `SchemaError` unless this program can run on the database's schema, and completes outdated grants."""
+    async with _connected(target) as conn:
+        applied, missing = await _status(conn, target)
+        if not missing and await conn.fetchval(fill_in(_MAY_COMPLETE_GRANTS, schema=target.schema)):
+            # If this fails, only the statements that lack a grant do, and they name it.
+            with contextlib.suppress(asyncpg.PostgresError):
+                await conn.execute(fill_in('SELECT :"schema".complete_grants()', schema=target.schema))
     if not applied:
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. Run: rota migrate up")
     if missing:

@@ -1,10 +1,13 @@
 """The SQL of a migration: what its file declares, and the statements that surround it."""
 
+# ruff: noqa: S608 - the names in these statements come from Rota's own files, and the schema's name is validated
+
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from rota.io.postgres import schema_source
 from rota.io.postgres.database import fill_in
 from rota.version import __version__
 
@@ -13,6 +16,15 @@ LOCK: Final = 0x526F7461
 
 HAS_OBJECTS: Final = "to_regclass(quote_ident(:'schema') || '.open_jobs_queued_key') IS NOT NULL"
 """An SQL condition: the first migration's objects are in the schema."""
+
+LAST_ARCHIVED: Final = 74
+"""The migrations up to this one contain their own routines and grants. Later ones change only tables and data."""
+
+OLDEST_WORKER: Final = 68
+"""The `program` that a worker of the previous release registers. Earlier workers cannot run on the current schema."""
+
+REFUSED: Final = "55000"
+"""The SQLSTATE with which the statements below refuse to migrate."""
 
 CONCURRENT_INDEXES_SINCE: Final = 13
 """Earlier migrations index columns that they add themselves. Every release contains them all."""
@@ -28,6 +40,7 @@ _CREATE_INDEX: Final = re.compile(
 _CREATE_TABLE: Final = re.compile(r'CREATE (?:UNLOGGED )?TABLE (?:IF NOT EXISTS )?"\w+"\.(\w+)')
 _CHANGED_TABLE: Final = re.compile(r'\b(?:ALTER TABLE|LOCK TABLE|ON) "\w+"\.(\w+)')
 _CREATE_FUNCTION: Final = re.compile(r'^CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE) "\w+"\.(\w+)', re.MULTILINE)
+_CREATE_OBJECT: Final = re.compile(r'^CREATE [A-Z ]+ "\w+"\.(\w+)', re.MULTILINE)
 _DROP_REPLACED: Final = re.compile(rf'^DROP FUNCTION "\w+"\.{REPLACED_FUNCTIONS[0]}, [^;]*;', re.MULTILINE)
 
 # Where functions are private by default, the statements of running programs must be able to call the new ones. A role
@@ -48,6 +61,58 @@ BEGIN
 END
 $grants$;
 """
+
+# The column program is missing before migration 51. The 60 seconds are LIVE_S of rota.queue.servers.
+_REFUSE_OLD_WORKERS: Final = """DO $workers$
+DECLARE
+    names text;
+BEGIN
+    IF to_regclass(':"schema".servers') IS NULL OR EXISTS (SELECT FROM :"schema".migrations WHERE number = {last}) THEN
+        RETURN;
+    END IF;
+    SELECT string_agg(concat(s.holder, ' (Rota ', s.version, ')'), ', ' ORDER BY s.holder) INTO names
+    FROM :"schema".servers AS s
+    WHERE s.seen_at >= now() - interval '60 seconds' AND coalesce((to_jsonb(s) ->> 'program')::integer, 0) < {oldest};
+    IF names IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = '{code}', MESSAGE = concat(
+            'These workers are too old for the schema of Rota {version}: ', names, '. Stop them and migrate again, ',
+            'or upgrade one release at a time. A worker that was killed counts for another minute.');
+    END IF;
+END
+$workers$;"""
+
+# Unlike SET ROLE, this keeps the default privileges of the user who migrates.
+_HAND_OVER: Final = """DO $owner$
+DECLARE
+    namespace oid := quote_ident(:'schema')::regnamespace;
+    owner regrole := (SELECT relowner FROM pg_class WHERE oid = ':"schema".migrations'::regclass);
+    creator regrole := quote_ident(current_user);
+    names name[] := '{{{names}}}';
+    object text;
+BEGIN
+    IF creator <> owner AND pg_has_role(owner, 'USAGE') THEN
+        FOR object IN
+            SELECT CASE relkind WHEN 'c' THEN 'TYPE ' ELSE 'TABLE ' END || oid::regclass FROM pg_class
+            WHERE relnamespace = namespace AND relowner = creator AND relname = ANY (names) AND relkind <> 'i'
+            UNION ALL
+            SELECT 'ROUTINE ' || oid::regprocedure FROM pg_proc
+            WHERE pronamespace = namespace AND proowner = creator AND proname = ANY (names)
+        LOOP
+            EXECUTE concat('ALTER ', object, ' OWNER TO ', owner);
+        END LOOP;
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN
+    RAISE WARNING USING MESSAGE = concat('The new objects of Rota belong to ', creator, ': ', SQLERRM);
+END
+$owner$;"""
+
+# Any user may run a migration that has nothing to do, even on a standby.
+_INHERIT_GRANTS: Final = """DO $grants$ BEGIN
+    IF current_setting('transaction_read_only') = 'off' AND (
+        SELECT pg_has_role(proowner, 'USAGE') FROM pg_proc WHERE oid = to_regproc(':"schema".inherit_grants')) THEN
+        PERFORM :"schema".inherit_grants({last});
+    END IF;
+END $grants$;"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +209,8 @@ def begin(schema: str) -> str:
     advice = structure_only(schema).replace("'", "''")
     return fill_in(
         f"""DO $begin$
+DECLARE
+    owner regrole := (SELECT nspowner FROM pg_namespace WHERE nspname = :'schema');
 BEGIN
     IF to_regnamespace(quote_ident(:'schema')) IS NULL THEN
         CREATE SCHEMA :"schema";
@@ -152,8 +219,16 @@ BEGIN
         CREATE TABLE :"schema".migrations (
             number integer PRIMARY KEY, name text NOT NULL,
             applied_at timestamptz NOT NULL DEFAULT now(), applied_by text NOT NULL);
+        -- The other objects get the owner of this table.
+        BEGIN
+            IF pg_has_role(owner, 'USAGE') AND owner <> 'pg_database_owner'::regrole THEN
+                EXECUTE concat('ALTER TABLE :"schema".migrations OWNER TO ', owner);
+            END IF;
+        EXCEPTION WHEN insufficient_privilege THEN
+            NULL;  -- This user has the owner's privileges, but may not act as the owner.
+        END;
     ELSIF NOT EXISTS (SELECT FROM :"schema".migrations) AND {HAS_OBJECTS} THEN
-        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+        RAISE EXCEPTION USING ERRCODE = '{REFUSED}',
             MESSAGE = 'The schema {schema} {advice}';
     END IF;
 END
@@ -177,9 +252,51 @@ def record(schema: str, step: Migration) -> str:
     columns, values = "number, name, applied_by", f"{step.number}, '{step.name}', '{__version__}'"
     if step.oldest_program is not None:
         columns, values = f"{columns}, oldest_program", f"{values}, {step.oldest_program}"
-    insert = f'INSERT INTO :"schema".migrations ({columns}) VALUES ({values});'  # noqa: S608
+    if step.number > LAST_ARCHIVED:
+        columns, values = f"{columns}, grants_pending", f"{values}, true"
+    insert = f'INSERT INTO :"schema".migrations ({columns}) VALUES ({values});'
     grants = _GRANT_FUNCTIONS.replace("{names}", ",".join(step.new_functions)) if step.new_functions else ""
     return fill_in(grants + insert, schema=schema)
+
+
+def create(schema: str, steps: Sequence[Migration]) -> str:
+    """Returns one statement that creates the current structure and records all migrations, if the schema is new."""
+    rows = ",\n".join(f"({s.number}, '{s.name}', '{__version__}', {s.oldest_program or 'NULL'}, true)" for s in steps)
+    return fill_in(
+        f"""DO $create$ BEGIN IF NOT EXISTS (SELECT FROM :"schema".migrations) THEN
+{schema_source.structure()}
+INSERT INTO :"schema".migrations (number, name, applied_by, oldest_program, grants_pending) VALUES
+{rows};
+END IF; END $create$;""",
+        schema=schema,
+    )
+
+
+def routines(schema: str, steps: Sequence[Migration]) -> str:
+    """Returns one statement that installs the routines, if the last of all migrations has just been recorded."""
+    return fill_in(schema_source.routines(steps[-1].number), schema=schema)
+
+
+def goal(steps: Sequence[Migration], last: int) -> int:
+    """Returns where an upgrade to this number ends. After the archive, only the last migration has its routines."""
+    return last if last <= LAST_ARCHIVED else steps[-1].number
+
+
+def refuse_old_workers(schema: str, last: int) -> str:
+    """Returns one statement that fails if this migration is pending, and a live worker is too old for the routines."""
+    text = _REFUSE_OLD_WORKERS.format(last=last, oldest=OLDEST_WORKER, code=REFUSED, version=__version__)
+    return fill_in(text, schema=schema)
+
+
+def hand_over(schema: str, statements: Iterable[str]) -> str:
+    """Returns one statement that gives what these statements create to the schema's owner, if another user migrates."""
+    names = {name for text in statements for name in _CREATE_OBJECT.findall(text)}
+    return fill_in(_HAND_OVER.format(names=",".join(sorted(names))), schema=schema)
+
+
+def inherit_grants(schema: str, last: int) -> str:
+    """Returns one statement that extends the existing grants to what the migrations up to this number have added."""
+    return fill_in(_INHERIT_GRANTS.format(last=last), schema=schema)
 
 
 def unless_applied(schema: str, step: Migration) -> str:

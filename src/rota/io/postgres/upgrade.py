@@ -15,10 +15,13 @@ from dataclasses import dataclass
 from random import SystemRandom
 from typing import Any, Final, Protocol
 
-from rota.errors import DatabaseError
+from rota.errors import DatabaseError, SchemaError
 from rota.formats.durations import duration, measured
 from rota.io.backoff import Backoff
-from rota.io.postgres.migration_sql import LOCK, REPLACED_FUNCTIONS, Index, Migration, begin, record
+from rota.io.postgres import migration_sql as sql
+from rota.io.postgres import schema_source
+from rota.io.postgres.database import fill_in
+from rota.io.postgres.migration_sql import LAST_ARCHIVED, LOCK, REPLACED_FUNCTIONS, Index, Migration
 
 LOCK_TIMEOUT_MS: Final = 250
 """The longest wait for a table lock. Other statements on that table queue behind the migration meanwhile."""
@@ -87,12 +90,12 @@ class Options:
     Attributes:
         timeout_s: How long other transactions may hold up one migration or index.
         report: Receives the progress of slow steps.
-        applied: Receives each migration when it has been committed.
+        applied: Receives the migrations of each commit: one, or all of them for a new schema.
     """
 
     timeout_s: float = TIMEOUT_S
     report: Report = lambda _line: None
-    applied: Callable[[Migration], None] = lambda _step: None
+    applied: Callable[[Sequence[Migration]], None] = lambda _steps: None
 
 
 class _Blocked(Exception):
@@ -128,28 +131,35 @@ class Upgrade:
         self._blockers = ""
 
     async def run(self, *, last: int) -> None:
-        """Applies the pending migrations up to this number.
+        """Creates the schema, or applies its pending migrations. It stops at `last` if that is in the archive.
 
         Raises:
             DatabaseError: Other transactions held up a step for too long. The earlier steps stay applied.
+            SchemaError: A live worker could not run on the result.
         """
-        while True:
-            pending = await self._pending(self._work)
-            wanted = [step for step in pending if step.number <= last]
-            if not wanted:
-                if not pending:
-                    await self._drop_replaced_functions()
-                return
+        goal = sql.goal(self._steps, last)
+        while (pending := await self._pending(self._work)) and pending[0].number <= goal:
             if len(pending) < len(self._steps):
-                # Nothing uses a new schema yet, so only that is created in a single transaction.
-                del wanted[1:]
+                if goal > LAST_ARCHIVED:
+                    await self._refuse_old_workers(goal)
                 for step in pending:
-                    if BUILD_BEFORE.get(step.number, step.number) <= wanted[0].number:
+                    if BUILD_BEFORE.get(step.number, step.number) <= pending[0].number:
                         for index in step.indexes:
                             await self._retry(f"index {index.name}", self._build, step, index)
-            if await self._retry(wanted[0].label, self._apply, wanted):
-                for step in wanted:
-                    self._options.applied(step)
+                del pending[1:]
+            if await self._retry(pending[0].label, self._apply, pending, last):
+                self._options.applied(pending)
+        if not pending:
+            await self._work.execute(sql.inherit_grants(self._schema, last))
+            await self._drop_replaced_functions()
+
+    async def _refuse_old_workers(self, goal: int) -> None:
+        try:
+            await self._work.execute(sql.refuse_old_workers(self._schema, goal))
+        except Exception as error:
+            if _sqlstate(error) == sql.REFUSED:
+                raise SchemaError(str(error).partition("\nCONTEXT:")[0]) from error
+            raise
 
     async def _retry(self, what: str, attempt: Callable[..., Awaitable[bool]], *args: Any) -> bool:
         """Repeats an attempt, with backoff, until it is not blocked."""
@@ -170,22 +180,23 @@ class Upgrade:
             self._options.report(f"{what}: waiting for {cause}")
             await asyncio.sleep(min(backoff.next_s(), deadline - time.monotonic()))
 
-    async def _apply(self, what: str, steps: Sequence[Migration]) -> bool:
-        """Applies migrations in one transaction. Returns False if another process has applied the first of them."""
+    async def _apply(self, what: str, steps: Sequence[Migration], last: int) -> bool:
+        """Applies one migration, or all to a new schema, in a transaction. Returns False if another process has."""
         try:
             pid = await self._begin_locked(self._work)
             if steps[0] not in await self._pending(self._work):
                 await self._work.execute("ROLLBACK")
                 return False
-            built = [index for index in steps[0].indexes if await self._is_valid(self._work, index)]
-            texts = [step.text for step in steps] if len(steps) > 1 else [steps[0].for_upgrade(built)]
+            texts, tables = await self._changes(steps)
             await self._work.execute(f"SELECT set_config(name, '0', true) {_TIMEOUTS}; SET LOCAL jit = off")
             statements = [
-                begin(self._schema),
+                sql.begin(self._schema),
                 f"SET LOCAL lock_timeout = {VACUUM_LOCK_TIMEOUT_MS};",
-                *await self._vacuum_locks(steps[0]),
+                *await self._vacuum_locks(tables),
                 f"SET LOCAL lock_timeout = {LOCK_TIMEOUT_MS};",
-                *(f"{text}\n;{record(self._schema, step)}" for text, step in zip(texts, steps, strict=True)),
+                *texts,
+                sql.hand_over(self._schema, texts),
+                sql.inherit_grants(self._schema, last) if steps[-1] == self._steps[-1] else "",
                 # One message, so that the locks are released even if this process freezes.
                 "COMMIT",
             ]
@@ -203,11 +214,25 @@ class Upgrade:
         await self._supervise(what, asyncio.create_task(commit()), waiters=f"SELECT {pid} AS pid")
         return True
 
-    async def _vacuum_locks(self, step: Migration) -> list[str]:
-        """Returns statements that stop autovacuum on the tables of a migration. They block no read and no write."""
+    async def _changes(self, steps: Sequence[Migration]) -> tuple[list[str], list[str]]:
+        """Returns the statements of a transaction, and the existing tables that they may lock."""
+        if len(steps) == len(self._steps):
+            return [sql.create(self._schema, steps), sql.routines(self._schema, steps)], []
+        (step,) = steps
+        built = [index for index in step.indexes if await self._is_valid(self._work, index)]
+        text = f"{step.for_upgrade(built)}\n;{sql.record(self._schema, step)}"
+        if step != self._steps[-1]:
+            return [text], step.changed_tables
+        rows = await self._work.fetch(fill_in(f"SELECT unnest(({schema_source.INSTALLED}))", schema=self._schema))
+        installed = {checksum for (checksum,) in rows}
+        tables = [each.table for each in schema_source.definitions("TRIGGER") if each.checksum not in installed]
+        return [text, sql.routines(self._schema, self._steps)], step.changed_tables + tables
+
+    async def _vacuum_locks(self, tables: Sequence[str]) -> list[str]:
+        """Returns statements that stop autovacuum on these tables. They block no read and no write."""
         rows = await self._work.fetch(
             f"SELECT tablename::text FROM pg_tables WHERE schemaname = '{self._schema}' "
-            f"AND tablename = ANY ('{{{','.join(step.changed_tables)}}}') ORDER BY 1"
+            f"AND tablename = ANY ('{{{','.join(tables)}}}') ORDER BY 1"
         )
         return [f"LOCK TABLE {self._qualified(table)} IN SHARE UPDATE EXCLUSIVE MODE;" for (table,) in rows]
 

@@ -1,4 +1,4 @@
-"""The statements for spawns and joins, which `SqlSteps` uses. docs/schema/dependencies.sql has the rules."""
+"""The statements for spawns and joins, which `SqlSteps` uses. schema/dependencies.sql has the rules."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

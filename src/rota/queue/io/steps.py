@@ -1,7 +1,7 @@
 """`SqlSteps`, the steps and signals of jobs in PostgreSQL.
 
 Writes of one type share a statement, whichever jobs they belong to. Suspending a job and `rota.Again` are part of
-`release.sql`. docs/schema/steps.sql has the rules for signals.
+`release.sql`. schema/steps.sql has the rules for signals.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

@@ -1,14 +1,5 @@
 """Rota's migration 0002."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0001_jobs")]
-    operations: ClassVar[list[Any]] = [RotaStep(2)]
+Migration = migration(2, after="0001_jobs")

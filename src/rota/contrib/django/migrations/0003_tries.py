@@ -1,14 +1,5 @@
 """Rota's migration 0003."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0002_flow")]
-    operations: ClassVar[list[Any]] = [RotaStep(3)]
+Migration = migration(3, after="0002_flow")

@@ -1,14 +1,5 @@
 """Rota's migration 0004."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0003_tries")]
-    operations: ClassVar[list[Any]] = [RotaStep(4)]
+Migration = migration(4, after="0003_tries")

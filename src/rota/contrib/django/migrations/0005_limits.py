@@ -1,14 +1,5 @@
 """Rota's migration 0005."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0004_servers")]
-    operations: ClassVar[list[Any]] = [RotaStep(5)]
+Migration = migration(5, after="0004_servers")

@@ -1,14 +1,5 @@
 """Rota's migration 0006."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0005_limits")]
-    operations: ClassVar[list[Any]] = [RotaStep(6)]
+Migration = migration(6, after="0005_limits")

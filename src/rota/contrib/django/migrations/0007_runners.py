@@ -1,14 +1,5 @@
 """Rota's migration 0007."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0006_seeing")]
-    operations: ClassVar[list[Any]] = [RotaStep(7)]
+Migration = migration(7, after="0006_seeing")

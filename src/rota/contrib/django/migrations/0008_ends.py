@@ -1,14 +1,5 @@
 """Rota's migration 0008."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0007_runners")]
-    operations: ClassVar[list[Any]] = [RotaStep(8)]
+Migration = migration(8, after="0007_runners")

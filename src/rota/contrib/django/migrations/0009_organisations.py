@@ -1,14 +1,5 @@
 """Rota's migration 0009."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0008_ends")]
-    operations: ClassVar[list[Any]] = [RotaStep(9)]
+Migration = migration(9, after="0008_ends")

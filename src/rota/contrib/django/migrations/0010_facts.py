@@ -1,14 +1,5 @@
 """Rota's migration 0010."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0009_organisations")]
-    operations: ClassVar[list[Any]] = [RotaStep(10)]
+Migration = migration(10, after="0009_organisations")

@@ -1,14 +1,5 @@
 """Rota's migration 0011."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0010_facts")]
-    operations: ClassVar[list[Any]] = [RotaStep(11)]
+Migration = migration(11, after="0010_facts")

@@ -1,14 +1,5 @@
 """Rota's migration 0013."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """The next."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0012_successes")]
-    operations: ClassVar[list[Any]] = [RotaStep(13)]
+Migration = migration(13, after="0012_successes")

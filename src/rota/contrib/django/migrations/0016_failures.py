@@ -1,14 +1,5 @@
 """Rota's migration 0016."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0015_key_order")]
-    operations: ClassVar[list[Any]] = [RotaStep(16)]
+Migration = migration(16, after="0015_key_order")

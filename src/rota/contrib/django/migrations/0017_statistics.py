@@ -1,14 +1,5 @@
 """Rota's migration 0017."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0016_failures")]
-    operations: ClassVar[list[Any]] = [RotaStep(17)]
+Migration = migration(17, after="0016_failures")

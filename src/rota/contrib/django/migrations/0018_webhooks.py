@@ -1,14 +1,5 @@
 """Rota's migration 0018."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0017_statistics")]
-    operations: ClassVar[list[Any]] = [RotaStep(18)]
+Migration = migration(18, after="0017_statistics")

@@ -1,14 +1,5 @@
 """Rota's migration 0021."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0020_bulk_actions")]
-    operations: ClassVar[list[Any]] = [RotaStep(21)]
+Migration = migration(21, after="0020_bulk_actions")

@@ -1,14 +1,5 @@
 """Rota's migration 0023."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0022_timeouts")]
-    operations: ClassVar[list[Any]] = [RotaStep(23)]
+Migration = migration(23, after="0022_timeouts")

@@ -1,14 +1,5 @@
 """Rota's migration 0024."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0023_oldest_program")]
-    operations: ClassVar[list[Any]] = [RotaStep(24)]
+Migration = migration(24, after="0023_oldest_program")

@@ -1,14 +1,5 @@
 """Rota's migration 0025."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0024_demand")]
-    operations: ClassVar[list[Any]] = [RotaStep(25)]
+Migration = migration(25, after="0024_demand")

@@ -1,14 +1,5 @@
 """Rota's migration 0028."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0027_crashes")]
-    operations: ClassVar[list[Any]] = [RotaStep(28)]
+Migration = migration(28, after="0027_crashes")

@@ -1,14 +1,5 @@
 """Rota's migration 0029."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0028_workers_needed")]
-    operations: ClassVar[list[Any]] = [RotaStep(29)]
+Migration = migration(29, after="0028_workers_needed")

@@ -1,14 +1,5 @@
 """Rota's migration 0030."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0029_other_tenants")]
-    operations: ClassVar[list[Any]] = [RotaStep(30)]
+Migration = migration(30, after="0029_other_tenants")

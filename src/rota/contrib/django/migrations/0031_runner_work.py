@@ -1,14 +1,5 @@
 """Rota's migration 0031."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0030_follow_up_parents")]
-    operations: ClassVar[list[Any]] = [RotaStep(31)]
+Migration = migration(31, after="0030_follow_up_parents")

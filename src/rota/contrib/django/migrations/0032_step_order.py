@@ -1,14 +1,5 @@
 """Rota's migration 0032."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0031_runner_work")]
-    operations: ClassVar[list[Any]] = [RotaStep(32)]
+Migration = migration(32, after="0031_runner_work")

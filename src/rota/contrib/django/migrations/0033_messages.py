@@ -1,14 +1,5 @@
 """Rota's migration 0033."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0032_step_order")]
-    operations: ClassVar[list[Any]] = [RotaStep(33)]
+Migration = migration(33, after="0032_step_order")

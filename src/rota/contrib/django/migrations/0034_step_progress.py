@@ -1,14 +1,5 @@
 """Rota's migration 0034."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0033_messages")]
-    operations: ClassVar[list[Any]] = [RotaStep(34)]
+Migration = migration(34, after="0033_messages")

@@ -1,14 +1,5 @@
 """Rota's migration 0035."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0034_step_progress")]
-    operations: ClassVar[list[Any]] = [RotaStep(35)]
+Migration = migration(35, after="0034_step_progress")

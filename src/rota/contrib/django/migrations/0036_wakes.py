@@ -1,14 +1,5 @@
 """Rota's migration 0036."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0035_streams")]
-    operations: ClassVar[list[Any]] = [RotaStep(36)]
+Migration = migration(36, after="0035_streams")

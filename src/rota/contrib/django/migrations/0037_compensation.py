@@ -1,14 +1,5 @@
 """Rota's migration 0037."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0036_wakes")]
-    operations: ClassVar[list[Any]] = [RotaStep(37)]
+Migration = migration(37, after="0036_wakes")

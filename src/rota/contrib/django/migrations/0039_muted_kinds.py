@@ -1,14 +1,5 @@
 """Rota's migration 0039."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0038_housekeeping")]
-    operations: ClassVar[list[Any]] = [RotaStep(39)]
+Migration = migration(39, after="0038_housekeeping")

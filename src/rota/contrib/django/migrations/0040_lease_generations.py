@@ -1,14 +1,5 @@
 """Rota's migration 0040."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0039_muted_kinds")]
-    operations: ClassVar[list[Any]] = [RotaStep(40)]
+Migration = migration(40, after="0039_muted_kinds")

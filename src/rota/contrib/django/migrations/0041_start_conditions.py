@@ -1,14 +1,5 @@
 """Rota's migration 0041."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0040_lease_generations")]
-    operations: ClassVar[list[Any]] = [RotaStep(41)]
+Migration = migration(41, after="0040_lease_generations")

@@ -1,14 +1,5 @@
 """Rota's migration 0042."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0041_start_conditions")]
-    operations: ClassVar[list[Any]] = [RotaStep(42)]
+Migration = migration(42, after="0041_start_conditions")

@@ -1,14 +1,5 @@
 """Rota's migration 0043."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0042_worker_settings")]
-    operations: ClassVar[list[Any]] = [RotaStep(43)]
+Migration = migration(43, after="0042_worker_settings")

@@ -1,14 +1,5 @@
 """Rota's migration 0044."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0043_error_totals")]
-    operations: ClassVar[list[Any]] = [RotaStep(44)]
+Migration = migration(44, after="0043_error_totals")

@@ -1,14 +1,5 @@
 """Rota's migration 0045."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0044_untotalled_errors")]
-    operations: ClassVar[list[Any]] = [RotaStep(45)]
+Migration = migration(45, after="0044_untotalled_errors")

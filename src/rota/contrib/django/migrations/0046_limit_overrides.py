@@ -1,14 +1,5 @@
 """Rota's migration 0046."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0045_substates")]
-    operations: ClassVar[list[Any]] = [RotaStep(46)]
+Migration = migration(46, after="0045_substates")

@@ -1,14 +1,5 @@
 """Rota's migration 0047."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0046_limit_overrides")]
-    operations: ClassVar[list[Any]] = [RotaStep(47)]
+Migration = migration(47, after="0046_limit_overrides")

@@ -1,14 +1,5 @@
 """Rota's migration 0048."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0047_webhook_backoff")]
-    operations: ClassVar[list[Any]] = [RotaStep(48)]
+Migration = migration(48, after="0047_webhook_backoff")

@@ -1,14 +1,5 @@
 """Rota's migration 0049."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0048_limited_claims")]
-    operations: ClassVar[list[Any]] = [RotaStep(49)]
+Migration = migration(49, after="0048_limited_claims")

@@ -1,14 +1,5 @@
 """Rota's migration 0050."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0049_key_admission")]
-    operations: ClassVar[list[Any]] = [RotaStep(50)]
+Migration = migration(50, after="0049_key_admission")

@@ -1,14 +1,5 @@
 """Rota's migration 0052."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0051_older_workers")]
-    operations: ClassVar[list[Any]] = [RotaStep(52)]
+Migration = migration(52, after="0051_older_workers")

@@ -1,14 +1,5 @@
 """Rota's migration 0053."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0052_inherited_tenants")]
-    operations: ClassVar[list[Any]] = [RotaStep(53)]
+Migration = migration(53, after="0052_inherited_tenants")

@@ -1,14 +1,5 @@
 """Rota's migration 0054."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0053_step_notes")]
-    operations: ClassVar[list[Any]] = [RotaStep(54)]
+Migration = migration(54, after="0053_step_notes")

@@ -1,14 +1,5 @@
 """Rota's migration 0055."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0054_charts_and_scalers")]
-    operations: ClassVar[list[Any]] = [RotaStep(55)]
+Migration = migration(55, after="0054_charts_and_scalers")

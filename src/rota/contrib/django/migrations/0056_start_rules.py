@@ -1,14 +1,5 @@
 """Rota's migration 0056."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0055_job_options")]
-    operations: ClassVar[list[Any]] = [RotaStep(56)]
+Migration = migration(56, after="0055_job_options")

@@ -1,14 +1,5 @@
 """Rota's migration 0057."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0056_start_rules")]
-    operations: ClassVar[list[Any]] = [RotaStep(57)]
+Migration = migration(57, after="0056_start_rules")

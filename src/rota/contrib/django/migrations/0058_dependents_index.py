@@ -1,14 +1,5 @@
 """Rota's migration 0058."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0057_admission_cost")]
-    operations: ClassVar[list[Any]] = [RotaStep(58)]
+Migration = migration(58, after="0057_admission_cost")

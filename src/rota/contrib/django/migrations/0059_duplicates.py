@@ -1,14 +1,5 @@
 """Rota's migration 0059."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0058_dependents_index")]
-    operations: ClassVar[list[Any]] = [RotaStep(59)]
+Migration = migration(59, after="0058_dependents_index")

@@ -1,14 +1,5 @@
 """Rota's migration 0060."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0059_duplicates")]
-    operations: ClassVar[list[Any]] = [RotaStep(60)]
+Migration = migration(60, after="0059_duplicates")

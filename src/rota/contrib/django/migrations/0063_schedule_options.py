@@ -1,14 +1,5 @@
 """Rota's migration 0063."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0062_key_operations")]
-    operations: ClassVar[list[Any]] = [RotaStep(63)]
+Migration = migration(63, after="0062_key_operations")

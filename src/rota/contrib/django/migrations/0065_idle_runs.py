@@ -1,14 +1,5 @@
 """Rota's migration 0065."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0064_delivery")]
-    operations: ClassVar[list[Any]] = [RotaStep(65)]
+Migration = migration(65, after="0064_delivery")

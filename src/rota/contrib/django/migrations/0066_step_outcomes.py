@@ -1,14 +1,5 @@
 """Rota's migration 0066."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0065_idle_runs")]
-    operations: ClassVar[list[Any]] = [RotaStep(66)]
+Migration = migration(66, after="0065_idle_runs")

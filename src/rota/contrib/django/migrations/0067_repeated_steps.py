@@ -1,14 +1,5 @@
 """Rota's migration 0067."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0066_step_outcomes")]
-    operations: ClassVar[list[Any]] = [RotaStep(67)]
+Migration = migration(67, after="0066_step_outcomes")

@@ -1,14 +1,5 @@
 """Rota's migration 0068."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0067_repeated_steps")]
-    operations: ClassVar[list[Any]] = [RotaStep(68)]
+Migration = migration(68, after="0067_repeated_steps")

@@ -1,14 +1,5 @@
 """Rota's migration 0069."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0068_workspace_manifests")]
-    operations: ClassVar[list[Any]] = [RotaStep(69)]
+Migration = migration(69, after="0068_workspace_manifests")

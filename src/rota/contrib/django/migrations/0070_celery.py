@@ -1,14 +1,5 @@
 """Rota's migration 0070."""
 
-from typing import Any, ClassVar
+from rota.contrib.django.operations import migration
 
-from django.db import migrations
-
-from rota.contrib.django.operations import RotaStep
-
-
-class Migration(migrations.Migration):
-    """Applies the SQL migration of the same number."""
-
-    dependencies: ClassVar[list[Any]] = [("rota", "0069_adapters")]
-    operations: ClassVar[list[Any]] = [RotaStep(70)]
+Migration = migration(70, after="0069_adapters")

@@ -1,4 +1,4 @@
-"""Reads the error groups that the triggers of docs/schema/failures.sql maintain."""
+"""Reads the error groups that the triggers of schema/failures.sql maintain."""
 
 from datetime import datetime
 

@@ -1,4 +1,4 @@
-"""Reads job counts and chart data from the summaries of docs/schema/statistics.sql, and keeps these current.
+"""Reads job counts and chart data from the summaries of schema/statistics.sql, and keeps these current.
 
 Workers advance the rollup once a minute. A reader that finds it far behind advances it too, so nothing depends on a
 running worker. A reader that cannot write gets the same numbers, more slowly.

@@ -1,5 +1,5 @@
 -- Records a success in a handler's transaction that cannot run finish_one.sql, because the job's row is newer than its
--- snapshot. It runs with any driver. See docs/schema/completions.sql.
+-- snapshot. It runs with any driver. See schema/completions.sql.
 -- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 holder text (null: any holder), $4 result text (JSON), and the
 --   follow-ups as in enqueue_many.sql: $5 jobs text, $6 payloads text[].
 -- Rows: batch_id of the job; none if its lease was lost or cancellation was requested.

@@ -1,4 +1,4 @@
--- Ends jobs, each in its own commit (see docs/schema/completions.sql). It must run outside a transaction.
+-- Ends jobs, each in its own commit (see schema/completions.sql). It must run outside a transaction.
 -- Parameters, as in finish.sql: $1 ids, $2 epochs, $3 outcomes, $4 errors, $5 results, $6 progress, $7 now, $8 values
 --   for tries.ended, $9 holder.
 -- Rows: one: refused integer[] (the 1-based positions of jobs whose lease was lost) and batches uuid[]; null if empty.

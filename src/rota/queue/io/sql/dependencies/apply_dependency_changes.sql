@@ -1,4 +1,4 @@
--- Starts, wakes or cancels the jobs that a transaction could not when it committed. See docs/schema/dependencies.sql.
+-- Starts, wakes or cancels the jobs that a transaction could not when it committed. See schema/dependencies.sql.
 -- It also ends the jobs whose successes are pending (defer_success.sql).
 -- Parameters: none.
 -- Rows: one, to be ignored.

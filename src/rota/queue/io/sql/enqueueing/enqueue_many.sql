@@ -1,7 +1,7 @@
 -- Adds jobs with any options in the caller's transaction.
 -- Parameters: $1 jobs text (on each line, a new_job as JSON), $2 payloads text[] (JSON), $3 now timestamptz or null.
 -- Rows: id and created for each job, in the order given.
--- Locks: the new rows; waits for uncommitted jobs with the same keys, in key order (see docs/schema/jobs.sql). The jobs
+-- Locks: the new rows; waits for uncommitted jobs with the same keys, in key order (see schema/jobs.sql). The jobs
 --   of `after` are locked only while the transaction commits.
 -- Index: the unique keys of open_jobs, forever_keys and throttle_keys.
 SELECT job.id, job.created

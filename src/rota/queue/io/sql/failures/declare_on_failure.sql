@@ -1,4 +1,4 @@
--- Stores the on_failure options of a worker for the trigger job_failed (docs/schema/failures.sql). Also deletes
+-- Stores the on_failure options of a worker for the trigger job_failed (schema/failures.sql). Also deletes
 -- those of workers that have been gone for a day and hold no lease that a sweep could still fail.
 -- Parameters: $1 holder text, $2 the on_failure kind by kind jsonb, $3 now timestamptz or null.
 -- Rows: none.

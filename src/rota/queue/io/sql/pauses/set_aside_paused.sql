@@ -1,4 +1,4 @@
--- Moves part of a long paused backlog out of the way of claims. See docs/schema/queues.sql.
+-- Moves part of a long paused backlog out of the way of claims. See schema/queues.sql.
 -- Parameters: $1 kinds text[].
 -- Rows: one: jobs integer.
 -- Locks: an advisory lock, the pauses and the jobs, all without waiting.

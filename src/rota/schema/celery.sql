@@ -1,0 +1,61 @@
+-- The tables of rota.contrib.celery. They stay empty without it.
+
+-- Celery's key-value store: results, saved groups and revoked IDs.
+CREATE TABLE :"schema".celery_values (
+    key text COLLATE "C" PRIMARY KEY,
+    value bytea NOT NULL,
+    expires_at timestamptz  -- null: never
+);
+CREATE INDEX celery_values_expiry ON :"schema".celery_values (expires_at);
+
+-- The chords whose callback has not been sent.
+CREATE TABLE :"schema".celery_chords (
+    id text COLLATE "C" PRIMARY KEY,
+    run uuid NOT NULL DEFAULT gen_random_uuid(),  -- tells two runs of one frozen signature apart
+    size integer,  -- null until Celery has counted the header
+    added integer NOT NULL DEFAULT 0,  -- by Task.add_to_chord
+    returned integer NOT NULL DEFAULT 0,  -- its rows in celery_chord_parts
+    changed_at timestamptz NOT NULL DEFAULT now()
+);
+
+CREATE TABLE :"schema".celery_chord_parts (
+    chord_id text COLLATE "C" REFERENCES :"schema".celery_chords ON DELETE CASCADE,
+    task_id text COLLATE "C",
+    group_index integer,
+    returned_at timestamptz NOT NULL DEFAULT now(),
+    value bytea NOT NULL,
+    PRIMARY KEY (chord_id, task_id)
+);
+
+-- The entries of beat_schedule, and the process that sends each.
+CREATE TABLE :"schema".celery_schedules (
+    name text,
+    task text,
+    holder uuid NOT NULL,
+    held_until timestamptz NOT NULL,
+    last_run_at timestamptz NOT NULL DEFAULT now(),  -- at first, when the entry appeared
+    ran_in_worker boolean NOT NULL DEFAULT false,  -- a worker has sent the last run, and not celery beat
+    next_run uuid NOT NULL DEFAULT gen_random_uuid(),  -- in the uniqueness key of that run's job
+    PRIMARY KEY (name, task)
+) WITH (fillfactor = 50);
+
+-- The jobs that ended outside Celery's code: by a crash, a timeout, a cancellation or an expiry. A worker reports each
+-- to Celery, which stores the task's state, calls its errbacks and fails its chord.
+CREATE TABLE :"schema".celery_unreported (
+    job_id uuid PRIMARY KEY,
+    held_until timestamptz NOT NULL DEFAULT now()
+);
+CREATE INDEX celery_unreported_due ON :"schema".celery_unreported (held_until);
+
+CREATE FUNCTION :"schema".celery_job_ended() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    -- A job whose end Celery has seen has a result.
+    IF NEW.result IS NULL AND NEW.payload -> '__sealed__' IS NOT NULL THEN
+        INSERT INTO :"schema".celery_unreported (job_id) VALUES (NEW.id) ON CONFLICT DO NOTHING;
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER celery_job_ended AFTER INSERT ON :"schema".ended_jobs FOR EACH ROW
+    WHEN (NEW.execution_id IS NOT NULL AND NEW.state <> 'done') EXECUTE FUNCTION :"schema".celery_job_ended();

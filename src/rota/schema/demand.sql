@@ -1,0 +1,485 @@
+-- The function demand, on which workers are scaled, and the facts about kinds that it needs while no worker runs.
+-- No job table is read or locked.
+
+-- The roles and limits of each kind, as the worker that started last declared them. Unlike `servers`, this table
+-- outlives the workers and a crash of the database. Claims do not read it.
+CREATE TABLE :"schema".declared_kinds (
+    kind                text        NOT NULL,
+    roles               text[]      NOT NULL,
+    limits              jsonb       NOT NULL,  -- as in servers.limits: fleet, tenant, fair, rate_count and rate_s
+    CONSTRAINT declared_kinds_pkey PRIMARY KEY (kind)
+);
+
+-- What one worker process can run at once, as the last worker with these roles reported it. Only that worker knows its
+-- --concurrency and its CPUs, so declared_kinds, which workers of all roles write, cannot hold this.
+CREATE TABLE :"schema".role_capacities (
+    roles               text[]      NOT NULL,  -- from role_names
+    kinds               jsonb       NOT NULL,  -- as in servers.kinds: the limit of each kind
+    concurrency         integer     NOT NULL,  -- this and the rest as in rota.queue.capacity_report
+    concurrency_kinds   text[]      NOT NULL,
+    cpus                integer     NOT NULL,
+    cpu_kinds           text[]      NOT NULL,
+    CONSTRAINT role_capacities_pkey PRIMARY KEY (roles)
+);
+
+-- Copies the declarations of a worker that registers. As a trigger, it costs workers no statement and no grant.
+CREATE FUNCTION :"schema".worker_registered() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
+BEGIN
+    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits)
+    SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits'
+    FROM jsonb_each(NEW.declared) AS k
+    ORDER BY k.key COLLATE "C"
+    ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits
+    WHERE (d.roles, d.limits) IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits);
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER worker_registered AFTER INSERT ON :"schema".servers
+    FOR EACH ROW EXECUTE FUNCTION :"schema".worker_registered();
+
+-- The priorities of a kind's queued jobs, highest first, at one index lookup each.
+CREATE FUNCTION :"schema".queued_priorities(of_kind text) RETURNS SETOF integer LANGUAGE sql STABLE AS $$
+    SELECT level.priority FROM :"schema".priority_levels(of_kind, -2147483648, NULL, NULL, NULL) AS level
+$$;
+
+-- The first `most` due jobs of a kind that name no queue, in the order of claims. An empty tenant becomes null.
+CREATE FUNCTION :"schema".first_due(of_kind text, most bigint)
+    RETURNS TABLE(id uuid, tenant text) LANGUAGE sql STABLE
+AS $$
+    SELECT due.id, nullif(due.tenant, '')
+    FROM :"schema".queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
+        SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+        WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
+          AND o.run_after <= statement_timestamp() AND :"schema".may_claim(o, statement_timestamp(), '{}', '{}', '{}')
+        ORDER BY o.run_after, o.id LIMIT most
+    ) AS due
+    LIMIT most
+$$;
+
+-- Counts the due jobs of one tenant in a kind, up to `most`.
+-- BETWEEN keeps the tenant in the ORDER BY, which only open_jobs_turn provides. With =, the planner may filter
+-- open_jobs_next instead if one tenant has most of the jobs.
+CREATE FUNCTION :"schema".count_due_of_tenant(of_kind text, of_tenant text, most bigint)
+    RETURNS bigint LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    level bigint := 2147483648;
+    first timestamptz;
+    jobs  bigint := 0;
+BEGIN
+    WHILE jobs < most LOOP
+        SELECT o.priority, o.run_after INTO level, first FROM :"schema".open_jobs AS o
+        WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
+          AND o.tenant COLLATE "C" BETWEEN of_tenant AND of_tenant AND o.priority <= level - 1
+        ORDER BY o.tenant COLLATE "C", o.priority DESC, o.run_after LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        CONTINUE WHEN first > statement_timestamp();
+        SELECT jobs + count(*) INTO jobs
+        FROM (SELECT o.priority, o.run_after FROM :"schema".open_jobs AS o
+              WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
+                AND o.tenant COLLATE "C" BETWEEN of_tenant AND of_tenant AND o.priority <= level
+                AND :"schema".may_claim(o, statement_timestamp(), '{}', '{}', '{}')
+              ORDER BY o.tenant COLLATE "C", o.priority DESC, o.run_after LIMIT most - jobs) AS next
+        WHERE next.priority = level AND next.run_after <= statement_timestamp();
+    END LOOP;
+    RETURN jobs;
+END
+$$;
+
+-- Counts the due jobs of a kind that their tenants may start, up to `room`. `allowed` has the number that each paused or
+-- busy tenant may start. Other tenants may start `tenant_limit` jobs, or any number if that is null.
+CREATE FUNCTION :"schema".count_startable(of_kind text, room bigint, allowed jsonb, tenant_limit bigint, by_turns
+    boolean)
+    RETURNS bigint LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    -- How many jobs, and how many tenants, are read in vain before the search changes its method or ends.
+    misses_max CONSTANT integer := 1000;
+    misses     integer := 0;
+    seen       bigint;
+    jobs       bigint;
+    added      bigint;
+    quota      bigint;
+    whose      text := '';
+BEGIN
+    IF of_kind = 'rota.webhook' THEN
+        room := :"schema".count_sendable(room);
+    END IF;
+    IF tenant_limit IS NULL AND allowed = '{}' THEN
+        RETURN (SELECT count(*) FROM :"schema".first_due(of_kind, room));
+    END IF;
+
+    -- The head of the queue usually has either all due jobs or enough that can start.
+    SELECT coalesce(sum(head.jobs), 0),
+           coalesce(sum(least(head.jobs, CASE WHEN head.tenant IS NOT NULL
+                                              THEN coalesce((allowed ->> head.tenant)::bigint, tenant_limit) END)), 0)
+    INTO seen, jobs
+    FROM (SELECT due.tenant, count(*) AS jobs FROM :"schema".first_due(of_kind, room + misses_max) AS due
+          GROUP BY due.tenant) AS head;
+    IF seen < room + misses_max OR jobs >= room THEN
+        RETURN least(jobs, room);
+    END IF;
+
+    -- It is filled by tenants that are paused or at their limit. Jobs without a tenant have no index of their own, so
+    -- they are taken from the head and from the end of each priority. A claim by turns looks past only paused jobs.
+    SELECT count(DISTINCT ends.id) INTO jobs
+    FROM (SELECT due.id, due.tenant FROM :"schema".first_due(of_kind, room + misses_max) AS due
+          UNION ALL
+          (SELECT last.id, nullif(last.tenant, '')
+           FROM :"schema".queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
+               SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+               WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
+                 AND o.run_after <= statement_timestamp()
+               ORDER BY o.run_after DESC, o.id DESC LIMIT misses_max
+           ) AS last
+           WHERE NOT by_turns OR :"schema".paused_tenants(statement_timestamp()) <> '{}'
+           LIMIT 10 * misses_max)) AS ends
+    WHERE ends.tenant IS NULL;
+
+    -- The other jobs are counted tenant by tenant, which skips a backlog of any length in one step.
+    WHILE jobs < room LOOP
+        SELECT o.tenant INTO whose FROM :"schema".open_jobs AS o
+        WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.tenant COLLATE "C" > whose
+        ORDER BY o.tenant COLLATE "C" LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        quota := least(room - jobs, coalesce((allowed ->> whose)::bigint, tenant_limit));
+        CONTINUE WHEN quota = 0;
+        added := :"schema".count_due_of_tenant(of_kind, whose, quota);
+        jobs := jobs + added;
+        misses := misses + (added = 0)::integer;
+        IF misses > misses_max THEN
+            -- One of the remaining tenants may have a due job, so a worker must keep running.
+            RETURN least(greatest(jobs, 1), room);
+        END IF;
+    END LOOP;
+    RETURN least(jobs, room);
+END
+$$;
+
+-- Returns the number of jobs that are running or could start now, up to `cap`: SELECT rota.demand(role => 'media').
+-- `role` is the role of the workers, or several with commas. docs/operations/autoscaling.md states what counts.
+-- It runs as the schema's owner, so a caller needs no access to the jobs. It writes nothing, and works on a standby.
+CREATE FUNCTION :"schema".demand(kinds text[] DEFAULT NULL, role text DEFAULT NULL, cap integer DEFAULT NULL)
+    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
+        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
+        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $$
+#variable_conflict use_variable
+DECLARE
+    clock          timestamptz := statement_timestamp();
+    wanted         text[] := regexp_split_to_array(btrim(role), '\s*,\s*');  -- null: every role
+    workers        jsonb := '[]';
+    declared       jsonb;
+    paused_tenants jsonb;
+    paused_queues  text[] := :"schema".paused_queues(clock);
+    hides_jobs     boolean;
+    new_role       boolean;
+    this           record;
+    limits         jsonb;
+    roles          text[];
+    is_foreign     boolean;
+    in_doubt       boolean;
+    counts_own     boolean;  -- whether the jobs that name no queue count
+    routed         bigint;
+    allowed        jsonb;
+    room           bigint;
+    jobs           bigint;
+    total          bigint := 0;
+    wakes          boolean := false;
+BEGIN
+    cap := coalesce(cap, 10000);
+    IF cap < 1 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = format('rota: invalid cap %s: use 1 or more, or null for 10000', cap);
+    END IF;
+    IF EXISTS (SELECT FROM unnest(wanted) AS name WHERE name !~ '^[a-z0-9_.:@/-]{1,100}$') THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+            'rota: invalid role %L: use names of lower-case letters, digits and _-.:@/, separated by commas', role);
+    END IF;
+    IF 'all' = ANY (wanted) THEN
+        wanted := NULL;
+    END IF;
+    new_role := EXISTS (SELECT FROM unnest(wanted) AS name
+                        WHERE NOT EXISTS (SELECT FROM :"schema".declared_kinds AS d WHERE name = ANY (d.roles))
+                          AND NOT EXISTS (SELECT FROM :"schema".role_capacities AS c WHERE name = ANY (c.roles)));
+    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.servers.
+    IF NOT pg_is_in_recovery() THEN
+        SELECT coalesce(jsonb_agg(jsonb_build_object('roles', string_to_array(s.role, ', '), 'kinds', s.kinds,
+                                                     'limits', s.limits) ORDER BY s.started_at DESC), '[]')
+        INTO workers
+        FROM :"schema".servers AS s WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining;
+        -- During a rollout, a worker of the old release may be the last to write declared_kinds.
+        SELECT s.declared INTO declared FROM :"schema".servers AS s
+        WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining AND s.declared IS NOT NULL
+        ORDER BY s.started_at DESC LIMIT 1;
+    END IF;
+    SELECT coalesce(jsonb_object_agg(name, 0), '{}') INTO paused_tenants FROM unnest(:"schema".paused_tenants(clock)) AS name;
+    hides_jobs := EXISTS (SELECT FROM :"schema".pauses AS p WHERE p.job_ids IS NOT NULL);
+
+    FOR this IN
+        WITH RECURSIVE queued(kind) AS (
+            SELECT '' WHERE kinds IS NULL
+            UNION ALL
+            SELECT (SELECT o.kind FROM :"schema".open_jobs AS o
+                    WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind > queued.kind ORDER BY o.kind LIMIT 1)
+            FROM queued WHERE queued.kind IS NOT NULL
+        ), running AS (
+            -- An expired lease counts too: only a worker can recover its job.
+            SELECT t.kind, sum(t.jobs) AS jobs, sum(t.own) AS own, sum(t.routed) AS routed,
+                   jsonb_object_agg(t.tenant, t.jobs) FILTER (WHERE t.tenant <> '') AS by_tenant
+            FROM (SELECT o.kind, o.tenant, count(*) AS jobs, count(*) - count(o.queue) AS own,
+                         count(o.queue) FILTER (WHERE wanted IS NULL OR o.queue = ANY (wanted)) AS routed
+                  FROM :"schema".open_jobs AS o
+                  WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind, o.tenant) AS t
+            GROUP BY t.kind
+        )
+        SELECT k.kind, coalesce(running.jobs, 0) AS running, running.by_tenant, d.roles, d.limits,
+               coalesce(running.own, 0) AS own, coalesce(running.routed, 0) AS routed,
+               (SELECT w FROM jsonb_array_elements(workers) AS w WHERE w -> 'kinds' ? k.kind LIMIT 1) AS worker,
+               EXISTS (SELECT FROM :"schema".pauses_of(k.kind, NULL, clock)) AS paused
+        FROM (SELECT queued.kind FROM queued WHERE queued.kind <> ''
+              UNION SELECT running.kind FROM running UNION SELECT unnest(kinds)) AS k
+        LEFT JOIN running ON running.kind = k.kind
+        LEFT JOIN :"schema".declared_kinds AS d ON d.kind = k.kind
+        WHERE kinds IS NULL OR k.kind = ANY (kinds)
+    LOOP
+        -- The limits of a live worker are the ones in force. A worker of release 0.1.0 declares nothing.
+        limits := CASE WHEN this.worker IS NULL THEN coalesce(declared -> this.kind -> 'limits', this.limits)
+                       ELSE this.worker -> 'limits' -> this.kind END;
+        limits := coalesce(limits, '{}') || coalesce(
+            (SELECT jsonb_strip_nulls(
+                        jsonb_build_object('fleet', v.fleet_limit, 'rate_count', v.rate_count, 'rate_s', v.rate_s))
+             FROM :"schema".limit_overrides AS v WHERE v.kind = this.kind), '{}');
+        roles := coalesce(
+            (SELECT array_agg(name) FROM jsonb_array_elements_text(declared -> this.kind -> 'roles') AS name),
+            this.roles, (SELECT array_agg(name) FROM jsonb_array_elements_text(this.worker -> 'roles') AS name));
+        is_foreign := coalesce(NOT roles && (wanted || 'all'::text), false) AND wanted IS NOT NULL;
+        -- More workers may not help a kind whose role is unknown, or which a live worker of its role does not run.
+        in_doubt := this.worker IS NULL AND (
+            is_foreign OR (roles IS NULL AND wanted IS NOT NULL)
+            OR EXISTS (SELECT FROM jsonb_array_elements(workers) AS w
+                       WHERE roles IS NULL OR w -> 'roles' ?| (roles || 'all'::text)));
+        -- A role that no worker has declared may have taken over any kind.
+        counts_own := NOT (is_foreign AND NOT (in_doubt AND new_role)) AND NOT (in_doubt AND wakes);
+
+        jobs := CASE WHEN counts_own THEN this.own ELSE 0 END;
+        total := total + this.routed;
+        room := least(cap - total - CASE WHEN in_doubt THEN 0 ELSE jobs END, (limits ->> 'fleet')::bigint - this.running);
+        IF limits ? 'rate_count' THEN
+            SELECT least(room, (limits ->> 'rate_count')::bigint - coalesce(sum(s.jobs), 0)) INTO room
+            FROM :"schema".starts_in_window(this.kind, (limits ->> 'rate_s')::double precision, clock) AS s;
+        END IF;
+        IF room > 0 AND NOT this.paused THEN
+            SELECT coalesce(jsonb_object_agg(t.key, greatest((limits ->> 'tenant')::bigint - t.value::bigint, 0)), '{}')
+            INTO allowed
+            FROM jsonb_each_text(this.by_tenant) AS t WHERE limits ? 'tenant';
+            allowed := allowed || paused_tenants;
+            routed := :"schema".count_in_queues(this.kind, wanted, room, allowed, (limits ->> 'tenant')::bigint);
+            total := total + routed;
+            room := least(room - routed, CASE WHEN in_doubt THEN 1 - jobs END);
+            IF counts_own AND room > 0 AND NOT :"schema".in_paused_queue(this.kind, NULL, paused_queues) THEN
+                jobs := jobs + :"schema".count_startable(
+                    this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
+            END IF;
+            -- Those functions miss the jobs that are set aside, and the jobs that pass their tenant's pause.
+            IF hides_jobs OR EXISTS (SELECT FROM :"schema".key_holds AS h
+                                     WHERE h.key = this.kind AND h.type = 'kind' AND h.reason = 'set_aside') THEN
+                SELECT jobs + count(*) - count(hidden.queue), total + count(hidden.queue) INTO jobs, total
+                FROM (SELECT one.queue
+                      FROM (SELECT a.queue FROM :"schema".jobs_set_aside(this.kind) AS a
+                            WHERE (paused_tenants ? a.tenant) IS NOT TRUE
+                            UNION ALL
+                            SELECT o.queue FROM :"schema".pauses AS p JOIN :"schema".open_jobs AS o ON o.tenant COLLATE "C" = p.name
+                            WHERE p.job_ids IS NOT NULL AND p.until IS NULL AND o.state = 'queued' AND o.place = 'worker'
+                              AND o.kind = this.kind AND o.run_after <= clock
+                              AND :"schema".passes_pause(o.id, o.tenant_from, p.job_ids)) AS one
+                      WHERE CASE WHEN one.queue IS NULL THEN counts_own ELSE wanted IS NULL OR one.queue = ANY (wanted) END
+                        AND NOT :"schema".in_paused_queue(this.kind, one.queue, paused_queues)
+                      LIMIT greatest(room - jobs, 0)) AS hidden;
+            END IF;
+        END IF;
+
+        IF in_doubt THEN
+            wakes := wakes OR jobs > 0;
+        ELSE
+            total := total + jobs;
+        END IF;
+        EXIT WHEN total >= cap;
+    END LOOP;
+
+    IF total > 0 OR wakes THEN
+        RETURN least(greatest(total, 1), cap);
+    END IF;
+
+    -- Any worker can admit the jobs of a key or expire a job, and each of these jobs asks for one that could run it.
+    IF :"schema".conditions_due_at() <= clock AND EXISTS (
+        SELECT FROM (
+            (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.run_after <= clock
+             ORDER BY o.run_after LIMIT 1000)
+            UNION ALL
+            (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+             WHERE o.expires_at <= clock AND o.started_at IS NULL ORDER BY o.expires_at LIMIT 1000)
+            UNION ALL
+            SELECT parked.* FROM :"schema".key_holds AS h CROSS JOIN LATERAL (
+                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+                 WHERE h.type = 'order' AND o.order_key = h.key ORDER BY o.has_turn, o.id LIMIT 1)
+                UNION ALL
+                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+                 WHERE h.type = 'limit' AND o.limit_key = h.key AND o.key_stage = 'limit' LIMIT 1)
+                UNION ALL
+                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+                 WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
+                UNION ALL
+                (SELECT o.kind, o.queue FROM :"schema".paused_jobs AS a JOIN :"schema".open_jobs AS o ON o.id = a.job_id
+                 WHERE h.type = 'pause' AND h.reason IS DISTINCT FROM 'replaced' AND a.pause = h.key LIMIT 1000)
+            ) AS parked WHERE h.until <= clock
+        ) AS job LEFT JOIN :"schema".declared_kinds AS d ON d.kind = job.kind
+        WHERE (kinds IS NULL OR job.kind = ANY (kinds)) AND coalesce(job.queue = ANY (wanted), d.roles && wanted, true)
+    ) THEN
+        RETURN 1;
+    END IF;
+
+    IF EXISTS (
+        SELECT FROM (SELECT * FROM :"schema".due_schedules()
+                     UNION ALL
+                     SELECT job.kind, job.queue FROM :"schema".passed_over_jobs(clock) AS job) AS s
+        LEFT JOIN :"schema".declared_kinds AS d ON d.kind = s.kind
+        WHERE (kinds IS NULL OR s.kind = ANY (kinds)) AND coalesce(s.queue = ANY (wanted), d.roles && wanted, true)
+    ) THEN
+        RETURN 1;
+    END IF;
+
+    -- A worker must also schedule a pass whose next run was cancelled, and enqueue the callback of a batch that is empty
+    -- or whose last worker died, and apply the changes of dependencies that were left to it.
+    RETURN (EXISTS (
+        SELECT FROM (
+            SELECT p.name AS kind FROM :"schema".passes AS p
+            WHERE p.removed_at IS NULL AND p.due_at <= clock
+              AND (SELECT true FROM :"schema".open_jobs AS o
+                   WHERE o.dedupe_scope = 'open' AND o.dedupe_key = 'pass:' || p.name) IS NULL
+            UNION ALL
+            SELECT newest.then_kind
+            FROM (SELECT b.id, b.then_kind FROM :"schema".batches AS b WHERE b.ended_at IS NULL
+                  ORDER BY b.id DESC LIMIT 1000) AS newest
+            WHERE newest.then_kind IS NOT NULL
+              AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.batch_id = newest.id LIMIT 1) IS NULL
+            UNION ALL
+            SELECT (SELECT o.kind FROM :"schema".open_jobs AS o WHERE o.id = dependent.id)
+            FROM (SELECT c.job_id, c.is_dependent FROM :"schema".dependency_changes AS c
+                  ORDER BY c.xact, c.id LIMIT 1000) AS c
+            CROSS JOIN LATERAL (
+                SELECT c.job_id WHERE c.is_dependent
+                UNION ALL
+                (SELECT d.job_id FROM :"schema".dependencies AS d
+                 WHERE d.awaited_id = c.job_id AND d.type <> 'spawn' AND NOT c.is_dependent LIMIT 100)
+            ) AS dependent(id)
+            UNION ALL
+            SELECT (SELECT e.options ->> 'kind' FROM :"schema".standby_enqueues AS e WHERE e.job_id = c.job_id LIMIT 1)
+            FROM (SELECT c.job_id FROM :"schema".dependency_changes AS c ORDER BY c.xact, c.id LIMIT 1000) AS c
+        ) AS missing LEFT JOIN :"schema".declared_kinds AS d ON d.kind = missing.kind
+        WHERE missing.kind IS NOT NULL AND (kinds IS NULL OR missing.kind = ANY (kinds))
+          AND coalesce(d.roles && wanted, true)))::integer;
+END
+$$;
+
+-- Normalizes a list of roles with commas.
+CREATE FUNCTION :"schema".role_names(role text) RETURNS text[]
+    LANGUAGE sql IMMUTABLE AS $function$
+    SELECT CASE WHEN bool_and(name <> 'all') THEN array_agg(DISTINCT name COLLATE "C" ORDER BY name COLLATE "C")
+                ELSE '{all}' END
+    FROM regexp_split_to_table(btrim(role), '\s*,\s*') AS name
+$function$;
+
+-- Converts the columns of a row of `servers`. A worker of release 0.2.0 reports no concurrency.
+CREATE FUNCTION :"schema".reported_capacity(role text, kinds jsonb, facts jsonb) RETURNS :"schema".role_capacities
+    LANGUAGE sql IMMUTABLE AS $function$
+    SELECT :"schema".role_names(role), kinds,
+           coalesce((facts ->> 'concurrency')::integer, 0),
+           ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'concurrency_kinds' ? kind),
+           coalesce((facts ->> 'cpus')::integer, 0),
+           ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'cpu_kinds' ? kind)
+$function$;
+
+CREATE FUNCTION :"schema".keep_capacity() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
+BEGIN
+    INSERT INTO :"schema".role_capacities AS c SELECT * FROM :"schema".reported_capacity(NEW.role, NEW.kinds, NEW.facts)
+    ON CONFLICT (roles) DO UPDATE
+        SET kinds = EXCLUDED.kinds, concurrency = EXCLUDED.concurrency, concurrency_kinds = EXCLUDED.concurrency_kinds,
+            cpus = EXCLUDED.cpus, cpu_kinds = EXCLUDED.cpu_kinds
+        WHERE c IS DISTINCT FROM EXCLUDED;
+    RETURN NULL;
+END
+$function$;
+-- Last, so that registrations wait only for the commit. A running worker can add the kind of webhook deliveries.
+CREATE TRIGGER capacity_reported AFTER INSERT ON :"schema".servers
+    FOR EACH ROW EXECUTE FUNCTION :"schema".keep_capacity();
+CREATE TRIGGER capacity_changed AFTER UPDATE ON :"schema".servers
+    FOR EACH ROW WHEN (OLD.kinds <> NEW.kinds) EXECUTE FUNCTION :"schema".keep_capacity();
+
+-- Returns how many worker processes of a role it takes to run all jobs that demand counts at once, up to `cap`:
+-- SELECT workers_needed(role => 'media'). Like demand, it needs no access to the jobs and works on a standby.
+CREATE FUNCTION :"schema".workers_needed(role text DEFAULT NULL, cap integer DEFAULT NULL)
+    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
+        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
+        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    default_limit CONSTANT integer := 10;
+    wanted text[] := :"schema".role_names(role);
+    worker :"schema".role_capacities;
+    leased jsonb;
+    pool   record;
+    spare  bigint;
+    jobs   numeric;
+    needed integer := 1;
+BEGIN
+    cap := coalesce(cap, 100);
+    IF cap < 1 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = format('rota: invalid cap %s: use 1 or more, or null for 100', cap);
+    END IF;
+    IF :"schema".demand(role => role, cap => 1) = 0 THEN
+        RETURN 0;
+    END IF;
+
+    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.servers.
+    IF NOT pg_is_in_recovery() THEN
+        SELECT c.* INTO worker
+        FROM (SELECT s.role, s.kinds, s.facts FROM :"schema".servers AS s
+              WHERE s.seen_at >= statement_timestamp() - interval '60 seconds' AND NOT s.draining
+                AND :"schema".role_names(s.role) = wanted
+              ORDER BY s.started_at DESC LIMIT 1) AS newest
+        CROSS JOIN :"schema".reported_capacity(newest.role, newest.kinds, newest.facts) AS c;
+    END IF;
+    IF worker.roles IS NULL THEN
+        SELECT c.* INTO worker FROM :"schema".role_capacities AS c WHERE c.roles = wanted;
+    END IF;
+    SELECT jsonb_object_agg(t.kind, t.jobs) INTO leased
+    FROM (SELECT o.kind, count(*) AS jobs FROM :"schema".open_jobs AS o
+          WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind) AS t;
+
+    -- Each limit of a worker is a pool of slots for some kinds. The pool that needs the most workers decides.
+    FOR pool IN
+        SELECT NULL::text[] AS kinds, default_limit AS slots WHERE worker.roles IS NULL
+        UNION ALL SELECT worker.concurrency_kinds, worker.concurrency
+        UNION ALL SELECT worker.cpu_kinds, worker.cpus
+        UNION ALL SELECT ARRAY[k.key], k.value::integer FROM jsonb_each_text(worker.kinds) AS k
+    LOOP
+        EXIT WHEN needed = cap;
+        CONTINUE WHEN coalesce(pool.slots, 0) = 0;
+        IF cardinality(pool.kinds) = 1 THEN
+            -- Most kinds fit even if all their due jobs could start, which is much cheaper to find out.
+            spare := needed::bigint * pool.slots - coalesce((leased ->> pool.kinds[1])::bigint, 0);
+            CONTINUE WHEN spare >= (SELECT count(*) FROM :"schema".first_due(pool.kinds[1], greatest(spare + 1, 0)))
+                + :"schema".count_in_queues(pool.kinds[1], nullif(wanted, '{all}'), greatest(spare + 1, 0), '{}', NULL);
+        END IF;
+        jobs := :"schema".demand(pool.kinds, role, least(cap::bigint * pool.slots, 2147483647)::integer);
+        needed := greatest(needed, ceil(jobs / pool.slots));
+    END LOOP;
+    RETURN needed;
+END
+$function$;

@@ -1,0 +1,121 @@
+-- Keeps the grants that were written for an earlier release sufficient. io/postgres/grants.py has the current ones.
+
+-- A role that has the privilege `held` on `source` gets `given` on the `targets`, which came with migration `since` or
+-- later in that release. Null stands for each of the role's privileges. The rules apply in this order.
+-- A release has one marker: a rule that all working grants satisfy, so that grants which break it must be older.
+CREATE FUNCTION :"schema".grant_rules()
+    RETURNS TABLE(since integer, is_marker boolean, held text, source text, given text, targets text[])
+    LANGUAGE sql IMMUTABLE
+AS $$
+    VALUES (15, true,  'INSERT',  'servers',         NULL,      '{steps}'::text[]),
+           (15, false, 'SELECT',  'tries',           NULL,      '{job_errors, error_counts, steps, step_generations}'),
+           (15, false, 'SELECT',  'ended_jobs',      NULL,      '{steps, step_generations}'),
+           (15, false, 'SELECT',  'usage_records',   NULL,      '{runner_credits}'),
+           (15, false, 'INSERT',  'tries',           'SELECT, INSERT, UPDATE, DELETE',
+                                                     '{failure_handlers, steps, step_generations, pending_signals}'),
+           (15, false, 'INSERT',  'forever_keys',    NULL,      '{pending_signals, dependencies}'),
+           (15, false, NULL,      'steps',           NULL,      '{dependencies}'),
+           (27, true,  NULL,      'starts',          NULL,      '{key_holds}'),
+           (27, false, NULL,      'starts',          NULL,      '{lease_generations}'),
+           (27, false, NULL,      'steps',           NULL,      '{messages, mailboxes}'),
+           (27, false, NULL,      'pending_signals', NULL,      '{pending_messages}'),
+           (27, false, 'INSERT',  'pending_signals', NULL,      '{pending_wakes}'),
+           (27, false, NULL,      'job_logs',        NULL,      '{streams, stream_items}'),
+           (27, false, 'SELECT',  'error_counts',    NULL,      '{error_totals}'),
+           (27, false, NULL,      'pauses',          NULL,      '{limit_overrides}'),
+           (27, false, NULL,      'webhook_secrets', NULL,      '{webhook_headers}'),
+           (27, false, NULL,      'passes',          NULL,      '{schedules}'),
+           (51, true,  NULL,      'pauses',          NULL,      '{queue_pauses}'),
+           (51, false, NULL,      'pauses',          NULL,      '{paused_jobs}'),
+           (51, false, NULL,      'pauses',          'SELECT',  '{declared_kinds}'),
+           (51, false, NULL,      'bulk_actions',    NULL,      '{all_bulk_actions}'),
+           (51, false, NULL,      'mailboxes',       NULL,      '{standby_enqueues}'),
+           (51, false, 'INSERT',  'tries',           NULL,      '{pending_successes}'),
+           (51, false, 'SELECT',  'servers',         'EXECUTE', '{unmet_needs}'),
+           (51, false, 'EXECUTE', 'demand',          NULL,      '{workers_needed}'),
+           (51, false, 'EXECUTE', 'job_exists',      NULL,      '{runs_after}')
+$$;
+
+-- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.
+CREATE FUNCTION :"schema".grants_on(object text, of_privilege text)
+    RETURNS TABLE(role name, privilege text) LANGUAGE sql STABLE
+AS $$
+    SELECT CASE a.grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(a.grantee) END, a.privilege_type
+    FROM (SELECT relacl, relowner, relnamespace FROM pg_class WHERE relname = object::name
+          UNION ALL
+          SELECT proacl, proowner, pronamespace FROM pg_proc WHERE proname = object::name) AS o(acl, owner, namespace)
+    CROSS JOIN aclexplode(o.acl) AS a
+    WHERE o.namespace = quote_ident(:'schema')::regnamespace AND a.grantee <> o.owner
+      AND coalesce(a.privilege_type = of_privilege, a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE'))
+$$;
+
+-- Applies the rules of the migrations up to this number, once, and the rules of each release whose marker is broken.
+-- The latter apply only to the roles that break it, unless no role satisfies it: then all grants are that old.
+CREATE FUNCTION :"schema".inherit_grants(up_to integer) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
+DECLARE
+    number_ integer;
+    outdated name[];
+    to_all boolean;
+    rule record;
+    missing record;
+BEGIN
+    FOR number_ IN SELECT DISTINCT r.since FROM :"schema".grant_rules() AS r ORDER BY 1 LOOP
+        SELECT array_agg(h.role) FILTER (WHERE NOT h.is_current), NOT bool_or(h.is_current) INTO outdated, to_all
+        FROM (SELECT g.role, bool_and(has_table_privilege(g.role, ':"schema".' || r.targets[1], g.privilege))
+              FROM :"schema".grant_rules() AS r CROSS JOIN :"schema".grants_on(r.source, r.held) AS g
+              WHERE r.since = number_ AND r.is_marker GROUP BY g.role) AS h(role, is_current);
+        to_all := to_all OR number_ <= up_to AND EXISTS (
+            SELECT FROM :"schema".migrations AS m WHERE m.number = number_ AND m.grants_pending);
+        CONTINUE WHEN outdated IS NULL AND to_all IS NOT TRUE;
+        -- Of two concurrent grants on one object, the second would fail.
+        PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' grants', 0));
+        FOR rule IN SELECT * FROM :"schema".grant_rules() AS r WHERE r.since = number_ LOOP
+            FOR missing IN
+                SELECT g.role, coalesce(rule.given, g.privilege) AS privilege, target
+                FROM :"schema".grants_on(rule.source, rule.held) AS g CROSS JOIN unnest(rule.targets) AS target
+                WHERE to_all OR g.role = ANY (outdated)
+            LOOP
+                EXECUTE format('GRANT %s ON %s :"schema".%I TO %I', missing.privilege,
+                               CASE missing.privilege WHEN 'EXECUTE' THEN 'FUNCTION' END, missing.target, missing.role);
+            END LOOP;
+        END LOOP;
+    END LOOP;
+    IF EXISTS (SELECT FROM :"schema".migrations AS m WHERE m.number <= up_to AND m.grants_pending) THEN
+        UPDATE :"schema".migrations AS m SET grants_pending = NULL WHERE m.number <= up_to AND m.grants_pending;
+    END IF;
+END
+$$;
+
+-- Each process calls this when it starts, because a project may make its old grants after its last migration.
+-- The caller has no influence on what is granted.
+CREATE FUNCTION :"schema".complete_grants() RETURNS void
+    LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+    SELECT :"schema".inherit_grants(0)
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".complete_grants TO PUBLIC;
+
+-- Triggers read the sequence, and every worker reads the table. Neither holds a secret.
+GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
+
+-- Where new functions are private, a role whose grants name each function of an earlier release needs these too.
+GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left_dependency_changes,
+    :"schema".share_job, :"schema".pausing_job, :"schema".pausing_jobs, :"schema".check_options, :"schema".deadline,
+    :"schema".wake_queues, :"schema".extend_job, :"schema".check_after, :"schema".hold_after, :"schema".add_jobs,
+    :"schema".add_job, :"schema".add_child, :"schema".active_pauses, :"schema".pauses_of, :"schema".paused_tenants,
+    :"schema".passes_pause, :"schema".priority_levels, :"schema".starts_in_window, :"schema".add_starts,
+    :"schema".count_running, :"schema".begin_generation, :"schema".awaited_beyond_limit, :"schema".next_tenants,
+    :"schema".lock_in_order, :"schema".lock_of_tenants, :"schema".has_job_between, :"schema".can_stand_in,
+    :"schema".apply_duplicate, :"schema".duplicate_takes_over, :"schema".hold_job, :"schema".passed_over_jobs,
+    :"schema".default_queues, :"schema".named_queues, :"schema".pauses_of_job, :"schema".is_paused,
+    :"schema".is_queue_paused, :"schema".paused_queues, :"schema".in_paused_queue, :"schema".names_unpaused_queue,
+    :"schema".may_claim, :"schema".set_aside_paused, :"schema".is_held_by, :"schema".kinds_in_queues,
+    :"schema".queued_groups, :"schema".holds_of, :"schema".key_cursor, :"schema".unseen_xacts, :"schema".order_floor,
+    :"schema".first_in_order, :"schema".limit_floor, :"schema".admitted_jobs, :"schema".job_labels,
+    :"schema".is_held_back, :"schema".parked_jobs, :"schema".save_key_cursors, :"schema".give_turns,
+    :"schema".merge_starts, :"schema".fill_places, :"schema".park_again, :"schema".stalled_labels,
+    :"schema".parked_routes, :"schema".contested_keys, :"schema".take_places_back, :"schema".assign_places,
+    :"schema".pages_read, :"schema".admit, :"schema".hold_key, :"schema".live_programs, :"schema".program_for,
+    :"schema".shorten_key_window, :"schema".duplicates_setting, :"schema".noted_duplicate, :"schema".note_duplicate,
+    :"schema".announce_step, :"schema".can_move_job, :"schema".defer_success, :"schema".apply_successes,
+    :"schema".as_done, :"schema".may_notify TO PUBLIC;

@@ -1,0 +1,263 @@
+-- Start conditions: a job's queue, its deadline, its order key and the limits of its key.
+
+-- The times at which admit_jobs must examine a key again, and what holds the key until then. Rows are only added and
+-- deleted, so no completion waits for another.
+CREATE TABLE :"schema".key_holds (
+    id           bigint      GENERATED ALWAYS AS IDENTITY,
+    until        timestamptz NOT NULL,
+    type         text        NOT NULL,  -- order or limit
+    key          text COLLATE "C",  -- null: every key of this type
+    -- failed; stopping (a cancelled job may still run); started (it counts against the rate); null: none
+    reason       text,
+    job_id       uuid,
+    starts       integer,  -- how many starts the row stands for; null: one
+    priority     integer,  -- this and the rest belong to the type cursor: see save_key_cursors
+    due_at       timestamptz,
+    admitted     uuid[],
+    open_xacts   xid8[],
+    next_xact    xid8,
+    server_start timestamptz,
+    PRIMARY KEY (until, id)
+) WITH (autovacuum_vacuum_threshold = 2000, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_cost_delay = 0);
+CREATE INDEX key_holds_key ON :"schema".key_holds (key, type, reason, until) WHERE reason IS NOT NULL;
+
+-- may_claim for the statements of release 0.3.0. It reads the pauses again for each job.
+CREATE FUNCTION :"schema".may_start(job :"schema".open_jobs, at timestamptz, queues text[], guests text[])
+    RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN :"schema".may_claim(job, at, queues, guests, '{}')
+                THEN NOT :"schema".is_queue_paused(job.kind, job.queue, at) ELSE false END
+$$;
+
+-- When a worker next has to expire a job or examine a key, or null. Work that is before the cursor of all keys is found
+-- when that cursor ends.
+CREATE FUNCTION :"schema".conditions_due_at()
+    RETURNS timestamptz LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off
+        SET plan_cache_mode = force_generic_plan
+AS $$
+BEGIN
+    RETURN (
+        SELECT nullif(least(
+            (SELECT h.until FROM :"schema".key_holds AS h WHERE h.until >= span.since ORDER BY h.until LIMIT 1),
+            (SELECT o.run_after FROM :"schema".open_jobs AS o
+             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.state || '' = 'queued'
+               AND o.run_after >= span.since AND o.run_after < span.until
+             ORDER BY o.run_after LIMIT 1),
+            (SELECT o.expires_at FROM :"schema".open_jobs AS o
+             WHERE o.expires_at BETWEEN span.since AND span.until AND o.started_at IS NULL AND o.state || '' = 'queued'
+             ORDER BY o.expires_at LIMIT 1),
+            span.until), '9999-01-01 00:00+00')
+        FROM (SELECT coalesce(min(c.due_at), '-infinity') AS since, coalesce(min(c.until), '9999-01-01 00:00+00') AS until
+              FROM :"schema".key_cursor('', 'all', now()) AS c) AS span);
+END
+$$;
+
+-- Stores the start conditions of a job that this transaction has just enqueued without them, as Rota 0.3.0 does.
+CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT
+    NULL)
+    RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
+AS $$
+DECLARE
+    c       :"schema".new_job := jsonb_populate_record(NULL:::"schema".new_job, conditions);
+    of_kind text;
+    lifted  jsonb;
+BEGIN
+    PERFORM :"schema".check_options(c);
+    IF created IS NOT TRUE THEN
+        lifted := nullif(split_part(split_part(current_setting('rota.lifted_deadlines', true), job_id::text, -1), ';', 1), '')
+                  WHERE strpos(current_setting('rota.lifted_deadlines', true), job_id::text) > 0;
+        UPDATE :"schema".open_jobs AS o SET expires_at = (lifted ->> 0)::timestamptz, expires_s = (lifted ->> 1)::float8
+        WHERE o.id = job_id AND lifted IS NOT NULL AND num_nonnulls(o.expires_at, o.expires_s) = 0;
+        PERFORM :"schema".extend_job(job_id, c, at);
+        PERFORM :"schema".note_duplicate(o.dedupe_key, 'open', jsonb_set(note, '{options}', conditions || (note -> 'options')))
+        FROM :"schema".open_jobs AS o CROSS JOIN CAST(:"schema".noted_duplicate(o.dedupe_key, 'open') AS jsonb) AS note
+        WHERE o.id = job_id AND o.dedupe_scope = 'open';
+        RETURN;
+    END IF;
+    UPDATE :"schema".open_jobs AS o
+    SET needs = coalesce(c.needs, o.needs), tenant_from = coalesce(c.tenant_from, o.tenant_from),
+        expires_at = :"schema".deadline(c.expires_at, CASE WHEN o.own_run_after IS NULL THEN c.expires_s END, o.run_after, at),
+        expires_s = c.expires_s,
+        queue = c.queue, order_key = c.order_key, limit_key = c.limit_key, key_concurrency = c.key_concurrency,
+        key_rate_count = c.key_rate_count, key_rate_s = c.key_rate_s
+    WHERE o.id = job_id
+    RETURNING o.kind INTO of_kind;
+    IF c.queue IS NOT NULL THEN
+        PERFORM :"schema".wake_queues(ARRAY[of_kind]);
+    END IF;
+END
+$$;
+
+-- The same for the child of a spawn. A repeated write of the step leaves the child alone.
+CREATE FUNCTION :"schema".set_child_conditions(step :"schema".steps, conditions jsonb, at timestamptz)
+    RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $function$
+BEGIN
+    IF (SELECT o.order_key FROM :"schema".open_jobs AS o WHERE o.id = step.job_id) = conditions ->> 'order_key' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'rota: a child with the order_key of its parent could not start before the parent has ended';
+    END IF;
+    IF step.started_at = coalesce(at, now()) THEN
+        PERFORM :"schema".set_conditions(step.child_id, step.result IS NULL, conditions, at);
+    END IF;
+END
+$function$;
+
+-- Adds one job with start conditions: enqueue_with('send', '{}', queue => 'urgent', expires_s => 60). The other
+-- parameters are those of enqueue and enqueue_after.
+CREATE FUNCTION :"schema".enqueue_with(kind text, payload jsonb DEFAULT '{}'::jsonb, queue text DEFAULT NULL,
+    expires_at timestamptz DEFAULT NULL, expires_s double precision DEFAULT NULL, order_key text DEFAULT NULL, limit_key
+    text DEFAULT NULL, key_concurrency integer DEFAULT NULL, key_rate_count integer DEFAULT NULL, key_rate_s double
+    precision DEFAULT NULL, priority integer DEFAULT NULL, tenant text DEFAULT NULL, dedupe_key text DEFAULT NULL,
+    dedupe_scope text DEFAULT NULL, run_after timestamptz DEFAULT NULL, delay_s double precision DEFAULT NULL, max_tries
+    integer DEFAULT NULL, trace text DEFAULT NULL, parent_id uuid DEFAULT NULL, dedupe_window_s double precision DEFAULT
+    NULL, timeout_s double precision DEFAULT NULL, after uuid[] DEFAULT NULL, if_failed text DEFAULT 'cancel'::text,
+    metadata jsonb DEFAULT NULL, OUT id uuid, OUT created boolean)
+    RETURNS record LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 8192 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'rota: a job of this enqueue has invalid metadata: give a JSON object of at most 8 KiB';
+    ELSIF metadata <> '{}' THEN
+        trace := concat(trace, chr(10), metadata);
+    END IF;
+    IF dedupe_key IS NOT NULL THEN
+        dedupe_scope := coalesce(dedupe_scope, 'open');
+    END IF;
+    SELECT e.id, e.created INTO id, created
+    FROM (SELECT kind, queue, expires_at, expires_s, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s,
+                 priority, tenant, dedupe_key, dedupe_scope, run_after, delay_s, max_tries, trace, parent_id,
+                 dedupe_window_s, timeout_s, after, if_failed) AS job
+    CROSS JOIN :"schema".add_job(to_jsonb(job), payload, NULL) AS e;
+END
+$function$;
+
+-- Like count_startable, for the jobs that name one of these queues (null: any).
+CREATE FUNCTION :"schema".count_in_queues(of_kind text, queues text[], room bigint, allowed jsonb, tenant_limit
+    bigint)
+    RETURNS bigint LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    queues := ARRAY(SELECT name
+                    FROM unnest(coalesce(queues, ARRAY(SELECT q.queue FROM :"schema".named_queues(of_kind) AS q))) AS name
+                    WHERE NOT :"schema".is_queue_paused(of_kind, name, statement_timestamp()));
+    RETURN least(room, (
+        SELECT coalesce(sum(head.jobs), 0) FROM (
+            SELECT least(count(*), CASE WHEN due.tenant <> ''
+                                        THEN coalesce((allowed ->> due.tenant)::bigint, tenant_limit) END) AS jobs
+            FROM (SELECT o.tenant FROM unnest(queues) AS q(name) CROSS JOIN LATERAL (
+                      SELECT o.tenant FROM :"schema".open_jobs AS o
+                      WHERE o.state = 'queued' AND o.kind = of_kind AND o.queue IS NOT NULL
+                        AND o.queue COLLATE "C" BETWEEN q.name AND q.name
+                        AND o.run_after <= statement_timestamp()
+                        AND :"schema".may_claim(o, statement_timestamp(), NULL, NULL, '{}')
+                        AND (allowed ->> o.tenant) IS DISTINCT FROM '0' OFFSET 0) AS o
+                  LIMIT room + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END) AS due
+            GROUP BY due.tenant) AS head));
+END
+$$;
+
+-- A job with a key has ended or was deleted. One that has failed holds its order key, unless a worker of release 0.2.0
+-- has dropped the key, so that no retry could free it.
+CREATE FUNCTION :"schema".keyed_job_ended()
+    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off'
+AS $$
+DECLARE
+    blocks   boolean;
+    stopping text;
+    free_at  timestamptz;
+BEGIN
+    -- Starting these plain statements takes less time than starting one with a join.
+    SELECT e.state = 'failed' AND e.order_key IS NOT NULL, CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END,
+           coalesce(e.runs_until, e.finished_at)
+    INTO blocks, stopping, free_at FROM :"schema".ended_jobs AS e WHERE e.id = OLD.id;
+    free_at := coalesce(free_at, now());
+    IF OLD.limit_key IS NOT NULL THEN
+        INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
+        VALUES (free_at, 'limit', OLD.limit_key, stopping, CASE WHEN OLD.state = 'leased' THEN OLD.id END);
+    END IF;
+    IF blocks THEN
+        INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
+        VALUES ('infinity', 'order', OLD.order_key, 'failed', OLD.id);
+    ELSIF OLD.order_key IS NOT NULL THEN
+        INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
+        VALUES (free_at, 'order', OLD.order_key, stopping, OLD.id);
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER keyed_job_ended AFTER DELETE ON :"schema".open_jobs FOR EACH ROW
+    WHEN (coalesce(OLD.order_key, OLD.limit_key) IS NOT NULL) EXECUTE FUNCTION :"schema".keyed_job_ended();
+
+-- A job that is parked or admitted was claimed, requeued or changed. Unless it is running, it must be examined again.
+CREATE FUNCTION :"schema".keyed_job_changed()
+    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off'
+AS $$
+BEGIN
+    IF NEW.state = 'leased' THEN
+        IF OLD.state = 'queued' AND NEW.key_rate_s IS NOT NULL THEN
+            INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
+            VALUES (NEW.started_at + make_interval(secs => NEW.key_rate_s), 'limit', NEW.limit_key, 'started', NEW.id);
+        END IF;
+        RETURN NULL;
+    ELSIF OLD.state = 'leased' OR OLD.run_after <> NEW.run_after THEN
+        UPDATE :"schema".open_jobs AS o SET key_stage = NULL, parked_at = NULL WHERE o.id = NEW.id;
+    ELSIF NEW.limit_key IS NOT NULL
+          AND (NEW.priority, NEW.queue, NEW.tenant, NEW.limit_key, NEW.key_concurrency, NEW.key_rate_count) IS DISTINCT FROM
+              (OLD.priority, OLD.queue, OLD.tenant, OLD.limit_key, OLD.key_concurrency, OLD.key_rate_count) THEN
+        UPDATE :"schema".open_jobs AS o SET key_stage = nullif(o.key_stage, 'admitted'), key_xact = DEFAULT WHERE o.id = NEW.id;
+    ELSE
+        RETURN NULL;
+    END IF;
+    INSERT INTO :"schema".key_holds (until, type, key)
+    SELECT least(coalesce(OLD.parked_at, OLD.started_at, OLD.run_after), now()), 'limit', key
+    FROM unnest(ARRAY[OLD.limit_key, nullif(NEW.limit_key, OLD.limit_key)]) AS key WHERE key IS NOT NULL;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER keyed_job_changed AFTER UPDATE OF state, run_after, priority, queue, tenant, limit_key
+    ON :"schema".open_jobs FOR EACH ROW WHEN (OLD.key_stage = NEW.key_stage) EXECUTE FUNCTION :"schema".keyed_job_changed();
+
+-- A failed job with an order key was retried or deleted.
+CREATE FUNCTION :"schema".blocking_job_removed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $function$
+BEGIN
+    DELETE FROM :"schema".key_holds AS h
+    WHERE h.key = OLD.order_key AND h.type = 'order' AND h.reason = 'failed' AND h.job_id = OLD.id;
+    INSERT INTO :"schema".key_holds (until, type, key) VALUES (OLD.finished_at, 'order', OLD.order_key);
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER blocking_job_removed AFTER DELETE ON :"schema".ended_jobs FOR EACH ROW
+    WHEN (OLD.order_key IS NOT NULL AND OLD.state = 'failed') EXECUTE FUNCTION :"schema".blocking_job_removed();
+
+-- Paused jobs take no place in the limits of their key, so all such keys are examined when a pause begins or ends.
+CREATE FUNCTION :"schema".pause_changed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $function$
+BEGIN
+    INSERT INTO :"schema".key_holds (until, type)
+    SELECT at, 'limit' FROM unnest(ARRAY[coalesce(NEW.paused_at, OLD.paused_at), NEW.until]) AS at WHERE isfinite(at);
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER pause_changed AFTER INSERT OR UPDATE OR DELETE ON :"schema".pauses FOR EACH ROW
+    EXECUTE FUNCTION :"schema".pause_changed();
+CREATE TRIGGER pause_changed AFTER INSERT OR UPDATE OR DELETE ON :"schema".queue_pauses
+    FOR EACH ROW EXECUTE FUNCTION :"schema".pause_changed();
+
+-- For a call of the previous admit_jobs that is under way during the upgrade. It leaves the keys to the next admission.
+CREATE FUNCTION :"schema".admit_in_order(keys text[], clock timestamptz, OUT kinds text[], OUT limit_keys text[])
+    LANGUAGE sql AS $$
+    INSERT INTO :"schema".key_holds (until, type, key) SELECT clock, 'order', unnest(keys) RETURNING NULL::text[], NULL::text[]
+$$;
+
+-- The same for limit keys.
+CREATE FUNCTION :"schema".admit_within_limits(keys text[], clock timestamptz) RETURNS text[] LANGUAGE sql AS $$
+    INSERT INTO :"schema".key_holds (until, type, key) SELECT clock, 'limit', unnest(keys) RETURNING NULL::text[]
+$$;
+
+-- The admission of release 0.3.0, whose workers would not look behind their claim cursors.
+CREATE FUNCTION :"schema".admit_jobs(at timestamptz) RETURNS text[] LANGUAGE sql AS $$
+    SELECT kinds FROM :"schema".admit(at, false)
+$$;
