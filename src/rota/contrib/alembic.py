@@ -9,7 +9,7 @@ from typing import Any
 from alembic import op
 from sqlalchemy.util import await_only
 
-from rota.contrib.migrating import HAS_HELD_JOBS, IS_NEW, BlockingSession, is_pooled
+from rota.contrib.migrating import HAS_HELD_JOBS, BlockingSession, is_pooled, pending_statements
 from rota.errors import SchemaError
 from rota.formats.text import visible
 from rota.io.loop_local import in_event_loop
@@ -53,8 +53,7 @@ def upgrade(to: int, *, schema: str | None = None) -> None:
         if bind.exec_driver_sql(HAS_HELD_JOBS.format(schema)).scalar() and _leave_transaction(stack):
             _upgrade_in_use(schema, to)
         else:
-            is_new = bool(bind.exec_driver_sql(IS_NEW.format(schema)).scalar())
-            for statement in migrate.statements(schema, last=to, is_new=is_new):
+            for statement in pending_statements(schema, to, lambda query: bind.exec_driver_sql(query).scalar()):
                 bind.exec_driver_sql(statement, execution_options={"no_parameters": True})
 
 

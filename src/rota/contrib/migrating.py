@@ -2,16 +2,27 @@
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 from typing import Any, Final
 
 from rota.errors import SettingsError
+from rota.io.postgres import migrate
+from rota.io.postgres.migration_sql import goal, inherit_grants
 from rota.settings import load
 
 HAS_HELD_JOBS: Final = """
     SELECT pg_relation_size(to_regclass('"{0}".open_jobs')) + pg_relation_size(to_regclass('"{0}".ended_jobs')) > 0"""
 """A query with the schema's name to fill in. If it returns false or null, a migration blocks no job."""
-IS_NEW: Final = """SELECT to_regclass('"{0}".migrations') IS NULL"""
-"""Another such query: whether Rota is not installed in the schema yet."""
+
+
+def pending_statements(schema: str, last: int, value_of: Callable[[str], Any]) -> list[str]:
+    """Returns only those of `migrate.statements` that a database needs. `value_of` runs a query on it."""
+    if value_of(f"""SELECT to_regclass('"{schema}".migrations') IS NULL"""):
+        return migrate.statements(schema, last=last, is_new=True)
+    applied = value_of(f'SELECT coalesce(max(number), 0) FROM "{schema}".migrations')  # noqa: S608
+    if applied >= goal(migrate.migrations(schema), last):
+        return [inherit_grants(schema, last)]
+    return migrate.statements(schema, first=applied + 1, last=last)
 
 
 def is_pooled() -> bool:

@@ -12,6 +12,7 @@ from psycopg.conninfo import conninfo_to_dict
 from rota.errors import SchemaError
 from rota.io.postgres import migrate
 from tests.integration.io.test_upgrade_paths import COMPLETE, ENQUEUE, SCHEMA, expected, site  # noqa: F401
+from tests.old_schemas import archived_sql
 from tests.pages import ROOT, blocks_of
 
 # ruff: noqa: F811 - the imported fixtures
@@ -74,6 +75,7 @@ def test_a_revision_stops_at_its_number_and_the_next_upgrades_online(
 ):
     caplog.set_level("INFO", "alembic.rota")
     project = Project(tmp_path, site, driver, template)
+    site.sql(f"BEGIN; {archived_sql(13, schema=SCHEMA)} COMMIT")
     command.upgrade(project.config, "old")
     assert site.sql(APPLIED) == "14"
     site.sql(ENQUEUE + COMPLETE)

@@ -1,7 +1,7 @@
 """Rota in a Django project, used through manage.py, views and the admin."""
 
+import itertools
 import json
-import re
 import signal
 import subprocess
 import sys
@@ -59,8 +59,10 @@ def test_sqlmigrate_prints_a_migrations_sql(dsn: str) -> None:
 
 
 def test_each_sql_migration_has_a_django_migration() -> None:
-    found = sorted(int(n) for path in STEPS.glob("0*.py") for n in re.findall(r"RotaStep\((\d+)\)", path.read_text()))
-    assert found == [step.number for step in migrate.migrations("rota")]
+    steps = migrate.migrations("rota")
+    assert sorted(path.stem for path in STEPS.glob("0*.py")) == [step.label for step in steps]
+    for previous, step in itertools.pairwise(steps):
+        assert f'migration({step.number}, after="{previous.label}")' in (STEPS / f"{step.label}.py").read_text()
 
 
 def test_a_view_enqueues_jobs_that_the_worker_runs_and_the_admin_shows(shop: str, psql, tmp_path: Path) -> None:

@@ -108,16 +108,32 @@ def expected(default_server):
     return dump
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(
-    ("installed", "one_connection"), [(0, True), (14, True), (14, False), (18, False), (22, False)]
-)
-async def test_the_command_ends_in_the_same_schema(site, expected, installed, one_connection):
+    ("installed", "user"),
+    [
+        (0, "superuser"), (14, "superuser"), (26, "owner"), (50, "one connection"), (74, "superuser"),
+        *(pytest.param(number, "one connection", marks=pytest.mark.soak) for number in (0, 14, 18, 22, 74)),
+    ],
+)  # fmt: skip
+async def test_a_new_and_an_upgraded_schema_have_the_same_objects_owners_and_grants(site, expected, installed, user):
+    site.sql(f'CREATE SCHEMA "{SCHEMA}"')
     if installed:
         site.install(installed)
-    if one_connection:
+    if user == "one connection":
         site.allow_one_connection()
-    await migrate.up(site.target)
+    await migrate.up(Target(site.admin, schema=SCHEMA) if user == "superuser" else site.target)
+    assert site.dump() == expected
+
+
+async def test_an_upgrade_that_is_interrupted_after_each_migration_ends_in_the_same_schema(site, expected):
+    def interrupt(_steps):
+        raise DatabaseError("interrupted")
+
+    site.install(72)
+    for _ in migrate.migrations(SCHEMA)[72:]:
+        with pytest.raises(DatabaseError, match="interrupted"):
+            await migrate.up(Target(site.admin, schema=SCHEMA), Options(applied=interrupt))
+        site.sql(ENQUEUE + COMPLETE)
     assert site.dump() == expected
 
 
@@ -125,7 +141,7 @@ async def test_the_command_ends_in_the_same_schema(site, expected, installed, on
 @pytest.mark.parametrize("installed", [14, 26])
 def test_the_script_upgrades_to_the_same_schema_and_can_be_repeated(site, expected, installed):
     site.install(installed)
-    site.sql(migrate.script(SCHEMA) * 2)
+    site.sql("RESET ROLE;" + migrate.script(SCHEMA) * 2)
     assert site.dump() == expected
 
 
@@ -136,6 +152,18 @@ def test_django_upgrades_to_the_same_schema(site, expected, one_connection):
     if one_connection:
         site.allow_one_connection()
     site.django()
+    assert site.dump() == expected
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("installed", [50, 0])
+def test_django_stops_at_a_named_migration_unless_the_database_is_new(site, expected, installed):
+    if installed:
+        site.install(installed)
+    site.django('call_command("migrate", "rota", "0072", verbosity=0)')
+    reached = int(site.sql(f'SELECT max(number) FROM "{SCHEMA}".migrations'))
+    assert reached == (72 if installed else migrate.migrations(SCHEMA)[-1].number)
+    site.django('migrate(); call_command("migrate", "rota", check_unapplied=True)')
     assert site.dump() == expected
 
 

@@ -30,7 +30,7 @@ def on_post_migrate(using: str, **_signal: Any) -> None:
     connection = connections[using]
     if _is_test_database(connection) and not tables.existing(connection):
         with transaction.atomic(using=using):
-            tables.apply_migrations(connection)
+            tables.apply_migration(connection, 1)
 
 
 def _is_test_database(connection: Any) -> bool:

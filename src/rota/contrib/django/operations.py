@@ -12,16 +12,18 @@ from rota.io.postgres import migrate
 class RotaStep(Operation):
     """Applies one of Rota's numbered migrations, unless `rota migrate up` has already done so.
 
+    In a new database, the first step creates the current schema, as a squashed migration would. Django's `replaces` is
+    not used, because `manage.py migrate rota 0050` fails for a migration that is replaced.
+
     Args:
         number: The number of the migration.
-        first: An earlier migration to begin with.
     """
 
     reversible = True
     reduces_to_sql = True
 
-    def __init__(self, number: int, *, first: int | None = None) -> None:
-        self.number, self.first = number, first or number
+    def __init__(self, number: int) -> None:
+        self.number = number
 
     def state_forwards(self, app_label: str, state: Any) -> None:
         """Does nothing, because Django's model state does not change."""
@@ -33,10 +35,10 @@ class RotaStep(Operation):
             return
         conf.connection(connection.alias)
         if schema_editor.collect_sql:
-            for statement in migrate.statements(conf.schema(), first=self.first, last=self.number):
+            for statement in migrate.statements(conf.schema(), first=self.number, last=self.number):
                 schema_editor.execute(statement, params=None)
         else:
-            upgrade.apply(connection, first=self.first, last=self.number)
+            upgrade.apply(connection, self.number)
 
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
         """Does nothing, because the tables hold jobs. `DROP SCHEMA rota CASCADE` removes them permanently."""

@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.contrib.django import conf
-from rota.contrib.migrating import IS_NEW
+from rota.contrib.migrating import pending_statements
 from rota.io.postgres import migrate
 
 
@@ -12,12 +12,15 @@ def holds_jobs(connection: Any) -> bool:
     return bool(connection.alias in conf.aliases() and connection.vendor == "postgresql")
 
 
-def apply_migrations(connection: Any, *, first: int = 1, last: int | None = None) -> None:
-    """Applies the pending ones of Rota's migrations in this range, in the caller's transaction."""
+def apply_migration(connection: Any, number: int) -> None:
+    """Applies one of Rota's migrations in the caller's transaction. In a new database, it creates the whole schema."""
     with connection.cursor() as cursor:
-        cursor.execute(IS_NEW.format(conf.schema()))
-        (is_new,) = cursor.fetchone()
-        for statement in migrate.statements(conf.schema(), first=1 if is_new else first, last=last, is_new=is_new):
+
+        def value_of(query: str) -> Any:
+            cursor.execute(query)
+            return cursor.fetchone()[0]
+
+        for statement in pending_statements(conf.schema(), number, value_of):
             cursor.execute(statement)
 
 

@@ -26,8 +26,8 @@ _IDLE: Final = 0
 """The status of a psycopg or psycopg2 connection on which no transaction has begun."""
 
 
-def apply(connection: Any, *, first: int, last: int) -> None:
-    """Applies the pending ones of Rota's migrations in this range.
+def apply(connection: Any, number: int) -> None:
+    """Applies one of Rota's migrations, unless the database has it already.
 
     The step runs in Django's transaction if the schema has never held a job, as in a new or a test database. It also
     does if the caller has begun a transaction, whose locks an upgrade would wait for, or runs an event loop.
@@ -37,9 +37,9 @@ def apply(connection: Any, *, first: int, last: int) -> None:
     if driver.info.transaction_status == _IDLE and not in_event_loop():
         with connection.wrap_database_errors, _autocommit(driver) as work:
             if work.run(HAS_HELD_JOBS.format(conf.schema()))[0][0]:
-                _upgrade(connection, work, last)
+                _upgrade(connection, work, number)
                 return
-    tables.apply_migrations(connection, first=first, last=last)
+    tables.apply_migration(connection, number)
 
 
 def _upgrade(connection: Any, work: BlockingSession, number: int) -> None:
