@@ -1,4 +1,4 @@
-"""Upgrades a deployment of a release while it works, checks that no job is lost, and reports the longest pauses."""
+"""Upgrades the last release while it works, checks that no job is lost, and reports the longest pauses."""
 
 import argparse
 import asyncio
@@ -26,7 +26,6 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench upgrade", description=__doc__)
     add = parser.add_argument
     add("--quick", action="store_true", help="use small sizes, as a smoke test")
-    add("--release", choices=RELEASES, default="0.1.0", help="the release to upgrade from (default: %(default)s)")
     add("--ended", type=int, metavar="N", help=f"ended jobs, of which 1%% have failed (default: {ENDED:,})")
     add("--failed", type=int, default=0, metavar="N", help="turn this many more of them into failed jobs")
     add("--queued", type=int, metavar="N", help="queued jobs that no worker serves (default: a tenth of the ended)")
@@ -52,7 +51,7 @@ def longest_pause_s(times: Iterable[float], start: float, end: float) -> float:
 def measure(server: Server, options: argparse.Namespace) -> dict[str, Any]:
     """Runs the upgrade and returns its results."""
     folder = server.folder / "deployment"
-    release = extract_release(folder / "release", RELEASES[options.release])
+    release = extract_release(folder / "release", next(reversed(RELEASES.values())))
     with Deployment(server.dsn(), folder, release) as deployment:
         deployment.install(ended=options.ended, queued=options.queued, failed=options.failed)
         asyncio.run(server.run("CHECKPOINT"))

@@ -184,14 +184,15 @@ async def test_a_user_without_the_create_privilege_gets_advice(dsn: str, psql: C
 @pytest.mark.soak
 async def test_a_failed_migration_is_rolled_back_completely(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     steps = migrations("rota")
+    await up(Target(dsn))
     broken = Migration(len(steps) + 1, "broken", "CREATE TABLE rota.half (id integer); SELECT 1 / 0;")
     with monkeypatch.context() as patch:
         patch.setattr("rota.io.postgres.migrate.migrations", lambda _schema: [*steps, broken])
         with pytest.raises(asyncpg.DivisionByZeroError):
             await up(Target(dsn))
     applied, _ = await status(Target(dsn))
-    assert applied == []
-    await up(Target(dsn))
+    assert len(applied) == len(steps)
+    assert not [line for line in await content(Target(dsn)) if line.startswith("relation half")]
 
 
 async def test_a_database_whose_encoding_cannot_store_all_text_is_rejected(default_server: Server) -> None:
