@@ -2,6 +2,8 @@
 
 import re
 
+from rota.io.postgres import grants
+
 PAGES = ("README.md", "docs/guide/*.md", "docs/operations/*.md", "docs/reference/*.md")
 GRANT = re.compile(r"^(?:GRANT|REVOKE) [^;]*;", flags=re.MULTILINE)
 NAME = re.compile(r"\brota\.([a-z_]+)\b")
@@ -15,6 +17,7 @@ def only_documented(facts, root):
     """
     pages = [page.read_text(encoding="utf-8") for pattern in PAGES for page in root.glob(pattern)]
     mentioned = {name for page in pages for name in NAME.findall(page)}
+    mentioned |= set(NAME.findall(grants.script("any", grants.Use, schema="rota").replace('"', "")))
     sections = [section for page in pages for section in re.split(r"(?m)^#{2,} ", GRANT.sub("", page))]
     described = {}
     for section in sections:

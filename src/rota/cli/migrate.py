@@ -10,6 +10,7 @@ from rota.cli.each_database import covered, run_on_each
 from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
 from rota.formats.text import visible
 from rota.io.postgres import migrate as migrations
+from rota.io.postgres.grants import Use, script
 from rota.io.postgres.upgrade import TIMEOUT_S, Options
 from rota.io.terminal import out, print_table, write
 
@@ -121,6 +122,37 @@ def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_js
         return None
 
     run_on_each(everywhere, run, report, as_json=as_json)
+
+
+@app.command(short_help="Print or apply the grants that a database role needs.")
+def grants(
+    context: typer.Context,
+    role: Annotated[str, typer.Argument(help="The name of the PostgreSQL role.")],
+    *,
+    uses: Annotated[
+        list[Use], typer.Option("--for", case_sensitive=False, help="What the role's programs do. Can be repeated.")
+    ],
+    apply: Annotated[bool, typer.Option("--apply", help="Run the SQL instead of printing it.")] = False,
+    dsn: Dsn = None,
+    schema: Schema = None,
+) -> None:
+    """Print the SQL that gives a database role the privileges that it needs. It revokes nothing."""
+    everywhere = _app(context, dsn=dsn, schema=schema)
+    sql = script(role, uses, schema=everywhere.settings.schema)
+    if not apply:
+        write(sql)
+        return
+
+    async def run(program: App) -> None:
+        try:
+            await migrations.grant(program.target, sql)
+        finally:
+            await program.stop()
+
+    def report(program: App, _: None) -> None:
+        write(f"{role} has the grants for {' and '.join(uses)} in {program.target.shown}.\n")
+
+    run_on_each(everywhere, run, report, as_json=False)
 
 
 def _newer_note(applied: list[migrations.Applied], program: App) -> str | None:

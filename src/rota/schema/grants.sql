@@ -95,6 +95,18 @@ AS $$
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".complete_grants TO PUBLIC;
 
+-- The same for a worker whose administrator has revoked all functions from PUBLIC: a trigger needs no grant.
+CREATE FUNCTION :"schema".grants_requested() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    PERFORM :"schema".complete_grants();
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER grants_requested AFTER UPDATE OF holder ON :"schema".servers
+    FOR EACH STATEMENT EXECUTE FUNCTION :"schema".grants_requested();
+
 -- Triggers read the sequence, and every worker reads the table. Neither holds a secret.
 GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
 

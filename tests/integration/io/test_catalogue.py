@@ -14,8 +14,9 @@ from tests.integration.console.history import OWN, fill, shop
 from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
 from tests.integration.monitor.test_statistics import add
+from tests.integration.project.roles import current_grants
 from tests.old_schemas import archived_sql
-from tests.pages import ROOT, blocks_of
+from tests.pages import ROOT
 
 PUBLISH = "CREATE PUBLICATION everything FOR ALL TABLES"
 # Unlogged tables are never published. Each partition needs an identity of its own, and PostgreSQL 18 refuses one that
@@ -97,8 +98,7 @@ def test_the_manual_gives_the_retention_of_every_table(migrated_dsn, psql):
 
 def test_a_function_that_runs_as_the_owner_is_in_the_grants_or_a_private_trigger(migrated_dsn, psql):
     definers = "SELECT proname FROM pg_proc WHERE pronamespace = 'rota'::regnamespace AND prosecdef AND prorettype"
-    (grants,) = [block.text for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
-    granted = re.findall(r"rota\.(\w+)", "".join(re.findall(r"(?m)^GRANT EXECUTE.*", grants)))
+    granted = re.findall(r'"rota"\.(\w+)', "".join(re.findall(r"(?m)^GRANT EXECUTE[^;]*", current_grants("any"))))
     assert set(granted) == set(psql(migrated_dsn, f"{definers} <> 'trigger'::regtype").split())
     public = f"{definers} = 'trigger'::regtype AND has_function_privilege('public', oid, 'EXECUTE')"
     assert psql(migrated_dsn, public) == ""

@@ -1,4 +1,4 @@
-"""The database roles that the manual recommends have all the privileges that they need, even if PUBLIC has none."""
+"""The roles of `rota migrate grants` have all the privileges that they need, even if PUBLIC has none."""
 
 import asyncio
 import json
@@ -21,9 +21,10 @@ from tests.integration.console.history import OWN, fill, shop
 from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
 from tests.integration.monitor.test_statistics import add
+from tests.integration.programs import run_rota
 from tests.integration.project.reader import Reader, open_reader
+from tests.integration.project.roles import current_grants, drop_roles
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
-from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import Psql
 
 PROGRAM = """
@@ -42,11 +43,10 @@ async def greet(ctx: rota.Context, job: dict) -> str:
 def granted(migrated_dsn: str, psql: Psql) -> Iterator[Callable[[str], str]]:
     """Creates the documented roles and returns a function that gives each one's DSN. Drops them afterwards."""
     roles = ("rota_worker", "rota_enqueuer", "rota_reader", "rota_gateway", "rota_console")
-    (grants,) = [block for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
     # A restore with --no-privileges loses the grants that the migrations made.
     psql(migrated_dsn, "REVOKE ALL ON ALL SEQUENCES IN SCHEMA rota FROM PUBLIC")
     psql(migrated_dsn, "REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC")
-    psql(migrated_dsn, grants.text)
+    psql(migrated_dsn, current_grants("rota"))
     try:
         yield lambda role: migrated_dsn.replace("//rota@", f"//{role}@")
     finally:
@@ -69,6 +69,31 @@ def test_the_grants_are_enough(granted: Callable[[str], str], tmp_path: Path, ps
             assert reader.run(line)
     assert listed.count('"state": "done"') == 3
     assert '"tries_kept": []' in shown and '"logs": []' in shown
+
+
+def test_the_command_prints_or_applies_the_grants_of_any_role(granted, migrated_dsn, tmp_path, psql):
+    role = """odd_Team $$ 'a' \\ :"schema"; é"""
+    may = """SELECT has_table_privilege(%s, 'rota.open_jobs', 'INSERT'),
+                    has_function_privilege(%s, 'rota.may_notify()', 'EXECUTE')"""
+    asked = [role, role]
+
+    def grant(*args, dsn=migrated_dsn):
+        return run_rota(["migrate", "grants", role, *args], folder=tmp_path, environ={"ROTA_DSN": dsn})
+
+    assert "does not exist. Create it first" in grant("--for", "reader", "--apply").err
+    with psycopg.connect(migrated_dsn, autocommit=True) as conn:
+        conn.execute(psycopg.sql.SQL("CREATE ROLE {}").format(psycopg.sql.Identifier(role)))
+        try:
+            refused = grant("--for", "worker", "--apply", dsn=granted("rota_console"))
+            assert refused.status == 1 and "Only rota may grant" in refused.err
+            printed = grant("--for", "reader").out
+            assert conn.execute(may, asked).fetchone() == (False, False)
+            conn.execute(printed)
+            assert conn.execute(may, asked).fetchone() == (False, True)
+            assert grant("--for", "reader", "--for", "Enqueuer", "--apply").status == 0
+            assert conn.execute(may, asked).fetchone() == (True, True)
+        finally:
+            conn.execute(drop_roles("odd"))
 
 
 async def test_the_grants_are_enough_for_housekeeping_and_counts(granted, migrated_dsn, monkeypatch):

@@ -13,8 +13,8 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release
 from rota.queue.steps import Receive, Succeeded, Wait
 from rota.queue.streams import Append, Emitted
+from tests.integration.project.roles import current_grants, released_grants
 from tests.old_schemas import archived_sql
-from tests.pages import ROOT, blocks_of
 
 STEPS_MIGRATION = 25
 ROLES = ("steps_worker", "steps_enqueuer", "steps_reader", "steps_gateway", "steps_console")
@@ -34,12 +34,10 @@ def grants_on_what_exists(grants, schema):
 @pytest.fixture(params=["documented", "upgraded"])
 async def stores(request, dsn):
     """A store for each of the roles worker, enqueuer, reader and gateway, where new functions are private."""
-    (block,) = [block for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
-    grants = block.text.replace(" rota_", " steps_")
-    script = [*migrate.statements("rota"), grants]
+    script = [*migrate.statements("rota", is_new=True), current_grants("steps")]
     if request.param == "upgraded":
         old = archived_sql(STEPS_MIGRATION - 1)
-        script = [old, grants_on_what_exists(grants, old), *migrate.statements("rota")]
+        script = [old, grants_on_what_exists(released_grants("0.4.0", "steps"), old), *migrate.statements("rota")]
     conn = await asyncpg.connect(dsn)
     databases = [Database(Target(dsn.replace("//rota@", f"//{role}@")), size=1) for role in ROLES[:4]]
     async with conn.transaction():

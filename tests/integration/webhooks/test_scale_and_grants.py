@@ -8,8 +8,8 @@ from rota.io.postgres.statements import Statements
 from rota.webhooks.arguments import FIRST_ID, LAST_ID
 from rota.webhooks.io.client import SQL
 from rota.webhooks.io.housekeeping import Housekeeping
+from tests.integration.project.roles import current_grants
 from tests.integration.webhooks.receivers import drained, eventually, make_app, reach, sql, working
-from tests.pages import ROOT, blocks_of
 
 BACKLOG = 2000
 ROWS_READ = """
@@ -72,8 +72,7 @@ async def test_no_statement_reads_the_backlog_of_a_target(app, planned):
 @pytest.fixture
 def role_dsn(migrated_dsn, psql):
     """Returns the DSN of each documented role. Roles belong to the server, so these get names of their own."""
-    blocks = blocks_of(ROOT / "docs/operations/database.md")
-    (grants,) = [block.text.replace(" rota_", " hooks_") for block in blocks if "CREATE ROLE" in block.text]
+    grants = current_grants("hooks")
     psql(migrated_dsn, f"REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC; {grants}")
     yield lambda role: migrated_dsn.replace("//rota@", f"//hooks_{role}@")
     for role in psql(migrated_dsn, "SELECT rolname FROM pg_roles WHERE rolname LIKE 'hooks_%'").split():

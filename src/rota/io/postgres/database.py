@@ -286,7 +286,7 @@ def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR09
         case asyncpg.InsufficientPrivilegeError():
             return DatabaseError(
                 f"The database at {target.shown} does not allow this user to do that: {error}. "
-                "docs/operations/database.md lists the grants that each role needs."
+                "`rota migrate grants` prints the grants that each role needs."
             )
         case (
             asyncpg.UndefinedObjectError()

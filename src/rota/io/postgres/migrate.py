@@ -33,9 +33,19 @@ ENCODINGS: Final = frozenset({"UTF8", "SQL_ASCII"})
 RECONNECT_S: Final = 1.0
 """The pause between two attempts to reach an unavailable database."""
 
-_MAY_COMPLETE_GRANTS: Final = """
-    SELECT has_function_privilege(to_regproc(':"schema".complete_grants'), 'EXECUTE')
-           AND current_setting('transaction_read_only') = 'off'"""
+_OTHER_OWNER: Final = """
+    SELECT relowner::regrole::text FROM pg_class
+    WHERE oid = ':"schema".migrations'::regclass AND NOT pg_has_role(relowner, 'USAGE')"""
+# See schema/grants.sql. An error, as on a standby, must not stop a process whose grants may be sufficient.
+_COMPLETE_GRANTS: Final = """DO $$ BEGIN
+    IF has_function_privilege(':"schema".complete_grants()', 'EXECUTE') THEN
+        PERFORM :"schema".complete_grants();
+    ELSE
+        UPDATE :"schema".servers SET holder = holder WHERE false;
+    END IF;
+EXCEPTION WHEN OTHERS THEN
+    NULL;
+END $$"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,15 +188,31 @@ async def require_current(target: Target) -> None:
     """Raises `SchemaError` unless this program can run on the database's schema, and completes outdated grants."""
     async with _connected(target) as conn:
         applied, missing = await _status(conn, target)
-        if not missing and await conn.fetchval(fill_in(_MAY_COMPLETE_GRANTS, schema=target.schema)):
-            # If this fails, only the statements that lack a grant do, and they name it.
-            with contextlib.suppress(asyncpg.PostgresError):
-                await conn.execute(fill_in('SELECT :"schema".complete_grants()', schema=target.schema))
+        if not missing:
+            with contextlib.suppress(asyncpg.InsufficientPrivilegeError):  # The role may be denied DO blocks.
+                await conn.execute(fill_in(_COMPLETE_GRANTS, schema=target.schema))
     if not applied:
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. Run: rota migrate up")
     if missing:
         names = ", ".join(step.label for step in missing)
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. Run: rota migrate up")
+
+
+async def grant(target: Target, grants: str) -> None:
+    """Runs the SQL of `grants.script` in one transaction.
+
+    Raises:
+        DatabaseError: The role does not exist, this user may not grant, or the schema is not current.
+    """
+    await require_current(target)
+    async with _connected(target) as conn:
+        # PostgreSQL would only warn, and grant nothing.
+        if owner := await conn.fetchval(fill_in(_OTHER_OWNER, schema=target.schema)):
+            raise DatabaseError(f"Only {owner} may grant access to the schema {target.schema!r}. Connect as that user.")
+        try:
+            await conn.execute(grants)
+        except asyncpg.UndefinedObjectError as error:
+            raise DatabaseError(f"In {target.shown}, {error}. Create it first, with CREATE ROLE.") from error
 
 
 def newer(applied: Sequence[Applied], schema: str) -> list[Applied]:

@@ -1,3 +1,3 @@
 -- The schema supports the workers of one previous release.
 -- oldest program: 74
--- routines: 29fddc62ec
+-- routines: 0eca8be8e4
