@@ -29,7 +29,7 @@ from tests.integration import preloader
 FRESH = {"TESTS_FRESH_INTERPRETER": "1"}
 SERVICE = ("structlog", "uvloop", "rota.io.logs.output")
 WORKER = (
-    *SERVICE, "rota.before_fork", "rota.worker_setup", "rota.runners.journal.io.worker",
+    *SERVICE, "rota.app.before_fork", "rota.app.worker_setup", "rota.runners.journal.io.worker",
     "rota.runners.journal.io.from_settings",
 )  # fmt: skip
 ON_THEIR_OWN = {
@@ -38,7 +38,7 @@ ON_THEIR_OWN = {
     **dict.fromkeys(("exec", "slots", "config", "objects", "demo"), ()),
 }
 """The commands that each have a preloaded process, and what they import later. All other commands share one."""
-APPLICATION = ("rota.app", "rota.before_fork")
+APPLICATION = ("rota.app", "rota.app.before_fork")
 DJANGO = (*APPLICATION, "psycopg", "django.core.management", "django.db.models", "django.db.migrations", "django.urls")
 READ_AT_STARTUP = (
     "PYTHON", "LANG", "LC_", "TZ", "LD_", "SSL", "OPENSSL_", "AIOHTTP_", "WEBSOCKETS_", "PROMETHEUS_", "COVERAGE_",

@@ -15,15 +15,10 @@ from tests.tidy.files import assert_none, files
 
 MODULES = "src/rota/**/*.py"
 STATEMENTS = "src/rota/**/sql/**/*.sql"
-AWAIT_ALLOWED = {
-    "io", "cli", "app.py", "compute_clients.py", "database_clients.py", "contrib", "testing", "objects", "demo",
-}  # fmt: skip
+AWAIT_ALLOWED = {"io", "cli", "application.py", "compute_clients.py", "contrib", "testing", "objects", "demo"}
 EFFECTS = {"asyncio", "asyncpg", "socket", "subprocess", "threading", "time"}
 MODULE_NAMES = {"python_dotenv": "dotenv", "pyjwt": "jwt", "argon2_cffi": "argon2"}
-SHELLS = {
-    "app.py", "compute_clients.py", "database_clients.py", "declarations.py", "worker_setup.py", "__init__.py",
-    "before_fork.py", "console/__init__.py", "cli", "contrib", "demo", "io", "testing",
-}  # fmt: skip
+SHELLS = {"__init__.py", "console/__init__.py", "app", "cli", "contrib", "demo", "io", "testing"}
 """The files and folders of `rota` that have effects, or wire together modules that do."""
 
 

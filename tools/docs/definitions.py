@@ -120,7 +120,7 @@ def decorators(node: ast.AST) -> list[str]:
 
 
 def _file_of(module: str) -> Path | None:
-    if not module.islower():  # On macOS, the class `rota.App` would match app.py.
+    if not module.islower():  # On macOS, the class `rota.App` would match the folder app.
         return None
     path = ROOT.joinpath("src", *module.split("."))
     return next((file for file in (path.with_suffix(".py"), path / "__init__.py") if file.is_file()), None)

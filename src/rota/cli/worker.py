@@ -224,7 +224,7 @@ def _export_flags(**flags: str | None) -> None:
 
 def _import_late_modules() -> None:
     """Imports what every worker needs later, so that the forks share it."""
-    for name in ("uvloop", "rota.before_fork", "rota.runners.journal.io.worker"):
+    for name in ("uvloop", "rota.app.before_fork", "rota.runners.journal.io.worker"):
         with contextlib.suppress(ImportError):
             importlib.import_module(name)
 

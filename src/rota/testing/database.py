@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, Unpack
 
 from rota.app import App
-from rota.declarations import KindOrHandler
+from rota.app.declarations import KindOrHandler
 from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId

@@ -17,7 +17,7 @@ from typing import Any, Final, Unpack
 from uuid import UUID
 
 from rota.app import App
-from rota.declarations import KindOrHandler
+from rota.app.declarations import KindOrHandler
 from rota.errors import EnqueueError
 from rota.formats.durations import Duration, to_seconds
 from rota.io.loop_local import LoopLocal

@@ -151,7 +151,7 @@ async def test_a_retry_gets_its_files_back_and_the_worker_deletes_the_journal_at
     async with rig_in(tmp_path) as rig:
         process = rig.process()
         app.use_sessions(process.engine)
-        monkeypatch.setattr("rota.worker_setup.journal_store_of", lambda _: process.objects)
+        monkeypatch.setattr("rota.app.worker_setup.journal_store_of", lambda _: process.objects)
 
         @app.job(max_tries=2, retry=rota.Fixed(0.3))
         async def edit(ctx: rota.Context) -> str:

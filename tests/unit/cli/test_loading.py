@@ -57,7 +57,7 @@ def test_creating_an_app_and_declaring_a_task_import_few_modules() -> None:
 
 @pytest.mark.slow
 def test_a_fork_finds_the_clients_of_an_app_loaded() -> None:
-    modules = loaded(APP + USE) - loaded("import rota.before_fork")
+    modules = loaded(APP + USE) - loaded("import rota.app.before_fork")
     assert {name for name in modules if name.startswith("rota.")} == set()
 
 

@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar
 
-from rota.declarations import Declarations
+from rota.app.declarations import Declarations
 from rota.errors import SettingsError
 from rota.queue.new_job import JobOptions
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, check_names

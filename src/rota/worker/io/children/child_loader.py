@@ -51,7 +51,7 @@ def not_started(reason: str) -> RunEnded:
 
 def import_program(program: Program) -> None:
     """Imports handlers and hooks in a fork server, so that its children find them loaded."""
-    importlib.import_module("rota.before_fork")
+    importlib.import_module("rota.app.before_fork")
     sys.path[:] = program.sys_path
     served.by_process = program.database_name
     for module in program.modules:

@@ -47,6 +47,7 @@ from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare
 from rota.worker.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
+from rota.worker.io.hooks.registry import HookDecorators
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
 from rota.worker.needs import needs_of
 from rota.worker.signatures import signature_warning
@@ -83,8 +84,8 @@ def _with_app_defaults(job: Function) -> Function:
     return cast(Function, declare_job)
 
 
-class Declarations:
-    """The handlers and passes of a program. This is the base class of `App`.
+class Declarations(HookDecorators):
+    """A program without connections: its settings, handlers, passes and hooks. `App` extends it with a queue.
 
     Args:
         flags: Settings that override the file and the environment, as command-line flags do.

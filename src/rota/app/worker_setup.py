@@ -4,10 +4,15 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
+from typing import Protocol
 
 from rota import settings as settings_module
-from rota.database_clients import DatabaseClients
+from rota.app.compute_clients import ComputeClients
+from rota.app.declarations import Declarations
+from rota.interfaces.commands import ExecServers
+from rota.interfaces.sessions import Sessions
 from rota.io.postgres import served
+from rota.io.postgres.database import Target
 from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
 from rota.queue.declared_kinds import declared_kinds
@@ -20,19 +25,31 @@ from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.io.children.pooling import in_children
-from rota.worker.io.hooks.registry import Hooks
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
 
 
-def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, metering: StatsRecorder | None) -> Worker:
+class _Clients(Protocol):
+    """The connections of `App` that a worker uses."""
+
+    @property
+    def target(self) -> Target: ...
+    @property
+    def exec_servers(self) -> ExecServers: ...
+    @property
+    def sessions(self) -> Sessions: ...
+    @property
+    def _compute(self) -> ComputeClients: ...
+
+
+def new_worker(app: Declarations, *, clients: _Clients, ends_process: bool, metering: StatsRecorder | None) -> Worker:
     """Returns a worker for the app's database. `App.worker` describes the options."""
     settings = app.settings
     served.only_jobs |= ends_process
     worker = Worker(
         in_children(app.taken(), app=app) if settings.pool == "process" else app.taken(),
-        target=replace(app.target, application="rota worker"),
+        target=replace(clients.target, application="rota worker"),
         options=WorkerOptions(
             poll_s=settings.poll_s,
             stop_grace_s=settings.stop_grace_s,
@@ -47,7 +64,7 @@ def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, meteri
             settings_digest=settings_module.digest(settings),
             settings=shared_values(settings),
             passes=app._passes,
-            hooks=hooks,
+            hooks=app._hooks,
             lifespan_timeout_s=settings.lifespan_timeout_s,
             recycle=RecycleLimits(settings.max_jobs_per_worker, settings.max_memory_per_worker_mib),
             recycle_children=RecycleLimits(settings.max_jobs_per_child, settings.max_memory_per_child_mib),
@@ -61,45 +78,45 @@ def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, meteri
                 has_proxy=bool(settings.webhook_proxy),
             ),
         ),
-        commands=lambda: app.exec_servers,
-        sessions=lambda: app.sessions,
+        commands=lambda: clients.exec_servers,
+        sessions=lambda: clients.sessions,
         built_in=None if settings_module.WEBHOOK_KIND in app.handlers else WebhookKind.of(settings),
-        journals=_journals_of(settings, has_own_sessions=app._sessions is not None),
+        journals=_journals_of(settings, has_own_sessions=clients._compute.sessions.replacement is not None),
     )
     if metering is not None:
         # A handler may use exec servers although its kind declares no services.
-        metering.exec_stats = lambda: _exec_stats(app, worker.loop)
-    _bind_to_exec_servers(app, worker)
+        metering.exec_stats = lambda: _exec_stats(clients._compute, worker.loop)
+    _bind_to_exec_servers(app, clients, worker)
     return worker
 
 
-def _exec_stats(app: DatabaseClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
-    servers = app._exec_servers or (None if loop is None else app._own_exec_servers.of(loop))
+def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
+    servers = compute.exec_servers.replacement or (None if loop is None else compute.exec_servers.own.of(loop))
     return None if servers is None else servers.tally()
 
 
-def _bind_to_exec_servers(app: DatabaseClients, worker: Worker) -> None:
+def _bind_to_exec_servers(app: Declarations, clients: _Clients, worker: Worker) -> None:
     """Limits the claims of kinds that need exec servers to this worker's share of the servers' slots."""
     services = {name: handler.kind.exec for name, handler in app.handlers.items() if handler.kind.exec}
     if not services:
         return
-    if app._exec_servers is None:
+    if clients._compute.exec_servers.replacement is None:
         # Only to report invalid settings early. The worker's event loop, which may not run yet, gets its own
         # client.
-        app._new_exec_servers()
+        clients._compute.new_exec_servers()
 
     def room(kind: str, running: Mapping[str, int]) -> int:
-        servers = app.exec_servers
+        servers = clients.exec_servers
         servers.watch(worker.look_again)
         return servers.room(kind, services=services, running=running)
 
     def waiting() -> set[str]:
         # The object that was passed to `use_exec_servers` need not have this method.
-        return set(getattr(app.exec_servers, "waiting_jobs", set)())
+        return set(getattr(clients.exec_servers, "waiting_jobs", set)())
 
     for name in services:
         worker.allow(name, ExecShare(name, worker.running, partial(room, name), waiting))
-    worker.stands(lambda: app.exec_servers.standing(services))
+    worker.stands(lambda: clients.exec_servers.standing(services))
 
 
 def _journals_of(settings: Settings, *, has_own_sessions: bool) -> Journals:

@@ -1,26 +1,24 @@
 """`App`, the object that a program uses to declare handlers, enqueue jobs and create workers.
 
-This module has the methods for jobs, with and without asyncio. The base classes have the others: `declarations.py` the
-decorators, `compute_clients.py` those for exec servers and runners, and `database_clients.py` the choice of a database.
-
-These four modules import clients and drivers where they are used, so that creating an app and declaring tasks is quick.
+Clients and drivers are imported where they are used, so that creating an app and declaring tasks is quick.
 """
 
+import inspect
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, overload
-from uuid import UUID
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
+from uuid import UUID, uuid4
 
-from rota.database_clients import DatabaseClients
-from rota.declarations import KindOrHandler
+from rota.app.declarations import Declarations, KindOrHandler
 from rota.errors import DatabaseError, EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
-from rota.io import tracing, waiting
+from rota.interfaces.compute import PolicyFunction
+from rota.io import at_exit, tracing, waiting  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import served
 from rota.model.ids import BatchId, JobId
 from rota.queue.after import After, IfFailed
@@ -42,21 +40,28 @@ from rota.queue.signals import encode_message, encode_signal, no_holder
 from rota.queue.streams import StreamItem, checked_offset
 from rota.queue.validation import checked_option
 from rota.queue.wakes import checked_sleep_name
+from rota.reflection.lazy_attribute import lazy_attribute
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
-from rota.settings.databases import EMBEDDED as EMBEDDED  # noqa: PLC0414 - programs may import it from here
 from rota.worker.handler import Handler
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.hooks.registry import HookDecorators, Hooks
+from rota.worker.io.hooks.registry import Hooks
 from rota.worker.job_options import KindOptions, check_names
 
 if TYPE_CHECKING:
-    from rota.interfaces.commands import QueuePosition
+    from rota.app.compute_clients import ComputeClients
+    from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin
+    from rota.interfaces.sessions import Session, SessionOptions, Sessions
+    from rota.interfaces.sessions import Target as RunnerTarget
+    from rota.interfaces.workspaces import Workspace, WorkspaceOptions
+    from rota.io.postgres.database import Database, Target
     from rota.objects.io.client import Objects, SyncObjects
-    from rota.queue.client.io.backend import Backend
+    from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
     from rota.queue.client.io.batches import Batch
     from rota.queue.client.io.database_client import DatabaseClient
+    from rota.queue.client.io.routing import Router
+    from rota.queue.io.store import Store
     from rota.queue.monitor.io.recorder import StatsRecorder
     from rota.queue.monitor.overview import Viewer
     from rota.queue.pause import Pause, PauseScope
@@ -66,32 +71,53 @@ if TYPE_CHECKING:
     from rota.worker.io.hooks.backend import MiddlewareBackend
     from rota.worker.io.worker import Worker
 else:
+    Args = lazy_type("rota.interfaces.commands", "Args")
     Backend = lazy_type("rota.queue.client.io.backend", "Backend")
     Batch = lazy_type("rota.queue.client.io.batches", "Batch")
+    Completed = lazy_type("rota.interfaces.commands", "Completed")
+    ComputeClients = lazy_type("rota.app.compute_clients", "ComputeClients")
+    Database = lazy_type("rota.io.postgres.database", "Database")
+    DatabaseBackend = lazy_type("rota.queue.client.io.backend", "DatabaseBackend")
     DatabaseClient = lazy_type("rota.queue.client.io.database_client", "DatabaseClient")
+    ExecServers = lazy_type("rota.interfaces.commands", "ExecServers")
+    JobControl = lazy_type("rota.queue.client.io.backend", "JobControl")
     JobStatus = lazy_type("rota.queue.status", "JobStatus")
     MiddlewareBackend = lazy_type("rota.worker.io.hooks.backend", "MiddlewareBackend")
     Objects = lazy_type("rota.objects.io.client", "Objects")
+    Options = lazy_type("rota.interfaces.commands", "Options")
     Pause = lazy_type("rota.queue.pause", "Pause")
     PauseScope = lazy_type("rota.queue.pause", "PauseScope")
     QueuePosition = lazy_type("rota.interfaces.commands", "QueuePosition")
+    Router = lazy_type("rota.queue.client.io.routing", "Router")
+    Run = lazy_type("rota.interfaces.commands", "Run")
+    RunnerTarget = lazy_type("rota.interfaces.sessions", "Target")
     Schedules = lazy_type("rota.tasks.io.schedules", "Schedules")
+    Session = lazy_type("rota.interfaces.sessions", "Session")
+    SessionOptions = lazy_type("rota.interfaces.sessions", "SessionOptions")
+    Sessions = lazy_type("rota.interfaces.sessions", "Sessions")
+    StatsRecorder = lazy_type("rota.queue.monitor.io.recorder", "StatsRecorder")
+    Stdin = lazy_type("rota.interfaces.commands", "Stdin")
     StepStatus = lazy_type("rota.queue.status", "StepStatus")
+    Store = lazy_type("rota.queue.io.store", "Store")
     SyncObjects = lazy_type("rota.objects.io.client", "SyncObjects")
     SyncSchedules = lazy_type("rota.tasks.io.schedules", "SyncSchedules")
     SyncWebhooks = lazy_type("rota.webhooks.io.client", "SyncWebhooks")
+    Target = lazy_type("rota.io.postgres.database", "Target")
     Viewer = lazy_type("rota.queue.monitor.overview", "Viewer")
     Webhooks = lazy_type("rota.webhooks.io.client", "Webhooks")
-    StatsRecorder = lazy_type("rota.queue.monitor.io.recorder", "StatsRecorder")
     Worker = lazy_type("rota.worker.io.worker", "Worker")
+    Workspace = lazy_type("rota.interfaces.workspaces", "Workspace")
+    WorkspaceOptions = lazy_type("rota.interfaces.workspaces", "WorkspaceOptions")
 
 Then = NewJob | tuple[KindOrHandler, Any]
 """The follow-up job of a batch: the result of `app.new`, or a `(kind, payload)` tuple."""
+Lookup = TypeVar("Lookup", bound=Callable[[str], str])
+Policy = TypeVar("Policy", bound=PolicyFunction)
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class App(DatabaseClients, HookDecorators):
+class App(Declarations):
     """A program's handlers and its job queue.
 
     ```python
@@ -137,8 +163,29 @@ class App(DatabaseClients, HookDecorators):
         check_names(self._defaults, known=KindOptions, where="App(defaults=…)", error=SettingsError)
         if callable(self._defaults.get("on_failure")):
             raise SettingsError("App(defaults=…) takes on_failure as the name of a kind, which the app declares later.")
+        self._registry.check_tenant = self._check_follow_up
+        self._replacement: Backend | None = None
+        self._compute_policy: PolicyFunction | None = None
         self._by_name: dict[str, App] = {}
         self.sync = SyncApp(self)
+
+    # The clients, each created on first use
+
+    @lazy_attribute
+    def _router(self) -> "Router":
+        from rota.queue.client.io.routing import Router
+
+        return Router(lambda: self.settings, decode=self._registry.decode_result)
+
+    @lazy_attribute
+    def _database_backend(self) -> "DatabaseBackend":
+        return self._router.unnamed.backend
+
+    @lazy_attribute
+    def _compute(self) -> "ComputeClients":
+        from rota.app.compute_clients import ComputeClients
+
+        return ComputeClients(lambda: self.settings, lambda: self._compute_policy)
 
     @cached_property
     def objects(self) -> "Objects":
@@ -161,6 +208,237 @@ class App(DatabaseClients, HookDecorators):
 
         return Webhooks(self.database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
 
+    # Commands on exec servers
+
+    @property
+    def exec_servers(self) -> "ExecServers":
+        """The client for the exec servers, in the running event loop. It connects on first use.
+
+        Raises:
+            SettingsError: The setting `exec_addresses` is missing or invalid.
+        """
+        return self._compute.exec_servers.get()
+
+    def use_exec_servers(self, servers: "ExecServers | None") -> "ExecServers | None":
+        """Replaces the client for the exec servers, for example with a fake in tests.
+
+        Args:
+            servers: The replacement. None restores the exec servers of the settings.
+
+        Returns:
+            The previous replacement, or None.
+        """
+        return self._compute.exec_servers.replace(servers)
+
+    def exec(
+        self, service: str, args: "Args" = (), *, stdin: "Stdin | None" = None, **options: "Unpack[Options]"
+    ) -> "AbstractAsyncContextManager[Run]":
+        """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
+        from rota.interfaces.commands import call_of
+
+        return self.exec_servers.exec(call_of(service, args, stdin, **options))
+
+    async def run(
+        self, service: str, args: "Args" = (), *, input: "Stdin | None" = None, **options: "Unpack[Options]"
+    ) -> "Completed":
+        """Runs a command on an exec server and collects its output in memory, outside any job.
+
+        The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
+        """
+        from rota.interfaces.commands import call_of
+        from rota.io.run_command import run_buffered
+
+        return await run_buffered(self.exec_servers, call_of(service, args, input, **options))
+
+    # Sessions on runners
+
+    @property
+    def sessions(self) -> "Sessions":
+        """The client that opens sessions on runners, in the running event loop. It connects to the gateway on first
+        use.
+
+        Raises:
+            GatewayAbsent: No gateway is set.
+            SettingsError: A gateway or object store setting is invalid.
+        """
+        return self._compute.sessions.get()
+
+    def compute_policy(self, function: Policy) -> Policy:
+        """Registers the function that returns a tenant's `ComputePolicy`. Use it as a decorator.
+
+        The function is called with the tenant's name each time a session opens, also one that replaces a lost
+        workspace. It may be async; a plain function runs in a thread. Registering another function replaces it.
+
+        Raises:
+            SettingsError: The argument is not a function.
+        """
+        if not callable(function):
+            raise SettingsError(f"app.compute_policy takes a function that returns a ComputePolicy, not {function!r}.")
+        self._compute_policy = function
+        return function
+
+    def use_sessions(self, sessions: "Sessions | None") -> "Sessions | None":
+        """Replaces the client that opens sessions, for example with a fake in tests.
+
+        Args:
+            sessions: The replacement. None restores the gateway of the settings.
+
+        Returns:
+            The previous replacement, or None.
+        """
+        return self._compute.sessions.replace(sessions)
+
+    def session(
+        self,
+        job_type: str,
+        *,
+        target: "RunnerTarget | None" = None,
+        tenant: str | None = None,
+        execution_id: str | None = None,
+        **options: "Unpack[SessionOptions]",
+    ) -> "AbstractAsyncContextManager[Session]":
+        """Opens a session on a runner, outside any job.
+
+        No job supervises this session: if the program dies, the session ends when its idle timeout passes, or after 30
+        seconds if another session waits for its execution.
+
+        Args:
+            job_type: The type of the session, as for `Context.session`.
+            target: Whose runners may take the session, as for `Context.session`.
+            tenant: The organisation that the session is for.
+            execution_id: The workflow execution that the session belongs to. An execution can have one open session at
+                a time. By default the session gets a new execution.
+            **options: The options of `Context.session`.
+        """
+        from rota.interfaces.opening import session_request
+
+        return self.sessions.session(
+            session_request(job_type, target, tenant, execution_id=execution_id or str(uuid4()), **options)
+        )
+
+    def workspace(
+        self,
+        *,
+        project: str | None = None,
+        template: str = "canvas",
+        template_version: str | None = None,
+        target: "RunnerTarget | None" = None,
+        tenant: str | None = None,
+        execution_id: str | None = None,
+        keep_journal: bool = False,
+        **options: "Unpack[WorkspaceOptions]",
+    ) -> "AbstractAsyncContextManager[Workspace]":
+        """Opens a workspace on a runner, outside any job. As with `session`, no job supervises it.
+
+        Args:
+            project: The project under whose prefix the journal is stored. It defaults to the tenant.
+            template: The name of the project template, as for `Context.workspace`.
+            template_version: The version that the template must have.
+            target: Whose runners may take the workspace, as for `Context.session`.
+            tenant: The organisation that the workspace is for.
+            execution_id: The workflow execution that the workspace belongs to. By default it gets a new execution.
+            keep_journal: Keeps the journal after the block, so that a later block with the same `project` and
+                `execution_id` starts with the same files, also in another process.
+            **options: The options of `Context.workspace`.
+        """
+        from rota.interfaces.opening import enter_workspace, session_request
+        from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE
+
+        # A new iteration keeps a restarted program from getting the ended job of its earlier workspace.
+        request = session_request(
+            WORKSPACE_JOB_TYPE, target, tenant, execution_id=execution_id or str(uuid4()), iteration=uuid4().hex,
+            **options,
+        )  # fmt: skip
+        return enter_workspace(
+            self.sessions, request, project=project, template=template, template_version=template_version,
+            keep_journal=keep_journal,
+        )  # fmt: skip
+
+    # The queue: one database, one of several, or a replacement in tests
+
+    @property
+    def target(self) -> "Target":
+        """The database that this app connects to. Reading this property starts an embedded database.
+
+        Raises:
+            SettingsError: No database is set, or there are several and none is selected.
+            EmbeddedError: The embedded PostgreSQL cannot be started.
+        """
+        return self._client.target()
+
+    async def database(self) -> "Database":
+        """Returns the app's connection pool for the running event loop, and opens it on first use.
+
+        Raises:
+            DatabaseError: The database is unavailable or cannot be used.
+            SettingsError: No database is set or selected, or `use_queue` has replaced it.
+        """
+        if self._replacement is not None:
+            raise SettingsError("This app has no database while its queue is replaced by app.use_queue.")
+        return await self._client.pool()
+
+    @property
+    def _client(self) -> "DatabaseClient":
+        return self._router.client(self._router.name_for())
+
+    @property
+    def _backend(self) -> "Backend":
+        if self._replacement is not None:
+            return self._replacement
+        return self._router if self.settings.databases or self._router.database_of else self._database_backend
+
+    async def store(self) -> "Store":
+        """Returns the low-level job store, for tools. Applications do not normally need it."""
+        from rota.queue.io.store import Store
+
+        return Store(await self.database())
+
+    def use_queue(self, desk: "Backend | None") -> "Backend":
+        """Replaces the queue that this app sends its jobs to, as `rota.testing.in_memory` does.
+
+        While the queue is replaced, the app does not connect to a database.
+
+        Args:
+            desk: The backend to use. None restores the database.
+
+        Returns:
+            The previous backend.
+        """
+        previous = self._replacement or self._database_backend
+        self._replacement = None if desk is self._database_backend else desk
+        return previous
+
+    def tenant_database(self, function: Lookup) -> Lookup:
+        """Registers the function that returns the name of a tenant's database. Use it as a decorator.
+
+        A call with `tenant` and without `conn` then goes to that database. The function is called for each such call,
+        in the caller's thread, so it should not block. Registering another function replaces it.
+
+        Raises:
+            SettingsError: The argument is not a plain function.
+        """
+        if not callable(function) or inspect.iscoroutinefunction(function):
+            raise SettingsError("app.tenant_database takes a plain (not async) function from a tenant to a name.")
+        self._router.database_of = function
+        return function
+
+    async def _queue_with(self, *, job: JobId | None = None, batch: BatchId | None = None) -> "JobControl":
+        """Returns the queue of the database that has this job or batch."""
+        backend = self._backend
+        if backend is self._router and job is not None:
+            backend = await self._router.with_job(job)
+        elif backend is self._router and batch is not None:
+            backend = await self._router.with_batch(batch)
+        return await backend.asked()
+
+    def _check_follow_up(self, tenant: str) -> None:
+        """Raises `EnqueueError` if the tenant of a job from `ctx.enqueue` lives in another database than that job."""
+        if self._replacement is None and (home := self._router.home_of(tenant)) not in (None, self._router.default()):
+            raise EnqueueError(
+                f"ctx.enqueue adds a job in the transaction of the running job, but the tenant {tenant!r} lives in "
+                f"another database ({home}). Use app.enqueue, or the task's own enqueue."
+            )
+
     # Starting and stopping
 
     async def start(self) -> None:
@@ -177,10 +455,7 @@ class App(DatabaseClients, HookDecorators):
 
     async def stop(self) -> None:
         """Closes the connections that were opened in the running event loop, and stops an embedded database."""
-        for opened in (
-            self._database_backend, self._exec_servers, self._own_exec_servers, self._sessions, self._own_sessions,
-            vars(self).get("objects"), self._router,
-        ):  # fmt: skip
+        for opened in (self._database_backend, self._compute, vars(self).get("objects"), self._router):
             if opened is not None:
                 await opened.stop()
 
@@ -798,14 +1073,14 @@ class App(DatabaseClients, HookDecorators):
             SettingsError: The app has no handlers, or a handler or a setting is invalid.
         """
         # A program that only enqueues must start quickly, and may run on Windows.
+        from rota.app.worker_setup import new_worker
         from rota.webhooks.io.kind import is_configured
-        from rota.worker_setup import new_worker
 
         if not self.handlers and not is_configured(self.settings):
             raise SettingsError("This app has no handlers. Decorate a function with @app.job.")
         if self._replacement is not None:
             raise SettingsError("The queue of this app is in memory: run its jobs with `await queue.drain()`.")
-        return new_worker(self, self._hooks, ends_process=ends_process, metering=metering)
+        return new_worker(self, clients=self, ends_process=ends_process, metering=metering)
 
 
 def _of_app(name: str) -> Any:
@@ -821,8 +1096,7 @@ class _OnDatabase(App):
     objects = _of_app("objects")
     _router = _of_app("_router")
     _database_backend = _of_app("_database_backend")
-    _own_exec_servers = _of_app("_own_exec_servers")
-    _own_sessions = _of_app("_own_sessions")
+    _compute = _of_app("_compute")
 
     def __init__(self, app: App, name: str) -> None:
         vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self.database))
