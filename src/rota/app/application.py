@@ -17,7 +17,6 @@ from uuid import UUID, uuid4
 from rota.app.declarations import Declarations, KindOrHandler
 from rota.errors import DatabaseError, EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
-from rota.interfaces.compute import PolicyFunction
 from rota.io import at_exit, tracing, waiting  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import served
 from rota.model.ids import BatchId, JobId
@@ -52,6 +51,7 @@ from rota.worker.job_options import KindOptions, check_names
 if TYPE_CHECKING:
     from rota.app.compute_clients import ComputeClients
     from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin
+    from rota.interfaces.compute import PolicyFunction
     from rota.interfaces.sessions import Session, SessionOptions, Sessions
     from rota.interfaces.sessions import Target as RunnerTarget
     from rota.interfaces.workspaces import Workspace, WorkspaceOptions
@@ -87,6 +87,7 @@ else:
     Options = lazy_type("rota.interfaces.commands", "Options")
     Pause = lazy_type("rota.queue.pause", "Pause")
     PauseScope = lazy_type("rota.queue.pause", "PauseScope")
+    PolicyFunction = lazy_type("rota.interfaces.compute", "PolicyFunction")
     QueuePosition = lazy_type("rota.interfaces.commands", "QueuePosition")
     Router = lazy_type("rota.queue.client.io.routing", "Router")
     Run = lazy_type("rota.interfaces.commands", "Run")
@@ -112,7 +113,7 @@ else:
 Then = NewJob | tuple[KindOrHandler, Any]
 """The follow-up job of a batch: the result of `app.new`, or a `(kind, payload)` tuple."""
 Lookup = TypeVar("Lookup", bound=Callable[[str], str])
-Policy = TypeVar("Policy", bound=PolicyFunction)
+Policy = TypeVar("Policy", bound="PolicyFunction")
 P = ParamSpec("P")
 T = TypeVar("T")
 
