@@ -107,9 +107,8 @@ def load_app(name: str, *, is_worker: bool = False, **flags: Any) -> App:
     """
     preload.run()
     if celery_app.is_named_by(name):
-        found = celery_app.load(
-            name, {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}, is_worker=is_worker
-        )
+        celery_app.select(name, {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}, is_worker=is_worker)
+        from rota.contrib.celery.program import app as found  # noqa: PLC0415 - the import loads the selected app
     else:
         found = import_app(name, App)
     flags = {"database": database_option.given, **flags}

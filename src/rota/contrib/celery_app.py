@@ -1,6 +1,5 @@
 """Recognizes a Celery app where a `rota.App` is expected, without importing Celery."""
 
-import importlib
 import json
 import os
 import sys
@@ -12,9 +11,9 @@ from rota.errors import SettingsError
 from rota.io.importing import ProgramImportError, import_app
 
 VARIABLE: Final = "_ROTA_CELERY"
-"""Passes the arguments of `load` to `rota.contrib.celery.program`, also in other processes."""
+"""Passes the arguments of `select` to `rota.contrib.celery.program`, also in other processes."""
 WORKER_FLAGS: Final = ("queue", "role", "concurrency")
-"""The flags that decide how a Celery app is set up. `load` applies them."""
+"""The flags that decide how a Celery app is set up. `select` takes them."""
 
 
 def is_named_by(name: str) -> bool:
@@ -32,8 +31,6 @@ def _has(name: str, app_type: type) -> bool:
     return True
 
 
-def load(name: str, flags: Mapping[str, Any], *, is_worker: bool) -> App:
-    """Returns the `rota.App` that runs the tasks of a Celery app. Only a worker sends Celery's start signals."""
+def select(name: str, flags: Mapping[str, Any], *, is_worker: bool) -> None:
+    """Names the app that importing `rota.contrib.celery.program` loads. Only a worker sends Celery's start signals."""
     os.environ.update({VARIABLE: json.dumps([name, is_worker, flags])})
-    app: App = importlib.import_module("rota.contrib.celery.program").app
-    return app
