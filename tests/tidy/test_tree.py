@@ -2,6 +2,7 @@
 
 import ast
 import functools
+import graphlib
 import importlib
 import re
 import tomllib
@@ -175,6 +176,29 @@ def test_a_pure_module_imports_no_effects() -> None:
             if name.split(".")[0] in EFFECTS or re.match(r"rota\.(\w+\.)*io(\.|$)", name)
         ]
     assert_none("Pure modules import effects", offenders)
+
+
+def test_no_modules_import_each_other_in_a_cycle() -> None:
+    """Imports in functions, for type checkers and through `import_module` count too."""
+    paths = {
+        ".".join(path.relative_to(SOURCE.parent).with_suffix("").parts).removesuffix(".__init__"): path
+        for path in files(MODULES)
+    }
+    imports = {module: set() for module in paths}
+    for module, path in paths.items():
+        for node in ast.walk(tree_of(path)):
+            match node:
+                case ast.Import(aliases):
+                    imports[module] |= {alias.name for alias in aliases}
+                case ast.ImportFrom(parent, aliases):
+                    names = {f"{parent}.{alias.name}" for alias in aliases}
+                    imports[module] |= {name if name in paths else parent for name in names}
+                case ast.Call(ast.Name("import_module") | ast.Attribute(attr="import_module"), [ast.Constant(name)]):
+                    imports[module].add(name)
+    try:
+        graphlib.TopologicalSorter(imports).prepare()
+    except graphlib.CycleError as error:
+        assert_none("Each module imports the next", error.args[1][::-1])
 
 
 def test_json_keys_of_the_command_line_are_snake_case() -> None:

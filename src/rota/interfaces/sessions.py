@@ -9,17 +9,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
+from typing import Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
 from uuid import uuid4
 
 from rota.errors import SettingsError
 from rota.formats.durations import Duration
-from rota.reflection.lazy_types import lazy_type
-
-if TYPE_CHECKING:
-    from rota.interfaces.workspaces import WorkspaceEntry
-else:
-    WorkspaceEntry = lazy_type("rota.interfaces.workspaces", "WorkspaceEntry")
 
 Target = Literal["CloudPool", "OrgRunner"]
 CompileMode = Literal["Reencode", "StreamCopy"]
@@ -253,6 +247,21 @@ class Stat(OpResult):
     """
 
     exists: bool
+    bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class WorkspaceEntry(OpResult):
+    """One entry of `Workspace.list`.
+
+    Attributes:
+        path: The path, relative to the workspace.
+        kind: `file`, `directory`, `symlink` or `other`.
+        bytes: The size of a file, or 0.
+    """
+
+    path: str
+    kind: str
     bytes: int
 
 

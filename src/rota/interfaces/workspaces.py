@@ -13,7 +13,15 @@ from typing import Any, Final, Protocol, TypedDict, runtime_checkable
 
 from rota.formats.durations import Duration
 from rota.interfaces.command_owners import JobRecords, Owners
-from rota.interfaces.sessions import READ_BYTES_MAX, CommandProgress, OpResult, Published, SessionRequest, Transferred
+from rota.interfaces.sessions import (
+    READ_BYTES_MAX,
+    CommandProgress,
+    OpResult,
+    Published,
+    SessionRequest,
+    Transferred,
+    WorkspaceEntry,
+)
 
 WORKSPACE_JOB_TYPE: Final = "remotion.workspace-session"
 
@@ -64,21 +72,6 @@ class WorkspaceRequest:
     queue: Callable[[], Awaitable[str]] | None = None
     owners: Owners | None = None
     records: JobRecords | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class WorkspaceEntry(OpResult):
-    """One entry of `Workspace.list`.
-
-    Attributes:
-        path: The path, relative to the workspace.
-        kind: `file`, `directory`, `symlink` or `other`.
-        bytes: The size of a file, or 0.
-    """
-
-    path: str
-    kind: str
-    bytes: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ so a run that must leave the memory is *evicted*: it is suspended, and also repl
 working. Each replay without a new step may stay longer, so that such work ends, and comes later, so that it costs less.
 """
 
+from collections.abc import Callable
 from random import Random
 from typing import Final
 
@@ -55,6 +56,9 @@ class Evict(Struct, frozen=True):
     """The reply that a run must be suspended, and replayed after `replay_in_s` even without an event."""
 
     replay_in_s: float | None
+
+
+Reply = Callable[[Evict | None], None]
 
 
 def patience_s(replays: int) -> float:

@@ -11,8 +11,7 @@ import shlex
 import pytest
 
 import rota
-from rota.interfaces.sessions import Transferred
-from rota.interfaces.workspaces import WorkspaceEntry
+from rota.interfaces.sessions import Transferred, WorkspaceEntry
 from rota.objects.store import CONTENT_TYPE
 from rota.runners import ops
 from rota.runners.client.io import batch_upload

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from rota.errors import OpFailed
-from rota.interfaces.workspaces import WorkspaceEntry
+from rota.interfaces.sessions import WorkspaceEntry
 from rota.runners.client.results import invalid_result
 from rota.runners.codes import OpCode
 from rota.runners.media.expectation import Media, media_of

@@ -4,8 +4,7 @@ import base64
 import binascii
 
 from rota.errors import OpFailed
-from rota.interfaces.sessions import Transferred, marked
-from rota.interfaces.workspaces import WorkspaceEntry
+from rota.interfaces.sessions import Transferred, WorkspaceEntry, marked
 from rota.runners import ops
 
 

@@ -7,20 +7,22 @@ import asyncio
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol, TypeVar
 
 import msgspec
 
 from rota.errors import OpFailed
 from rota.objects.io.cleanup import Cleanup
+from rota.objects.store import ObjectStore
 from rota.runners import ops
+from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.responses import ChecksumRequired, op_error
 from rota.runners.client.results import invalid_result
 from rota.runners.codes import OpCode
 from rota.runners.inline import CONTENT_BYTES_MAX
+from rota.runners.messages import Part
 
-if TYPE_CHECKING:
-    from rota.runners.client.io.channel import SessionChannel
+P = TypeVar("P", bound=Part)
 
 SIGNINGS_MAX: Final = 50
 """How many URLs are signed before other tasks get to run. One takes up to a millisecond."""
@@ -45,10 +47,23 @@ class BatchFile:
     failures: int = 0
 
 
+class _Channel(Protocol):
+    """The part of `SessionChannel` that an upload uses."""
+
+    client: GatewayClient
+    objects: ObjectStore
+    job_id: str
+    unsupported: set[str]
+
+    async def transfer(self, op: str, args: Part, result: type[P]) -> P: ...
+    def classified(self, error: OpFailed) -> OpFailed: ...
+    def staging_key(self, n: int) -> str: ...
+
+
 class BatchUpload:
     """One call of `SessionChannel.upload_all`. `tries_max` limits the attempts at each file."""
 
-    def __init__(self, channel: "SessionChannel", files: Sequence[BatchFile], *, tries_max: int) -> None:
+    def __init__(self, channel: _Channel, files: Sequence[BatchFile], *, tries_max: int) -> None:
         self._channel, self._tries_max = channel, tries_max
         self._pending = deque(files)
         self._maybe_staged: set[int] = set()

@@ -17,9 +17,9 @@ from rota.interfaces.sessions import (
     SessionRequest,
     Stat,
     Transferred,
+    WorkspaceEntry,
     marked,
 )
-from rota.interfaces.workspaces import WorkspaceEntry
 from rota.objects.store import ObjectStore
 from rota.runners import ops
 from rota.runners.client.io import session_files

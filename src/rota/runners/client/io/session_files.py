@@ -1,8 +1,7 @@
 """Lists and writes the files of a media session, with the ops that workspaces use for that."""
 
 from rota.errors import OpFailed
-from rota.interfaces.sessions import Transferred, marked
-from rota.interfaces.workspaces import WorkspaceEntry
+from rota.interfaces.sessions import Transferred, WorkspaceEntry, marked
 from rota.objects.io.cleanup import Cleanup
 from rota.objects.io.visibility import require, when_visible
 from rota.objects.store import VISIBLE_S

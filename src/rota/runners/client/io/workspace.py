@@ -14,14 +14,13 @@ from typing import Final, TypeVar
 
 from rota.errors import OpFailed, ProgramFailed, RotaError
 from rota.formats.durations import to_whole_seconds
-from rota.interfaces.sessions import READ_BYTES_MAX, Published, Transferred, marked
+from rota.interfaces.sessions import READ_BYTES_MAX, Published, Transferred, WorkspaceEntry, marked
 from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import (
     WORKSPACE_JOB_TYPE,
     ExecDone,
     Recovery,
     Workspace,
-    WorkspaceEntry,
     WorkspaceRequest,
     WorkspaceStatus,
 )

@@ -16,7 +16,7 @@ from rota.model.lease import HeldLease, Lease, Loss
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Uncommitted
-from rota.steps.idle import Evict, Idle, Resume
+from rota.steps.idle import Evict, Idle, Reply, Resume
 from rota.steps.io.writer import OnWritten, StepWriter
 from rota.worker.child_steps import (
     AwaitItems,
@@ -33,7 +33,6 @@ from rota.worker.child_steps import (
 )
 from rota.worker.io.execution.host import STOP_CHECK_S, Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
-from rota.worker.io.execution.idle_runs import Reply
 from rota.worker.io.execution.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
 from rota.worker.io.leases.table import LockedLeaseTable

@@ -17,7 +17,7 @@ from rota.io.clock import lease_clock
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.io.store import Store
-from rota.steps.idle import Evict, Idle, Resume
+from rota.steps.idle import Evict, Idle, Reply, Resume
 from rota.worker import eviction
 from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots
@@ -25,8 +25,6 @@ from rota.worker.io.leases.table import LockedLeaseTable
 
 if TYPE_CHECKING:
     from rota.worker.io.execution.job_run import JobRun
-
-Reply = Callable[[Evict | None], None]
 
 CHECK_S: Final = 0.2
 QUERY_S: Final = 1.0
