@@ -15,7 +15,7 @@ from typing import Final
 from bench.machine import BackgroundLoad
 from bench.report import NotMeasured, Sample
 from bench.slots.connection import Connection, open_connection
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipes
 from rota.slots.messages import Done, Error, Job, Offer, Receipt, Want, Work, encode, from_server

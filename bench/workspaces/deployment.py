@@ -17,7 +17,7 @@ import pytest
 import rota
 from bench.report import NotMeasured
 from bench.runners.children import POLL_S, START_S
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from rota.objects.io.from_settings import store_of

@@ -7,7 +7,7 @@ from contextlib import suppress
 import httpx
 import psutil
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.objects.io.folder import FolderStore
 from tests.compat import interface
 from tests.compat.deployment import TOKEN

@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import httpx
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.compat import interface
 from tests.compat.scenario import http_facts
 from tests.integration.programs import ROTA, run, running

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.compat import bank_scenario, depot_scenario
 from tests.compat.deployment import VERSIONS, restore
 from tests.compat.scenario import UPLOAD

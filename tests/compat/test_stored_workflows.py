@@ -6,7 +6,7 @@ import httpx
 import pytest
 from standardwebhooks import Webhook
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.compat.deployment import restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS, LOOPBACK, PASSWORD, receiver, start_workspace_worker

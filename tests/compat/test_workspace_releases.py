@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.compat.deployment import Deployment
 from tests.compat.releases import CURRENT
 from tests.integration.programs import ROTA, run

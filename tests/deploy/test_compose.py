@@ -12,7 +12,7 @@ from pathlib import PurePath
 
 import pytest
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.deploy.health_ports import WAIT_S, until_status
 from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.pages import ROOT, blocks_of

@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from tests.deploy.health_ports import WAIT_S, until_status
 from tests.deploy.images import built_image, podman, podman_argv
 from tests.faults.proxy import Proxy

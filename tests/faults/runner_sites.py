@@ -18,7 +18,7 @@ from uuid import uuid4
 
 import aiohttp
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.io.postgres.database import Database
 from rota.runners.agent.io.identity import Identity, new_key, write_identity
 from rota.runners.gateway.io.devices import Devices

@@ -17,7 +17,7 @@ import uvicorn
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.objects.credentials import Credentials
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer

@@ -17,7 +17,7 @@ import redis
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 
 ROOT: Final = Path(__file__).parents[2]

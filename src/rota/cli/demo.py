@@ -18,12 +18,12 @@ from rota.demo.runners.run import run as run_runners
 from rota.demo.slots.run import report as report_slots
 from rota.demo.slots.run import run as run_slots
 from rota.demo.workspace.run import run as run_workspace
-from rota.demo.workspace.sandbox import prepare_image
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.server import require_websockets
 from rota.io.terminal import out
 from rota.runners.media.io.tools import find_tools
+from rota.runners.workspaces.io.development import prepare_image
 
 DEFAULT_FOLDER = Path("rota-demo")
 MEDIA = "media"

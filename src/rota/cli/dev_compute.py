@@ -13,11 +13,9 @@ from typing import Final
 from rota.app import App
 from rota.cli.dev_execserver import dev_config
 from rota.cli.each_database import covered
-from rota.demo.balancers import free_port
-from rota.demo.runners.deployment import ONLINE_S, ROTA, is_listening, until
-from rota.demo.workspace import sandbox
 from rota.errors import MediaError, RunnerError, SettingsError
 from rota.io import terminal
+from rota.io.net.loopback import free_port, is_listening, until
 from rota.io.net.server import require_websockets
 from rota.io.process.supervisor import Command, ProcessTree
 from rota.objects.io.from_settings import FOLDER, MOUNT_PATH
@@ -26,11 +24,14 @@ from rota.runners.client.io.from_settings import client_of
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.media.io.tools import find_tools
 from rota.runners.workspaces.image.io.store import find_image, store_of
+from rota.runners.workspaces.io import development
 from rota.settings import Settings
 
 KEEP_SECRETS_S: Final = 100 * 365 * 86_400
 """A new pool secret normally makes the earlier ones expire, but other runners of the database may use those."""
+START_S: Final = 60.0
 STOP_S: Final = 15
+ROTA: Final = (sys.executable, "-P", "-m", "rota.cli.main")
 
 
 class DevCompute:
@@ -70,16 +71,16 @@ class DevCompute:
         except OSError as error:
             raise SettingsError(f"Cannot use {self._folder}: {error.strerror}. Choose another --folder.") from None
         store = str(store_of(settings).folder)
-        settings = replace(settings, runner_podman_min=sandbox.PODMAN_MIN, runner_image_store=store)
+        settings = replace(settings, runner_podman_min=development.PODMAN_MIN, runner_image_store=store)
         try:
             if settings.runner_container != "none" and find_image(settings) is None:
                 tools = find_tools(settings.ffmpeg)
-                settings = sandbox.prepare_image(settings, self._folder, tools, partial(_print, "runtime image"))
-            runtime = asyncio.run(sandbox.find_runtime(settings, self._folder))
+                settings = development.prepare_image(settings, self._folder, tools, partial(_print, "runtime image"))
+            runtime = asyncio.run(development.find_runtime(settings, self._folder))
         except (RunnerError, MediaError) as error:
             _print("ctx.workspace is unavailable", str(error))
         else:
-            self._sandbox = sandbox.environ_for(settings, runtime)
+            self._sandbox = development.environ_for(settings, runtime)
 
     @contextlib.asynccontextmanager
     async def running(self, app: App) -> AsyncIterator[None]:
@@ -146,7 +147,7 @@ async def _service(command: Command, is_ready: Callable[[], Awaitable[bool]]) ->
 
     try:
         try:
-            await until(has_started, timeout_s=ONLINE_S)
+            await until(has_started, timeout_s=START_S)
         except TimeoutError:
             raise failure from None
         yield

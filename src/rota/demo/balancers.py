@@ -13,10 +13,10 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from random import Random
 from typing import Final, Literal
 
 from rota.errors import RotaError
+from rota.io.net.loopback import free_port
 
 Name = Literal["nginx", "haproxy"]
 NAMES: Final[tuple[Name, ...]] = ("nginx", "haproxy")
@@ -25,8 +25,6 @@ Kind = Literal["exec_servers", "gateways"]
 IDLE_S: Final = 60
 """The idle timeout of a connection. Both sides ping every 10 seconds, and heartbeats come every 15."""
 START_S: Final = 30.0
-PORTS: Final = (15_000, 32_000)
-"""Below the ephemeral port range, so that an outgoing connection cannot take a port that was found free."""
 
 NGINX: Final = """\
 events { worker_connections 4096; }
@@ -129,29 +127,6 @@ def _filled(text: str, **placeholders: str) -> str:
 def find(name: Name) -> str | None:
     """Returns the path of the program, or None. Debian installs it in a folder that is only on root's PATH."""
     return shutil.which(name) or shutil.which(name, path="/usr/sbin:/usr/local/sbin")
-
-
-def free_port() -> int:
-    """Returns a free loopback port, for a program that cannot choose one itself.
-
-    No process gets the same port from this function for about a minute. The program must bind it with SO_REUSEADDR, as
-    servers do.
-    """
-    random = Random()  # noqa: S311 - any will do
-    for _ in range(1000):
-        port = random.randint(*PORTS)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            # Leave the port in TIME_WAIT, which blocks the next probe but not a server that sets SO_REUSEADDR.
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.listen()
-            with socket.create_connection(("127.0.0.1", port)):
-                probe.accept()[0].close()
-            return port
-    raise BalancerError(f"No port from {PORTS[0]} to {PORTS[1]} is free on loopback.")
 
 
 class Balancer:

@@ -7,8 +7,8 @@ import asyncpg
 import pytest
 
 import rota
-from rota.demo.balancers import free_port
 from rota.errors import SchemaError
+from rota.io.net.loopback import free_port
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target, fill_in
 from rota.io.postgres.fragments import expand

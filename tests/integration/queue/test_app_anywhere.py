@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import rota
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.settings import load
 from tests.integration.programs import nothing_runs, run, until
 from tests.integration.slots.real_exec_server import real_exec_server

@@ -19,8 +19,10 @@ from starlette.responses import Response
 from starlette.routing import Mount, Route
 from websockets.asyncio.client import connect
 
-from rota.demo.balancers import NAMES, Balancer, BalancerError, Front, Name, find, free_port, haproxy_text, nginx_text
+from rota.demo.balancers import NAMES, Balancer, Front, Name, find, haproxy_text, nginx_text
+from rota.errors import RotaError
 from rota.interfaces.commands import Call
+from rota.io.net.loopback import free_port
 from rota.io.run_command import run_buffered
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
@@ -114,8 +116,8 @@ async def test_demand_reaches_all_exec_servers_including_those_added_later(name:
 
 def test_a_free_port_is_not_handed_out_twice_before_it_is_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     port = free_port()
-    monkeypatch.setattr("rota.demo.balancers.PORTS", (port, port))
-    with pytest.raises(BalancerError, match="No port"):
+    monkeypatch.setattr("rota.io.net.loopback.PORTS", (port, port))
+    with pytest.raises(RotaError, match="No port"):
         free_port()
     socket.create_server(("127.0.0.1", port)).close()
 

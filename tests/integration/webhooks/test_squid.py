@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.webhooks.addresses import AddressRule
 from tests.integration.certificates import make_authority
 from tests.integration.webhooks.receivers import eventually, make_app, receiving, working

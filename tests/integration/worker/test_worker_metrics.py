@@ -6,7 +6,7 @@ import aiohttp
 
 from rota import App, Settings
 from rota.cli.worker_metrics import serve_metrics
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.queue.monitor.worker_stats import WorkerStats
 from tests.postgres_servers import Psql
 

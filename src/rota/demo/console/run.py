@@ -20,7 +20,6 @@ import msgspec
 
 from rota.app import App
 from rota.console.hosting.io.development import development_console
-from rota.demo.balancers import free_port
 from rota.demo.console import media
 from rota.demo.console.partner import add_webhook_targets, partner_app
 from rota.demo.console.shop import VIDEO, make_app
@@ -29,6 +28,7 @@ from rota.demo.runners.deployment import Deployment
 from rota.errors import MediaError
 from rota.io import terminal
 from rota.io.cancellation import cancel_and_wait
+from rota.io.net.loopback import free_port
 from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.net.tls import trusted
 from rota.io.postgres import migrate

@@ -6,15 +6,15 @@ import os
 import secrets
 import shutil
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from rota.app import App
-from rota.demo.balancers import free_port
 from rota.errors import MediaError
 from rota.io.logs import log
+from rota.io.net.loopback import free_port, is_listening, until
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree
@@ -23,7 +23,6 @@ from rota.runners.media.io.tools import Tools
 from rota.settings import Settings
 
 TIMEOUT_S: Final = 300.0
-POLL_S: Final = 0.2
 ONLINE_S: Final = 60.0
 """How long a runner may take to connect."""
 ROTA: Final = (sys.executable, "-P", "-m", "rota.cli.main")
@@ -167,21 +166,3 @@ class Processes:
             await until(online, timeout_s=ONLINE_S)
         finally:
             await client.close()
-
-
-async def is_listening(port: int) -> bool:
-    """Returns whether a loopback port accepts connections."""
-    with contextlib.suppress(OSError):
-        _, writer = await asyncio.open_connection("127.0.0.1", port)
-        writer.close()
-        return True
-    return False
-
-
-async def until(condition: Callable[[], Awaitable[bool]], *, timeout_s: float) -> None:
-    """Polls a condition until it holds."""
-    async with asyncio.timeout(timeout_s):
-        while True:
-            if await condition():
-                return
-            await asyncio.sleep(POLL_S)

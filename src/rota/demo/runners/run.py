@@ -17,12 +17,13 @@ from typing import Any, Final
 from rich.console import Console
 
 from rota.app import App
-from rota.demo.runners.deployment import TIMEOUT_S, Deployment, Processes, deploy, until
+from rota.demo.runners.deployment import TIMEOUT_S, Deployment, Processes, deploy
 from rota.demo.runners.handlers import KIND, Cut, make_app
 from rota.demo.samples import make_samples
 from rota.formats.durations import measured
 from rota.interfaces.sessions import Target
 from rota.io.clock import lease_clock
+from rota.io.net.loopback import until
 from rota.io.terminal import print_table, state
 from rota.model.ids import JobId
 from rota.objects.io.from_settings import folder_of

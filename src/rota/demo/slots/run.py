@@ -21,7 +21,7 @@ import aiohttp
 from rich.console import Console
 
 from rota.app import App
-from rota.demo.balancers import NAMES, Balancer, find, free_port
+from rota.demo.balancers import NAMES, Balancer, find
 from rota.demo.files import remove_leftovers
 from rota.demo.samples import make_samples
 from rota.demo.slots.handlers import (
@@ -38,6 +38,7 @@ from rota.demo.slots.status import Fleet, count_grants, job_of
 from rota.demo.slots.view import LiveView, NoView, PlainView, View
 from rota.errors import MediaError
 from rota.formats.durations import measured
+from rota.io.net.loopback import free_port
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.process.supervisor import Command, ProcessTree

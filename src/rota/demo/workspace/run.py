@@ -13,18 +13,19 @@ from uuid import UUID
 from rich.console import Console
 
 from rota.demo.progress import ProgressLine
-from rota.demo.runners.deployment import POLL_S, TIMEOUT_S, Deployment, Processes, deploy
-from rota.demo.workspace import sandbox
+from rota.demo.runners.deployment import TIMEOUT_S, Deployment, Processes, deploy
 from rota.demo.workspace.handlers import KIND, make_app
 from rota.formats.durations import measured
 from rota.interfaces.workspaces import Workspace
 from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
+from rota.io.net.loopback import POLL_S
 from rota.objects.io.from_settings import folder_of
 from rota.runners import messages
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.media.io.tools import Tools
+from rota.runners.workspaces.io import development
 from rota.settings import Settings
 
 ORG: Final = "acme"
@@ -42,14 +43,16 @@ async def run(*, folder: Path, console: Console, settings: Settings, tools: Tool
         EmbeddedError: PostgreSQL could not be started.
         JobFailed: The handler failed.
     """
-    runtime = await sandbox.find_runtime(settings, folder)
+    runtime = await development.find_runtime(settings, folder)
     console.print(f"Workspaces run in {runtime.name}, on the image {runtime.image.digest[:19]}.", highlight=False)
     try:
-        async with deploy(folder, tools, runners=RUNNERS, shared=sandbox.environ_for(settings, runtime)) as deployment:
+        async with deploy(
+            folder, tools, runners=RUNNERS, shared=development.environ_for(settings, runtime)
+        ) as deployment:
             status = await _Scenario(deployment, console).run(kill=kill)
     finally:
         await runtime.sweep()  # The killed runner would do this at its next start.
-    advice = await asyncio.to_thread(sandbox.how_to_delete, runtime.image, settings)
+    advice = await asyncio.to_thread(development.how_to_delete, runtime.image, settings)
     console.print(advice, soft_wrap=True, markup=False, highlight=False)
     return status
 

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import rota
-from rota.demo.balancers import free_port
 from rota.io import sync_bridge
+from rota.io.net.loopback import free_port
 from tests.integration.console.browser import chromium
 from tests.integration.console.hosting.servers import client, listening, new_page, use_the_overview
 from tests.integration.console.sites import PASSWORD

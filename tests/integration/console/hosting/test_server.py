@@ -14,7 +14,7 @@ from starlette.responses import JSONResponse
 from rota import Settings
 from rota.console.accounts.io.store import Accounts
 from rota.console.hosting.io.server import serve
-from rota.demo.balancers import free_port
+from rota.io.net.loopback import free_port
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
 from rota.io.postgres.embedded.server import EmbeddedPostgres

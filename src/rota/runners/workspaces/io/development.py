@@ -1,4 +1,4 @@
-"""Builds the demo's image, and finds a container runtime that can run it."""
+"""Builds the image for `rota dev` and the demo, and finds a container runtime that can run it."""
 
 import dataclasses
 import shutil
