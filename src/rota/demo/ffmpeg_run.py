@@ -8,7 +8,6 @@ import asyncio
 import os
 import re
 import signal
-import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -62,20 +61,14 @@ class ToolResult:
     """The output of a tool that exited with code 0.
 
     Attributes:
-        stdout: Its standard output.
-        stdout_cut: Whether the middle of `stdout` was dropped because it was too long.
-        stderr: Its standard error.
-        stderr_cut: Whether the middle of `stderr` was dropped.
+        stdout: Its standard output, without the middle if it was too long.
+        stderr: Its standard error, shortened likewise.
         out_time_s: How many seconds of media it wrote, if it reported progress.
-        elapsed_s: The wall time of the run.
     """
 
     stdout: bytes
-    stdout_cut: bool
     stderr: str
-    stderr_cut: bool
     out_time_s: float | None
-    elapsed_s: float
 
     @property
     def has_errors(self) -> bool:
@@ -123,7 +116,6 @@ async def run_tool(
         ToolFault: The tool could not be started, was killed, lacked a resource or timed out.
         MediaError: It failed for another reason.
     """
-    started = time.monotonic()
     output = _Output(duration_s)
     timeout = asyncio.timeout(timeout_s)
     try:
@@ -156,14 +148,7 @@ async def run_tool(
     if code := os.waitstatus_to_exitcode(exited.status):
         is_fault = fault_of(argv[0], code, output.stderr.tail[-STDERR_BYTES:]) is not None
         raise (ToolFault if is_fault else MediaError)(_failure(argv, code, stderr, about=about))
-    return ToolResult(
-        stdout=output.stdout.joined(),
-        stdout_cut=output.stdout.omitted > 0,
-        stderr=stderr,
-        stderr_cut=output.stderr.omitted > 0,
-        out_time_s=output.progress.out_time_s,
-        elapsed_s=time.monotonic() - started,
-    )
+    return ToolResult(stdout=output.stdout.joined(), stderr=stderr, out_time_s=output.progress.out_time_s)
 
 
 class _Output:

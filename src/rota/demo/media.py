@@ -18,24 +18,10 @@ from typing import Final
 from rota.demo.ffmpeg_run import OnProgress, ToolResult, run_tool
 from rota.demo.files import check_input, printable_path, publish, write_part, writing
 from rota.demo.inputs import input_args
-from rota.demo.probing import PROBE_TIMEOUT_S, describe, probe
+from rota.demo.probing import PROBE_TIMEOUT_S, describe
 from rota.demo.results import LoudnessResult, ProbeResult, SheetResult, Skipped, TranscodeResult, WaveformResult
 from rota.errors import MediaError
 from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools, output_args
-
-__all__ = [
-    "LoudnessResult",
-    "ProbeResult",
-    "SheetResult",
-    "Skipped",
-    "TranscodeResult",
-    "WaveformResult",
-    "contact_sheet",
-    "loudness",
-    "probe",
-    "transcode",
-    "waveform",
-]
 
 FRAME_TIMEOUT_S = 120.0  # One frame needs at most one keyframe interval, about 250 frames.
 WHOLE_TIMEOUT_S = 6 * 3600.0  # A long film on two cores. A stalled job loses its lease much sooner.

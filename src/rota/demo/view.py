@@ -7,7 +7,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final
 
 from rich.console import Console, Group
 from rich.live import Live
@@ -32,35 +32,42 @@ def fraction_of(row: JobRow) -> float:
     return float(progress.get("fraction", 0.0)) if row.state is State.LEASED else 0.0
 
 
-class View(Protocol):
-    """Displays the current state of the jobs, and messages between updates."""
+@dataclass
+class Display:
+    """The output of a demo. A subclass adds `show`, which displays the current state."""
 
-    def show(self, rows: Sequence[JobRow]) -> None:
-        """Updates the display."""
-        ...
+    console: Console
 
     def print_message(self, text: str) -> None:
         """Prints a message that stays on the screen."""
-        ...
+        self.console.print(plain(text), soft_wrap=True)
 
     def close(self) -> None:
         """Stops updating the display."""
-        ...
 
 
 @dataclass
-class LiveView:
-    """A table that is redrawn in place."""
-
-    console: Console
-    files: Mapping[str, str]
-    workers: Mapping[str, str]
-    """The names of the workers by process id, which is part of a job's `leased_by`."""
-    _live: Live = field(init=False)
+class LiveDisplay(Display):
+    """Output that is redrawn in place, below the messages."""
 
     def __post_init__(self) -> None:
         self._live = Live(console=self.console, auto_refresh=False, transient=True)
         self._live.start()
+
+    def print_message(self, text: str) -> None:
+        self._live.console.print(plain(text))
+
+    def close(self) -> None:
+        self._live.stop()
+
+
+@dataclass
+class LiveView(LiveDisplay):
+    """A table that is redrawn in place."""
+
+    files: Mapping[str, str]
+    workers: Mapping[str, str]
+    """The names of the workers by process id, which is part of a job's `leased_by`."""
 
     def show(self, rows: Sequence[JobRow]) -> None:
         ended = sum(row.state in ENDED for row in rows)
@@ -84,18 +91,11 @@ class LiveView:
         overall.add_row(ProgressBar(total=len(rows), completed=ended, width=40), f"{ended} of {len(rows)} jobs")
         self._live.update(Group(jobs, Text(), overall), refresh=True)
 
-    def print_message(self, text: str) -> None:
-        self._live.console.print(plain(text))
-
-    def close(self) -> None:
-        self._live.stop()
-
 
 @dataclass
-class PlainView:
+class PlainView(Display):
     """Prints a line whenever a job changes its state."""
 
-    console: Console
     files: Mapping[str, str]
     workers: Mapping[str, str]
     _seen: dict[str, tuple[State, int]] = field(default_factory=dict)
@@ -116,11 +116,8 @@ class PlainView:
                 parts.append(row.last_error)
             self.console.print(Text("  ").join(map(plain, parts)), soft_wrap=True)
 
-    def print_message(self, text: str) -> None:
-        self.console.print(plain(text), soft_wrap=True)
 
-    def close(self) -> None:
-        return
+View = LiveView | PlainView
 
 
 def _progress_cell(row: JobRow) -> ProgressBar | str:

@@ -21,7 +21,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from rota.demo import media, samples
+from rota.demo import media, probing, samples
 from rota.demo.ffmpeg_run import STDERR_KEPT_BYTES_MAX, STDOUT_KEPT_BYTES_MAX, run_tool
 from rota.demo.files import remove_leftovers
 from rota.demo.samples import make_samples
@@ -109,7 +109,7 @@ def names(folder: Path | str) -> list[str]:
 async def run_one(name: str, path: Path | str, out: Path, tools: Tools) -> object:
     """Runs one of the demo's media functions by name. `out` is passed to those that write a file."""
     if name in ("probe", "loudness"):
-        return await getattr(media, name)(path, tools=tools)
+        return await getattr(probing if name == "probe" else media, name)(path, tools=tools)
     return await getattr(media, name)(path, out, tools=tools)
 
 
@@ -145,7 +145,7 @@ async def test_probe(clips: Path, tools: Tools) -> None:
     async def progress(fraction: float) -> None:
         fractions.append(fraction)
 
-    facts = await media.probe(clips / "clip.mp4", tools=tools, progress=progress)
+    facts = await probing.probe(clips / "clip.mp4", tools=tools, progress=progress)
 
     assert facts["container"] == "mov"
     assert facts["duration_s"] == pytest.approx(2.0, abs=0.1)
@@ -162,11 +162,11 @@ async def test_probe_reports_the_display_dimensions(clips: Path, tools: Tools, t
     turned = tmp_path / "turned.mp4"
     turn = ["-display_rotation", "90", "-i", clips / "clip.mp4", "-c", "copy"]
     can_turn = succeeds([tools.ffmpeg, "-v", "error", *turn, turned])
-    stretched = await media.probe(clips / "stretched.mkv", tools=tools)
+    stretched = await probing.probe(clips / "stretched.mkv", tools=tools)
 
     assert (stretched["width"], stretched["height"]) == (427, 180)
     if can_turn:  # ffmpeg before version 6 cannot create a rotated file
-        facts = await media.probe(turned, tools=tools)
+        facts = await probing.probe(turned, tools=tools)
         assert (facts["width"], facts["height"]) == (180, 320)
         result = await media.transcode(turned, tmp_path / "out.mp4", tools=tools)
         assert (result["width"], result["height"]) == (180, 320)
@@ -337,7 +337,7 @@ async def test_samples_are_generated_once_with_the_declared_properties(
     monkeypatch.setattr(samples, "_SAMPLES", short)
     made = await make_samples(tmp_path, tools=tools)
     written_at = [path.stat().st_mtime_ns for path in made]
-    facts = [await media.probe(path, tools=tools) for path in made]
+    facts = [await probing.probe(path, tools=tools) for path in made]
 
     assert await make_samples(tmp_path, tools=tools) == made
     assert [path.stat().st_mtime_ns for path in made] == written_at
@@ -378,7 +378,7 @@ async def test_special_characters_in_file_names_are_not_interpreted(
     os.link(clips / "clip.mp4", name)
     out = Path("out") / name  # a relative path, as a user would give it
 
-    assert (await media.probe(name, tools=tools))["width"] == 320
+    assert (await probing.probe(name, tools=tools))["width"] == 320
     assert (await media.transcode(name, out, tools=tools))["width"] == 320
     assert await media.waveform(name, out.with_suffix(".png"), tools=tools)
     assert sorted(os.listdir("out")) == sorted([out.name, out.with_suffix(".png").name])
@@ -445,12 +445,12 @@ async def test_anything_but_a_regular_file_is_not_opened(clips: Path, tools: Too
     os.mkfifo(tmp_path / "pipe.mp4")
 
     with pytest.raises(MediaError, match=r"missing\.mp4 cannot be read: No such file"):
-        await media.probe(tmp_path / "missing.mp4", tools=tools)
+        await probing.probe(tmp_path / "missing.mp4", tools=tools)
     for path in (tmp_path, tmp_path / "pipe.mp4", Path("/dev/zero")):
         with pytest.raises(MediaError, match=rf"{path} is not a file"):
-            await media.probe(path, tools=tools)
+            await probing.probe(path, tools=tools)
     with pytest.raises(MediaError, match=r"cannot be read: .*embedded null"):
-        await media.probe("a\0b.mp4", tools=tools)
+        await probing.probe("a\0b.mp4", tools=tools)
 
 
 async def test_unwritable_outputs_are_reported(clips: Path, tools: Tools, tmp_path: Path) -> None:
@@ -485,8 +485,6 @@ async def test_large_output_is_truncated_and_does_not_block() -> None:
     """
     result = await run_tool(python(program), timeout_s=TIMEOUT_S)
 
-    assert result.stdout_cut
-    assert result.stderr_cut
     assert STDOUT_KEPT_BYTES_MAX <= len(result.stdout) < STDOUT_KEPT_BYTES_MAX + 100
     assert STDERR_KEPT_BYTES_MAX <= len(result.stderr) < STDERR_KEPT_BYTES_MAX + 100
     assert result.stderr.startswith("err 0")
@@ -634,7 +632,9 @@ async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) 
 
 def test_probe_works_on_an_event_loop_in_another_thread(clips: Path, tools: Tools) -> None:
     results: list[media.ProbeResult] = []
-    thread = threading.Thread(target=lambda: results.append(asyncio.run(media.probe(clips / "clip.mp4", tools=tools))))
+    thread = threading.Thread(
+        target=lambda: results.append(asyncio.run(probing.probe(clips / "clip.mp4", tools=tools)))
+    )
     thread.start()
     thread.join(TIMEOUT_S)
 
@@ -690,7 +690,7 @@ def test_a_killed_worker_leaves_no_ffmpeg_and_no_partial_output(
 
 @pytest.mark.soak
 async def test_many_runs_at_once(clips: Path, tools: Tools) -> None:
-    work: list[Awaitable[media.ProbeResult]] = [media.probe(clips / "clip.mp4", tools=tools) for _ in range(20)]
+    work: list[Awaitable[media.ProbeResult]] = [probing.probe(clips / "clip.mp4", tools=tools) for _ in range(20)]
 
     results = await asyncio.gather(*work)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from rota.demo import media
+from rota.demo import media, probing
 from rota.errors import MediaError
 from rota.runners.media.io.tools import Tools, find_tools
 from tests.runners.ordinary_files import make_files
@@ -50,7 +50,7 @@ def size_of_picture(path: Path, tools: Tools) -> tuple[int, int]:
 async def test_a_photo_gets_an_upright_preview_and_no_video(
     files: Path, tools: Tools, tmp_path: Path, *, name: str, size: tuple[int, int], preview: tuple[int, int]
 ) -> None:
-    facts = await media.probe(files / name, tools=tools)
+    facts = await probing.probe(files / name, tools=tools)
     await media.contact_sheet(files / name, tmp_path / "sheet.jpg", tools=tools)
 
     assert (facts["still"], facts["width"], facts["height"], facts["fps"]) == (True, *size, None)
@@ -61,9 +61,9 @@ async def test_a_photo_gets_an_upright_preview_and_no_video(
 async def test_a_png_is_read_or_the_missing_decoder_is_named(files: Path, tools: Tools, tmp_path: Path) -> None:
     if "png" not in features_of(tools.ffmpeg):
         with pytest.raises(MediaError, match=r"cannot be decoded as png.*ROTA_FFMPEG"):
-            await media.probe(files / "a.png", tools=tools)
+            await probing.probe(files / "a.png", tools=tools)
         return
-    assert (await media.probe(files / "a.png", tools=tools))["still"]
+    assert (await probing.probe(files / "a.png", tools=tools))["still"]
     animation = await media.transcode(files / "animated.png", tmp_path / "o.mp4", tools=tools)
     assert animation["duration_s"] == pytest.approx(1.0, abs=0.15)
 
@@ -71,7 +71,7 @@ async def test_a_png_is_read_or_the_missing_decoder_is_named(files: Path, tools:
 async def test_text_named_like_a_photo_is_reported(tools: Tools, tmp_path: Path) -> None:
     (tmp_path / "a.jpg").write_text("These are words and no picture.\n")
     with pytest.raises(MediaError, match=r"a\.jpg cannot be decoded as mjpeg"):
-        await media.probe(tmp_path / "a.jpg", tools=tools)
+        await probing.probe(tmp_path / "a.jpg", tools=tools)
 
 
 async def test_a_click_is_too_short_for_a_waveform(files: Path, tools: Tools, tmp_path: Path) -> None:

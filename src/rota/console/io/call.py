@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
 from starlette.requests import ClientDisconnect, Request
@@ -84,19 +84,11 @@ class Visit:
         """Returns the URL of a path that does not depend on this request's database."""
         return self.prefix + path_with_query(path, query)
 
-    def set_cookie(
-        self,
-        response: Response,
-        name: str,
-        value: str,
-        *,
-        max_age_s: int | None = None,
-        same_site: Literal["lax", "strict"] = "lax",
-    ) -> None:
+    def set_cookie(self, response: Response, name: str, value: str, *, max_age_s: int | None = None) -> None:
         """Sets a cookie that only the console receives and that scripts cannot read. An age of 0 deletes it."""
         secure = self.request.scope.get("scheme") == "https"
         response.set_cookie(
-            name, value, max_age=max_age_s, path=self.prefix or "/", secure=secure, httponly=True, samesite=same_site
+            name, value, max_age=max_age_s, path=self.prefix or "/", secure=secure, httponly=True, samesite="lax"
         )
 
     async def body(self) -> bytes:

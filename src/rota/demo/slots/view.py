@@ -1,17 +1,17 @@
 """The display of the slots demo: live tables of slots, waiting calls and grants, or plain lines, or nothing."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Final, Protocol
+from dataclasses import dataclass
+from typing import Final
 
-from rich.console import Console, Group
-from rich.live import Live
+from rich.console import Group
 from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
 from rota.demo.slots.handlers import PREVIEW
 from rota.demo.slots.status import Fleet, Grant
+from rota.demo.view import Display, LiveDisplay
 from rota.formats.durations import measured
 from rota.io.terminal import plain
 from rota.queue.job import ENDED, JobRow
@@ -21,32 +21,8 @@ WAITING_SHOWN: Final = 8
 KIND_STYLES: Final = {PREVIEW: "bold magenta"}
 
 
-class View(Protocol):
-    """Displays the current state of the exec servers, and messages between updates."""
-
-    def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
-        """Updates the display."""
-        ...
-
-    def print_message(self, text: str) -> None:
-        """Prints a message that stays on the screen."""
-        ...
-
-    def close(self) -> None:
-        """Stops updating the display."""
-        ...
-
-
-@dataclass
-class LiveView:
+class LiveView(LiveDisplay):
     """Tables that are redrawn in place."""
-
-    console: Console
-    _live: Live = field(init=False)
-
-    def __post_init__(self) -> None:
-        self._live = Live(console=self.console, auto_refresh=False, transient=True)
-        self._live.start()
 
     def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
         ended = sum(row.state in ENDED for row in rows)
@@ -65,30 +41,17 @@ class LiveView:
             refresh=True,
         )
 
-    def print_message(self, text: str) -> None:
-        self._live.console.print(plain(text))
-
-    def close(self) -> None:
-        self._live.stop()
-
 
 @dataclass
-class PlainView:
+class PlainView(Display):
     """Prints a line for each grant."""
 
-    console: Console
     _printed: int = 0
 
     def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
         for grant in fleet.grants[self._printed :]:
             self.console.print(plain(_describe(grant)), soft_wrap=True)
         self._printed = len(fleet.grants)
-
-    def print_message(self, text: str) -> None:
-        self.console.print(plain(text), soft_wrap=True)
-
-    def close(self) -> None:
-        return
 
 
 class NoView:
@@ -102,6 +65,9 @@ class NoView:
 
     def close(self) -> None:
         return
+
+
+View = LiveView | PlainView | NoView
 
 
 def _servers_table(fleet: Fleet) -> Table:
