@@ -5,6 +5,7 @@ new staging key. Responses from the runner are untrusted: they are validated, an
 """
 
 import asyncio
+import contextlib
 import mimetypes
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ from rota.errors import (
     OpCancelled,
     OpFailed,
     OpTimeout,
+    RotaError,
     SessionError,
     SessionLost,
     VerificationFailed,
@@ -36,7 +38,7 @@ from rota.runners.client.io.command_watch import WATCHED_OPS, CommandWatch
 from rota.runners.client.io.ffmpeg_task import PROGRESS_POLL_S, progress_of
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.keepalive import keepalive
-from rota.runners.client.io.op_turns import OpTurns
+from rota.runners.client.io.op_queue import OpQueue
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
@@ -86,7 +88,8 @@ class SessionChannel:
         from_runner: Whether a runner holds the session, as opposed to this machine.
         closed: Whether this client has ended the session.
         unsupported: The optional ops that the runner has turned out to lack.
-        turns: The order of the ops. An upload takes its turn itself. For any other op, the caller does.
+        op_queue: The order of the ops. An upload takes its turn itself. For any other op, the caller does.
+            A turn covers an op with its retries, but not the verification of its output.
     """
 
     client: GatewayClient
@@ -100,11 +103,11 @@ class SessionChannel:
     closed: bool = False
     unsupported: set[str] = field(default_factory=set)
     poll_s: float = PROGRESS_POLL_S
-    turns: OpTurns = field(init=False)
+    op_queue: OpQueue = field(init=False)
     _rejecting: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
 
     def __post_init__(self) -> None:
-        self.turns = OpTurns(self.fetch_job, self.request.moved, poll_s=self.poll_s)
+        self.op_queue = OpQueue("This session is closed. Open a new one.", watch=self._watch_progress)
 
     async def op(
         self,
@@ -124,7 +127,7 @@ class SessionChannel:
         if op in WATCHED_OPS:
             pending = CommandWatch(self.request, op, op_id).during(pending, self.fetch_job)
         if self.request.job_type != JobType.REMOTION:  # a workspace's queue keeps its whole op running
-            pending = self.turns.answer(pending)
+            pending = self.op_queue.answer(pending)
         try:
             response = await (self.with_keepalive(pending) if renew_lease else pending)
         except (SessionLost, OpCancelled) as error:
@@ -223,7 +226,7 @@ class SessionChannel:
             args = ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=mime_type)
             return await self.transfer("publish", args, ops.TransferResult)
 
-        async with self.turns.take():
+        async with self.op_queue.take():
             n, reply = await self.with_keepalive(self.to_staging(mime_type, publish))
         return Upload(n, path, limit, Transferred(reply.bytes, reply.sha256.lower()))
 
@@ -238,7 +241,7 @@ class SessionChannel:
         for path in paths:
             content_type = content_type_of(path)
             files.append(BatchFile(path, content_type, self._limit_of(path, content_type, bytes_max)))
-        async with self.turns.take():
+        async with self.op_queue.take():
             await self.with_keepalive(BatchUpload(self, files, tries_max=TRANSFER_TRIES).run())
         return [
             Upload(file.n, file.path, file.bytes_max, Transferred(file.claimed.bytes, file.claimed.sha256.lower()))
@@ -329,6 +332,16 @@ class SessionChannel:
             return await self.client.job(self.job_id)
         except GatewayAway:
             return None
+
+    async def _watch_progress(self) -> None:
+        """Renews the lease only on progress, so that a waiting op does not hide an ffmpeg that has stalled."""
+        last = None
+        while True:
+            await asyncio.sleep(self.poll_s)
+            with contextlib.suppress(RotaError):
+                if (job := await self.fetch_job()) is not None and job.progress != last:
+                    last = job.progress
+                    self.request.moved()
 
 
 def content_type_of(path: str, *, may_be_source: bool = False) -> str:

@@ -86,12 +86,12 @@ class Engine:
             session = await self._opener.open(opening)
             try:
                 yield session
-                await session.channel.turns.delivered()
+                await session.channel.op_queue.delivered()
             except BaseException as error:
-                session.channel.turns.close()
+                session.channel.op_queue.close()
                 await session.delivery.finish(session.channel, error)
                 raise
-            session.channel.turns.close()
+            session.channel.op_queue.close()
             await session.delivery.finish(session.channel)
         except BaseException as error:
             if session is not None and is_suspension(error):

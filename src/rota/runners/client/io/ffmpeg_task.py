@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from typing import Any, Final
 
 from rota.interfaces.sessions import FfmpegDone, FfmpegProgress
-from rota.runners.client.io.op_turns import OpTurns
+from rota.runners.client.io.op_queue import OpQueue
 from rota.runners.client.responses import JobView
 
 PROGRESS_POLL_S: Final = 1.0
@@ -22,7 +22,7 @@ class FfmpegTask:
     Args:
         op_id: The op's ID, which identifies its progress reports.
         run: Executes the op.
-        turns: The order of the session's ops.
+        op_queue: The order of the session's ops.
         fetch_job: Reads the runner job, or returns `None` if the gateway is unavailable.
         on_progress: Called whenever the progress changes.
         poll_s: The interval between reads of the job, in seconds.
@@ -33,14 +33,14 @@ class FfmpegTask:
         op_id: str,
         *,
         run: Callable[[], Coroutine[Any, Any, FfmpegDone]],
-        turns: OpTurns,
+        op_queue: OpQueue,
         fetch_job: Callable[[], Awaitable[JobView | None]],
         on_progress: Callable[[], None],
         poll_s: float = PROGRESS_POLL_S,
     ) -> None:
         self._op_id = op_id
         self._run = run
-        self._turns = turns
+        self._op_queue = op_queue
         self._fetch_job = fetch_job
         self._on_progress = on_progress
         self._poll_s = poll_s
@@ -74,7 +74,9 @@ class FfmpegTask:
             raise RuntimeError("This ffmpeg run has already started. Call `s.ffmpeg(…)` again for another run.")
         self._started = True
         caller = asyncio.current_task()
-        task = await self._turns.start(self._run, is_in_loop=lambda: asyncio.current_task() is caller and is_iterated())
+        task = await self._op_queue.start(
+            self._run, is_in_loop=lambda: asyncio.current_task() is caller and is_iterated()
+        )
         last: FfmpegProgress | None = None
         try:
             while not (await asyncio.wait({task}, timeout=self._poll_s))[0]:

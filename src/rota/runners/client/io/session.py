@@ -90,19 +90,19 @@ class RunnerSession:
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
     ) -> Transferred:
         """See `Session.stage`."""
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             staged = await self.channel.stage(path, source=source, sha256=sha256, bytes_max=bytes_max)
         self.delivery.sources.note(source, staged)
         return staged
 
     async def write(self, path: str, content: str | bytes) -> Transferred:
         """See `Session.write`."""
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             return await session_files.write(self.channel, path, bytes_of(content))
 
     async def list(self, path: str = ".", *, depth: int | None = None) -> builtins.list[WorkspaceEntry]:
         """See `Session.list`."""
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             return await session_files.list_files(self.channel, path, depth)
 
     def ffmpeg(
@@ -134,7 +134,7 @@ class RunnerSession:
             return marked(done, self.from_runner)
 
         return FfmpegTask(
-            op_id, run=run, turns=self.channel.turns, fetch_job=self.channel.fetch_job,
+            op_id, run=run, op_queue=self.channel.op_queue, fetch_job=self.channel.fetch_job,
             on_progress=self._request.moved, poll_s=self._poll_s,
         )  # fmt: skip
 
@@ -150,7 +150,7 @@ class RunnerSession:
         """See `Session.ffprobe`."""
         timeout_s = to_whole_seconds(timeout_s)
         args = ops.FfmpegArgs(argv=tuple(argv), timeout_sec=timeout_s, stdout_path=stdout_path, stderr_path=stderr_path)
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             reply = await self.channel.op("ffprobe", args, ops.FfprobeResult, timeout_s)
         _check_saved(args, reply)
         if check:
@@ -163,7 +163,7 @@ class RunnerSession:
 
     async def read(self, path: str, *, bytes_max: int = READ_BYTES_MAX) -> bytes:
         """See `Session.read`."""
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             reply = await self.channel.op("read", ops.ReadArgs(path=path, max_bytes=bytes_max), ops.ReadResult)
         return content_of(path, reply, bytes_max=bytes_max)
 
@@ -179,14 +179,14 @@ class RunnerSession:
         """See `Session.publish`."""
         rules = self.delivery.rules.of(path, to)
         content_type = content_type or content_type_of(typed_name(path, to))
-        with self.channel.turns.delivery():
+        with self.channel.op_queue.delivery():
             upload = await self.channel.upload(path, content_type=content_type, bytes_max=bytes_max)
             return await self.delivery.promote(self.channel, upload, to=to, expect=expect, rules=rules)
 
     async def publish_set(self, files: str | Iterable[str], *, to: str, expect: object = None) -> dict[str, Published]:
         """See `Session.publish_set`."""
-        with self.channel.turns.delivery():
-            async with self.channel.turns.take():
+        with self.channel.op_queue.delivery():
+            async with self.channel.op_queue.take():
                 paths = paths_below(files, await self.list(files)) if isinstance(files, str) else paths_named(files)
                 request = self.delivery.set_request(paths, to, expect)
                 uploads = await self.channel.upload_all([*paths.values()])
@@ -194,17 +194,17 @@ class RunnerSession:
 
     async def stat(self, path: str) -> Stat:
         """See `Session.stat`."""
-        async with self.channel.turns.take():
+        async with self.channel.op_queue.take():
             reply = await self.channel.op("stat", ops.PathArgs(path=path), ops.StatResult)
         return marked(Stat(reply.exists, reply.bytes), self.from_runner)
 
     async def close(self) -> None:
         """See `Session.close`."""
         channel = self.channel
-        await channel.turns.delivered()
-        async with channel.turns.take(after_abandoned=False):
+        await channel.op_queue.delivered()
+        async with channel.op_queue.take(after_abandoned=False):
             await self.delivery.finish(channel)
-            if channel.turns.is_busy and not channel.closed:
+            if channel.op_queue.is_busy and not channel.closed:
                 await channel.client.cancel(channel.job_id)  # the only way to stop that op
                 channel.closed = True
             await channel.close()

@@ -35,9 +35,9 @@ from rota.runners.client.io import workspace_files
 from rota.runners.client.io.channel import SessionChannel, Upload, content_type_of
 from rota.runners.client.io.delivery import Delivery
 from rota.runners.client.io.keepalive import keepalive
+from rota.runners.client.io.op_queue import OpQueue
 from rota.runners.client.io.source_folder import files_to_copy
 from rota.runners.client.io.workspace_changes import JournalledCommand
-from rota.runners.client.io.workspace_queue import OpQueue, closed_error
 from rota.runners.client.io.workspace_sessions import OpenSession, WorkspaceSessions
 from rota.runners.client.output_rules import render_path, typed_name
 from rota.runners.client.output_sets import paths_below, paths_named
@@ -109,7 +109,7 @@ class RunnerWorkspace:
         self._state = state
         self._journal = state.journal
         self._cleanup = Cleanup(objects)
-        self._op_queue = OpQueue()
+        self._op_queue = OpQueue("This workspace is closed. Open it again.")
 
     @property
     def id(self) -> str:
@@ -148,7 +148,7 @@ class RunnerWorkspace:
             files = await asyncio.to_thread(files_to_copy, path, Path(source), exclude)
             for name, file in files.items():
                 if self._op_queue.closed:
-                    raise closed_error()
+                    raise self._op_queue.closed_error()
                 copy = partial(workspace_files.copy, journal=self._journal, name=name, file=file)
                 try:
                     await self._start("writeFile", copy, changes_files=True)
@@ -352,14 +352,17 @@ class RunnerWorkspace:
                     await self._compact()
                 return await self._sessions.run(op, action, changes_files=changes_files)
 
-        return await self._op_queue.run(run())
+        task = await self._op_queue.run(run())
+        if task.cancelled():
+            raise self._op_queue.closed_error()
+        return task.result()
 
     # Ending
 
     async def close(self) -> None:
         """See `Workspace.close`."""
         try:
-            async with self._op_queue.lock:
+            async with self._op_queue.take(after_abandoned=False):
                 await self.end(None)
         except asyncio.CancelledError as error:
             await self.end(error)
@@ -374,8 +377,8 @@ class RunnerWorkspace:
         must_hurry = self._request.keep_journal and was_stopped
         cause = error
         try:
-            if self._op_queue.close():
-                error = error or closed_error()
+            if self._op_queue.abort():
+                error = error or self._op_queue.closed_error()
             if not must_hurry:
                 await self._op_queue.finished()
             try:

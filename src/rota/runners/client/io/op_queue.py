@@ -1,33 +1,34 @@
-"""Gives the ops of one client of a session their turns: one at a time, in the order of the calls.
+"""Runs the ops of a session or a workspace one at a time, in the order of the calls.
 
-A turn covers an op with its retries, but not the verification of its output. A runner cannot stop a single op, so one
-whose caller is cancelled runs to its end, and the next op waits for that.
+A runner cannot stop a single op, and a workspace's change must reach its journal. So an op whose caller is cancelled
+runs to its end, and the next op waits for that.
 """
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
-from rota.errors import OpInFlight, RotaError, SessionLost
-from rota.runners.client.responses import JobView
+from rota.errors import OpInFlight, SessionLost
 
 T = TypeVar("T")
 
 
-class OpTurns:
-    """The order of one session's ops.
+class OpQueue:
+    """The order of the ops of one session or workspace.
 
     Args:
-        fetch_job: Reads the runner job, or returns `None` if the gateway is unavailable.
-        on_progress: Keeps the calling job's lease. It is called while an op waits and the running one makes progress.
-        poll_s: The interval between reads of the job, in seconds.
+        closed_message: The text of the error for an op that comes too late.
+        watch: Runs while any op waits for its turn.
+
+    Attributes:
+        closed: Whether further turns are refused.
     """
 
-    def __init__(
-        self, fetch_job: Callable[[], Awaitable[JobView | None]], on_progress: Callable[[], None], *, poll_s: float
-    ) -> None:
-        self._fetch_job, self._on_progress, self._poll_s = fetch_job, on_progress, poll_s
+    def __init__(self, closed_message: str, *, watch: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
+        self.closed = False
+        self._closed_message = closed_message
+        self._watch = watch
         self._lock = asyncio.Lock()
         self._holder: asyncio.Task[Any] | None = None
         self._is_in_loop: Callable[[], bool] = bool
@@ -36,7 +37,7 @@ class OpTurns:
         self._waiting_count = 0
         self._watcher: asyncio.Task[None] | None = None
         self._deliveries: set[asyncio.Future[None]] = set()
-        self._closed = False
+        self._cancels_abandoned = False
 
     @property
     def is_busy(self) -> bool:
@@ -74,6 +75,10 @@ class OpTurns:
 
     async def answer(self, request: Awaitable[T]) -> T:
         """Awaits the request of an op. If the caller is cancelled, the request goes on until `close`."""
+        return (await self.run(request)).result()
+
+    async def run(self, request: Awaitable[T]) -> "asyncio.Future[T]":
+        """Like `answer`, but returns the ended task, which `abort` may have cancelled."""
         task = asyncio.ensure_future(request)
         self._request = task
         try:
@@ -81,10 +86,15 @@ class OpTurns:
         except BaseException:
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._abandoned = task
-            if self._closed:
+            if self._cancels_abandoned:
                 task.cancel()
             raise
-        return task.result()
+        return task
+
+    async def finished(self) -> None:
+        """Waits until the running op, if any, has ended."""
+        if self._request is not None and not self._request.done():
+            await asyncio.wait({self._request})
 
     @contextlib.contextmanager
     def delivery(self) -> Iterator[None]:
@@ -104,9 +114,18 @@ class OpTurns:
 
     def close(self) -> None:
         """Refuses further turns, and stops waiting for an abandoned op."""
-        self._closed = True
+        self.closed = self._cancels_abandoned = True
         if self._abandoned is not None:
             self._abandoned.cancel()
+
+    def abort(self) -> bool:
+        """Refuses further turns and cancels the running op, even if its caller waits. Returns whether there was one."""
+        self.closed = True
+        return self._request is not None and self._request.cancel()
+
+    def closed_error(self) -> SessionLost:
+        """Returns the error for an op that is refused or aborted."""
+        return SessionLost(self._closed_message, reason="closed")
 
     async def _acquire(self, *, after_abandoned: bool) -> None:
         if self._is_in_loop():
@@ -117,10 +136,10 @@ class OpTurns:
         with self._watching():
             await self._lock.acquire()
             try:
-                if after_abandoned and self._request is not None and not self._request.done():
-                    await asyncio.wait({self._request})
-                if after_abandoned and self._closed:
-                    raise SessionLost("This session is closed. Open a new one.", reason="closed")
+                if after_abandoned:
+                    await self.finished()
+                    if self.closed:
+                        raise self.closed_error()
             except BaseException:
                 self._lock.release()
                 raise
@@ -132,7 +151,7 @@ class OpTurns:
     @contextlib.contextmanager
     def _watching(self) -> Iterator[None]:
         self._waiting_count += 1
-        if self._watcher is None and (self._lock.locked() or self.is_busy):
+        if self._watch is not None and self._watcher is None and (self._lock.locked() or self.is_busy):
             self._watcher = asyncio.create_task(self._watch())
         try:
             yield
@@ -141,13 +160,3 @@ class OpTurns:
             if self._waiting_count == 0 and self._watcher is not None:
                 self._watcher.cancel()
                 self._watcher = None
-
-    async def _watch(self) -> None:
-        """Renews the lease only on progress, so that a waiting op does not hide an ffmpeg that has stalled."""
-        last = None
-        while True:
-            await asyncio.sleep(self._poll_s)
-            with contextlib.suppress(RotaError):
-                if (job := await self._fetch_job()) is not None and job.progress != last:
-                    last = job.progress
-                    self._on_progress()
