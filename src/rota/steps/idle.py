@@ -5,7 +5,9 @@ so a run that must leave the memory is *evicted*: it is suspended, and also repl
 working. Each replay without a new step may stay longer, so that such work ends, and comes later, so that it costs less.
 """
 
+import math
 from collections.abc import Callable
+from enum import IntEnum, auto
 from random import Random
 from typing import Final
 
@@ -24,6 +26,31 @@ LINGER_CALLS: Final = 100
 LINGER_S: Final = 5.0
 """For how long such a run keeps waiting in memory, from its first wait. A pause of its tenant takes that long."""
 _REPLAYS_MAX: Final = 8
+
+
+class Work(IntEnum):
+    """What a task or thread of a handler is doing outside steps. The highest value stands for the whole handler."""
+
+    NONE = auto()
+    """It certainly waits only for parked step calls."""
+    UNSURE = auto()
+    """It seems to wait for another branch, although something outside the handler could wake it."""
+    BACKGROUND = auto()
+    """It may be working, but nothing awaits it and it has called no step. An example is a heartbeat."""
+    BESIDE_HANDLER = auto()
+    """It may be working, in a `TaskGroup` whose block is parked at a step call."""
+    BUSY = auto()
+    """It may be working, and the handler needs it."""
+
+
+QUIET_S: Final = {
+    Work.NONE: 0.0,
+    Work.UNSURE: 0.0,
+    Work.BACKGROUND: 1.0,
+    Work.BESIDE_HANDLER: 30.0,
+    Work.BUSY: math.inf,
+}
+"""How long a suspension waits for such work."""
 
 
 class Idle(Struct, frozen=True, tag=True):
@@ -66,9 +93,9 @@ def patience_s(replays: int) -> float:
     return 4.0 ** min(replays, _REPLAYS_MAX)
 
 
-def quiet_needed_s(guessed_s: float, replays: int) -> float:
-    """Returns when a run is suspended, given how long its work seems worth waiting for. Only 0 is certain."""
-    return max(guessed_s, patience_s(replays)) if guessed_s and replays else guessed_s
+def quiet_needed_s(work: Work, replays: int) -> float:
+    """Returns when a run is suspended. Unless it certainly does nothing, each replay gets more time."""
+    return max(QUIET_S[work], patience_s(replays)) if work is not Work.NONE and replays else QUIET_S[work]
 
 
 def patience_in_test_s(report: Idle) -> float:

@@ -12,7 +12,7 @@ import pytest
 from msgspec import structs
 
 import rota
-from rota.steps.io import task_activity
+from rota.steps import idle
 from rota.testing import in_memory
 
 
@@ -471,7 +471,7 @@ async def for_an_event_from_outside():
 )
 async def test_a_run_is_not_suspended_during_work_outside_steps(app, arrange, pause, monkeypatch):
     asked = []
-    monkeypatch.setattr(task_activity, "BACKGROUND_S", 30)
+    monkeypatch.setitem(idle.QUIET_S, idle.Work.BACKGROUND, 30)
 
     @app.job
     async def flow(ctx):

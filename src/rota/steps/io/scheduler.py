@@ -15,13 +15,13 @@ from typing import Any, Final
 from rota.errors import StepError
 from rota.queue.steps import StepType
 from rota.steps import idle
-from rota.steps.idle import Evict
+from rota.steps.idle import Evict, Work
 from rota.steps.io.call import Call
 from rota.steps.io.idler import POLL_S, Idler
 from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
-from rota.steps.io.task_activity import UNCERTAIN_S, Activity, task_activity
-from rota.steps.io.thread_activity import started_threads, thread_patience_s
+from rota.steps.io.task_activity import Activity, task_activity
+from rota.steps.io.thread_activity import started_threads, thread_work
 from rota.steps.io.timeouts import SleepFor, Timeouts
 from rota.steps.replay import RUN_AGAIN, Replay
 from rota.steps.turns import Turns
@@ -239,8 +239,8 @@ class Scheduler:
         """With all calls parked, acts if the handler cannot continue by itself. Returns whether it has acted."""
         if any(call.is_waking for call in self.parked.values()):
             return False
-        quiet_s, activity = max(self._quiet_s(now), UNCERTAIN_S), self._activity(now)
-        if activity.patience_s < math.inf and self._update_timeouts(activity, suspends=False):
+        quiet_s, activity = max(self._quiet_s(now), 0.0), self._activity(now)
+        if activity.work is not Work.BUSY and self._update_timeouts(activity, suspends=False):
             return True
         idler = self.idler = self.idler or Idler(
             self._services, self.lock, self.parked, self._step_threads, self._is_in_transaction, self._on_reply
@@ -251,8 +251,8 @@ class Scheduler:
             return True
         idler.since, idler.replays = min(idler.since, now), self._replays()
         if first is not None:
-            return self._check_replay(idler, first, activity, now, is_quiet=quiet_s >= activity.patience_s)
-        if quiet_s >= idle.quiet_needed_s(activity.patience_s, idler.replays):
+            return self._check_replay(idler, first, activity, now, is_quiet=quiet_s >= idle.QUIET_S[activity.work])
+        if quiet_s >= idle.quiet_needed_s(activity.work, idler.replays):
             return self._end_run(idler, activity, now)
         if (eviction := idler.stay(activity, now)) is not None:
             self._suspend(eviction)
@@ -281,7 +281,7 @@ class Scheduler:
         elif self.turns.received >= idle.LINGER_CALLS and idler.linger(activity, now):
             return False
         if not self._update_timeouts(activity, suspends=True):
-            self._suspend(idler.evict(now) if activity.patience_s else None)
+            self._suspend(None if activity.work is Work.NONE else idler.evict(now))
         return True
 
     def _check_replay(self, idler: Idler, first: Call, activity: Activity, now: float, *, is_quiet: bool) -> bool:
@@ -336,14 +336,14 @@ class Scheduler:
                 parked={call.task for call in calls if call.task is not None},
                 has_parked_threads=any(call.blocking for call in calls),
             )  # fmt: skip
-        threads = {} if self._thread is None else started_threads(self._thread) | {self._thread: math.inf}
-        threads |= {thread.ident or 0: math.inf for thread in self._threads if thread.is_alive()}
+        threads = {} if self._thread is None else started_threads(self._thread) | {self._thread: Work.BUSY}
+        threads |= {thread.ident or 0: Work.BUSY for thread in self._threads if thread.is_alive()}
         parked_threads = {call.thread for call in calls}
         if self._threads or threads.keys() - parked_threads:
-            patience_s = thread_patience_s(threads, ignored=parked_threads)
-            self._threads_idle_since = math.inf if patience_s == math.inf else min(self._threads_idle_since, now)
+            work = thread_work(threads, ignored=parked_threads)
+            self._threads_idle_since = math.inf if work is Work.BUSY else min(self._threads_idle_since, now)
             is_settled = now - self._threads_idle_since >= THREADS_IDLE_S
-            activity.patience_s = max(activity.patience_s, patience_s if is_settled else math.inf)
+            activity.work = max(activity.work, work if is_settled else Work.BUSY)
         return activity
 
     def _release_due(self, now: float) -> None:

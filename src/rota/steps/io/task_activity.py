@@ -7,20 +7,13 @@ memory. That costs no slot and no timeout (see `rota.steps.idle`), so there is n
 
 import asyncio
 import gc
-import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from types import CellType, FrameType, MethodType
 from typing import Any, Final, NamedTuple, cast
 
 from rota.io import private_api
-
-UNCERTAIN_S: Final = 1e-9
-"""The patience for a branch that seems to wait for another, although something outside the handler could wake it."""
-BACKGROUND_S: Final = 1.0
-"""How long a suspension waits for a task that nothing awaits and that has called no step, such as a heartbeat."""
-BESIDE_HANDLER_S: Final = 30.0
-"""The same for a task of a `TaskGroup` whose block is parked at a step call."""
+from rota.steps.idle import Work
 
 RACES: Final = "rota.steps.io.first"
 """The one module of Rota that starts and awaits tasks on behalf of the handler."""
@@ -79,13 +72,13 @@ class Activity:
     """What a handler is doing outside steps.
 
     Attributes:
-        patience_s: How long to wait for it. Zero means that it does nothing, and infinity that it may be working.
+        work: The highest value among its tasks and threads.
         timers: The timeouts around its waiting.
         awaits_branch: Whether a task waits for a lock, event or queue of the handler.
         runs_command: Whether a task waits for an exec server or a runner, which is work like a step.
     """
 
-    patience_s: float = 0.0
+    work: Work = Work.NONE
     timers: list[Timer] = field(default_factory=list)
     awaits_branch: bool = False
     runs_command: bool = False
@@ -129,18 +122,19 @@ def task_activity(
         parked: Those that are parked at a call.
         has_parked_threads: Whether a thread is parked too, which a task may be awaiting.
     """
-    needed = {task: math.inf for task in (handler, *callers) if task is not None}
+    # What each task counts as if it turns out to be working.
+    needed = {task: Work.BUSY for task in (handler, *callers) if task is not None}
     for task, (parent, internal) in created.items():
-        inherited = needed.get(parent, 0.0) if parent is not None and parent in created else math.inf
-        if task not in needed and inherited and not internal:
-            awaited_s = BESIDE_HANDLER_S if handler in parked else math.inf
-            needed[task] = min(inherited, awaited_s if _is_awaited(task) else BACKGROUND_S)
+        inherited = needed.get(parent, Work.NONE) if parent is not None and parent in created else Work.BUSY
+        if task not in needed and inherited is not Work.NONE and not internal:
+            if_awaited = Work.BESIDE_HANDLER if handler in parked else Work.BUSY
+            needed[task] = min(inherited, if_awaited if _is_awaited(task) else Work.BACKGROUND)
     activity, pending, chains = Activity(), list(needed), []
-    primitives: list[tuple[Any, float]] = []
+    primitives: list[tuple[Any, Work]] = []
     while pending:
         task = pending.pop()
         chain = list(_chain(coroutine if task is handler and coroutine is not None else task.get_coro()))
-        if needed[task] == math.inf:
+        if needed[task] is Work.BUSY:
             activity.timers += _timers(task, chain)
         if task not in parked:
             waiter = (task is handler and handler_awaits) or cast(Any, task)._fut_waiter
@@ -148,23 +142,21 @@ def task_activity(
             if awaited is None:
                 modules = (_frame(each).f_globals.get("__name__", "") for each in chain)
                 activity.runs_command |= any(module.startswith(_COMMANDS) for module in modules)
-                activity.patience_s = max(activity.patience_s, needed[task])
+                activity.work = max(activity.work, needed[task])
             elif isinstance(awaited, list):
                 for other in awaited:
-                    if needed.get(other, 0.0) < needed[task]:
+                    if needed.get(other, Work.NONE) < needed[task]:
                         needed[other] = needed[task]
                         pending.append(other)
             else:
                 primitives.append((awaited, needed[task]))
                 continue
         chains.append(chain)
-    if primitives and activity.patience_s < math.inf:
+    if primitives and activity.work is not Work.BUSY:
         activity.awaits_branch = True
         # Another job may release a lock, and a library may set an event. Only one that a branch has is the handler's.
         shared = {id(value) for chain in chains for value in _values(chain, attributes=True)}
-        activity.patience_s = max(
-            activity.patience_s, *(UNCERTAIN_S if id(one) in shared else s for one, s in primitives)
-        )
+        activity.work = max(activity.work, *(Work.UNSURE if id(one) in shared else work for one, work in primitives))
     return activity
 
 
