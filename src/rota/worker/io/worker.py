@@ -6,7 +6,8 @@ executor runs the claimed jobs (`execution.executor`), and their completions go 
 (`leases.heartbeat`).
 
 This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.transitions` what happens to
-a job after its run, and `rota.model.lease` when a lease ends. See docs/ARCHITECTURE.md.
+a job after its run, `rota.worker.lifecycle` the state of the worker, and `rota.model.lease` when a lease ends.
+See docs/ARCHITECTURE.md.
 """
 
 import asyncio
@@ -20,7 +21,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from random import Random
-from typing import Final
+from typing import Final, Literal
 from uuid import UUID
 
 from rota.errors import DatabaseAway, RotaError, SettingsError
@@ -56,7 +57,7 @@ from rota.queue.servers import Server
 from rota.settings import WEBHOOK_KIND
 from rota.settings.fields import ForkMode
 from rota.version import __version__
-from rota.worker import shutdown
+from rota.worker import lifecycle, shutdown
 from rota.worker.claiming.budget import budget_of, threads_max
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged, Notified
@@ -91,6 +92,7 @@ from rota.worker.io.recycler import counting_runs, resident_bytes
 from rota.worker.io.registration import Registration
 from rota.worker.io.tasks import BackgroundTasks, supervised
 from rota.worker.io.wait_reporter import WaitReporter
+from rota.worker.lifecycle import Lifecycle
 from rota.worker.recycling import LONG_JOB_S, RecycleLimits
 
 BUSY_CONNECTIONS: Final = 2
@@ -171,8 +173,6 @@ class Worker:
         loop: The event loop that the worker runs on, or None before `run`.
         ends: Counts the tries (attempts) that were stopped, killed, snoozed or yielded, by how they ended.
         stops: Reports when runs that lost their lease really stopped. Its `overlap_seconds_total` must stay 0.
-        recycled: Whether the worker has reached `max_jobs_per_worker` or `max_memory_per_worker_mib`, and has not been
-            asked to stop. `run` then returns when all running jobs have ended.
     """
 
     def __init__(
@@ -249,6 +249,8 @@ class Worker:
         self._disconnected = False
         self._exec_capacity: Callable[[], ExecCapacity] | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
+        self._state = Lifecycle.RUNNING
+        # These two only wake the tasks that wait for a shutdown. `_begin_stop` sets them.
         self._stopping = asyncio.Event()
         self._force = asyncio.Event()
         self.ready = asyncio.Event()
@@ -258,7 +260,6 @@ class Worker:
         self._retirement = Retirement(
             self._leases, begin=lambda: self._call_on_loop(lambda: self._background.start(self._retire()))
         )
-        self._retiring = False
         self._ask_for_replacement: Callable[[bool], None] | None = None
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
         self._stopped_at: float | None = None
@@ -306,7 +307,6 @@ class Worker:
         # A completion goes from the executor through the pending completions to the completer, whose confirmation
         # comes back. These are connected last because they form a cycle with the claim loop.
         self._executor.on_ended = self._pending.add
-        self.recycled = False
         if options.recycle and options.ends_process:
             self._executor.on_ended = counting_runs(self._executor.on_ended, options.recycle, reached=self._recycle)
         elif options.recycle:
@@ -331,11 +331,15 @@ class Worker:
         Args:
             now: Skips the wait. A second call has the same effect.
         """
-        if now or (self._stopping.is_set() and not self.recycled):
-            self._force.set()
-        self.recycled = False
-        self._begin_stop()
+        self._begin_stop("force" if now else "stop")
         self.on_readiness_change()
+
+    @property
+    def recycled(self) -> bool:
+        """Whether the worker has reached `max_jobs_per_worker` or `max_memory_per_worker_mib`, and has not been
+        asked to stop. `run` then returns when all running jobs have ended.
+        """
+        return self._state in lifecycle.RECYCLING | lifecycle.RESTARTING
 
     @property
     def unready(self) -> str | None:
@@ -343,20 +347,23 @@ class Worker:
 
         It is meant for a readiness route: it makes no query, holds no secret, and may be read from any thread.
         """
-        if self._retiring or (self._stopping.is_set() and not self.recycled):
+        if self._state not in lifecycle.READY:
             return DRAINING
         return self._health.cause or (None if self.ready.is_set() else STARTING)
 
-    def _begin_stop(self) -> None:
+    def _begin_stop(self, event: Literal["idle", "stop", "force"]) -> None:
+        self._state = self._state.after(event)
+        if self._state is Lifecycle.STOPPING_NOW:
+            self._force.set()
         self._stopped_at = self._stopped_at or lease_clock()
         self._stopping.set()
         self._claim_loop.handle(IntakeChanged(open=False))
 
     def _recycle(self, reason: str) -> None:
         """Stops claiming, and shuts down when all running jobs have ended, however long they take."""
-        if not self._stopping.is_set() and not (self._retiring and self._ask_for_replacement):
+        if (state := self._state.after("limit")) in lifecycle.RECYCLING:
             log.info("worker is recycled", holder=self.holder, reason=reason, jobs=len(self._executor))
-            self.recycled = True
+            self._state = state
             self._claim_loop.handle(IntakeChanged(open=False))
             self._background.start(self._stop_when_idle())
             self._background.start(self._outlast_long_jobs())
@@ -365,21 +372,21 @@ class Worker:
         """Keeps the queue moving while a recycled worker waits for its jobs, or else makes the worker unready."""
         await asyncio.sleep(LONG_JOB_S)
         long_jobs = self._held_leases()
-        while self.recycled and not self._stopping.is_set():
+        while self._state in lifecycle.RECYCLING:
             plan = self._options.recycle.with_long_jobs(
                 supervised=self._ask_for_replacement is not None,
                 exclusive=any(count and self._slots.kinds[name].limit == 1 for name, count in self.running.items()),
                 memory_bytes=partial(resident_bytes, os.getpid()),
             )
             if plan == "replace":
-                self._set_retiring(True)
+                self._stop_claiming()
             # Later jobs do not postpone it, or a busy worker would never be recycled.
-            elif plan == "postpone" and not self._retiring and long_jobs & self._held_leases():
+            elif plan == "postpone" and self._state in lifecycle.READY and long_jobs & self._held_leases():
                 self._claim_loop.handle(IntakeChanged(open=True))
             elif self._slots.open:
                 self._claim_loop.handle(IntakeChanged(open=False))
-            elif not self._retiring:
-                self._set_draining(True)
+            elif self._state in lifecycle.READY:
+                self._change_readiness("drain")
             await asyncio.sleep(LONG_JOB_S)
 
     def _held_leases(self) -> set[Lease]:
@@ -390,29 +397,28 @@ class Worker:
         # A claim that was in flight may start more jobs.
         while len(self._executor):
             await self._executor.wait_idle()
-        self._begin_stop()
+        self._begin_stop("idle")
 
     async def _retire(self) -> None:
         """Drains the worker because of a stuck thread. If that ends, a worker without a supervisor resumes."""
         replaced = self._ask_for_replacement is not None
-        await self._retirement.run(
-            replaced=replaced, stop_claiming=partial(self._set_retiring, True), before_exit=self._before_exit
-        )
-        if replaced and self._retiring:
+        await self._retirement.run(replaced=replaced, stop_claiming=self._stop_claiming, before_exit=self._before_exit)
+        if replaced and self._state not in lifecycle.READY:
             await self._stop_when_idle()
         else:
-            self._set_retiring(False)
+            self._change_readiness("resume")
 
-    def _set_retiring(self, retiring: bool) -> None:
-        if retiring and self._ask_for_replacement is not None:
+    def _stop_claiming(self) -> None:
+        if self._ask_for_replacement is None:
+            self._change_readiness("drain")
+        else:
             self._ask_for_replacement(self.recycled)
-            self.recycled = False
-        self._set_draining(retiring)
+            self._change_readiness("replace")
 
-    def _set_draining(self, retiring: bool) -> None:
-        self._retiring = retiring
-        self._registration.set_draining(retiring)
-        self._claim_loop.handle(IntakeChanged(open=not (retiring or self.recycled or self._stopping.is_set())))
+    def _change_readiness(self, event: Literal["drain", "replace", "resume"]) -> None:
+        self._state = self._state.after(event)
+        self._registration.set_draining(event != "resume")
+        self._claim_loop.handle(IntakeChanged(open=self._state is Lifecycle.RUNNING))
         self.on_readiness_change()
 
     async def _before_exit(self) -> None:
