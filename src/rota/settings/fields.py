@@ -61,14 +61,16 @@ else:
     _Duration = float
 
 
-# These defaults are recognized by identity, because a program may set the same numbers.
-_LEASE_S: Final = float("300")
-_TASK_STALL_S: Final = float("86400")
+# Sentinels for "not set", which differs from setting the same number. A flag cannot replace them, because
+# `dataclasses.replace` passes every field to the constructor. Nor can a subclass of float, which msgspec and PyYAML
+# refuse to encode. `float(...)` creates an object that no literal shares.
+_LEASE_NOT_SET: Final = float("300")
+_TASK_STALL_NOT_SET: Final = float("86400")
 
 
 def is_set(value: float) -> bool:
     """Returns whether the program has given a value for `lease_s` or `task_stall_s`."""
-    return value is not _LEASE_S and value is not _TASK_STALL_S
+    return value is not _LEASE_NOT_SET and value is not _TASK_STALL_NOT_SET
 
 
 def in_unit_of(name: str, value: Any) -> Any:
@@ -128,7 +130,7 @@ class Settings:
         "Connections that an application uses for its own enqueues and lookups, per event loop.",
     )
     lease_s: _Duration = _setting(
-        _LEASE_S,
+        _LEASE_NOT_SET,
         checks.seconds(1, 86_400),
         WORKERS,
         "How long a job may run without reporting progress, unless its task sets this.",
@@ -532,7 +534,7 @@ class Settings:
         "How long a job that has exceeded its `timeout_s` may take to clean up before it is stopped by force.",
     )
     task_stall_s: float = _setting(
-        _TASK_STALL_S,
+        _TASK_STALL_NOT_SET,
         checks.seconds(0, STALL_S_MAX),
         WORKERS,
         "How long the lease of an `@app.task` or a Django task is renewed although it reports no progress. The task "
