@@ -38,6 +38,7 @@ from rota.queue.job import (
 )
 from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Keep, Pruned, Rule
+from tests.invariants import check_rows
 
 LEASE_S = 300.0
 MAX_TRIES = 3
@@ -72,7 +73,7 @@ class Queue:
         if inspect.isawaitable(result):
             result = await result
         if self.memory is not None:
-            self.memory.check_invariants()
+            check_rows(self.memory.rows)
         return result
 
     async def add(self, kind: str = "work", **options: Any) -> JobId:

@@ -2,6 +2,7 @@
 
 from rota.queue.history import TryEnd
 from rota.queue.job import State
+from tests.invariants import check_rows
 
 
 async def started(queue, **options):
@@ -13,7 +14,7 @@ async def _call(queue, name, *args, timed=True):
     result = getattr(queue.inner.steps, name)(*args, **({"now": queue.now} if timed else {}))
     if queue.memory is None:
         return await result
-    queue.memory.check_invariants()
+    check_rows(queue.memory.rows)
     return result
 
 

@@ -44,6 +44,7 @@ from rota.queue.limits import Limits, Rate
 from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, OTHER, UNKNOWN_ID, empty, plain
+from tests.invariants import check_rows
 
 GRACE_S = 20.0
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -163,7 +164,7 @@ class SideBySide(RuleBasedStateMachine):
         return actual
 
     def compare(self) -> None:
-        self.mirror.check_invariants()
+        check_rows(self.mirror.rows)
         actual = self.runner.run(self.store.show(FIRST_ID, LAST_ID, limit=10_000))
         expected = self.mirror.show(FIRST_ID, LAST_ID, limit=10_000)
         assert [self.plain(row) for row in actual] == [self.plain(row) for row in expected]

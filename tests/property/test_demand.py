@@ -10,6 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from rota.slots.client import demand
 from rota.slots.client.demand import Demand
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
+from tests.invariants import check_demand
 
 SLOTS = 2
 
@@ -169,7 +170,7 @@ class Fleet(RuleBasedStateMachine):
 
     @invariant()
     def invariants_hold(self) -> None:
-        self.demand.check()
+        check_demand(self.demand)
         running_ids = [job_id for server in self.servers.values() for job_id in server.running & self.open]
         assert len(running_ids) == len(set(running_ids)), "a want runs in one place"
 

@@ -16,9 +16,10 @@ from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Garbled, Opened, Received, Tick, Verified
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.core.timers import Timers
-from rota.runners.matching import Queued, RunnerKind, Target, choose, is_eligible, unmet_requirement
+from rota.runners.matching import RunnerKind, Target, is_eligible, unmet_requirement
 from rota.runners.token import TokenKeys
 from tests.protocol.test_runners_messages import FIXTURES, of_gateway, read
+from tests.simulation.runner_choice import Queued, choose
 from tests.simulation.runner_store import capabilities_of, identity_of, needs_of
 
 FROM_RUNNERS = [read(path) for path in FIXTURES if not of_gateway(path)]

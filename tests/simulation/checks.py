@@ -20,6 +20,7 @@ from typing import Any
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.job import ENDED, NEXT_STATES, Scope, State
+from tests.invariants import check_rows
 from tests.simulation.scripts import PLAIN, Program
 from tests.simulation.world import Rows, World
 
@@ -88,7 +89,7 @@ class Checks:
     def _changes(self, name: str, before: Rows, after: Rows) -> list[JobId]:
         """Checks the invariants that hold for all rows, and returns the existing jobs whose rows changed."""
         try:
-            self.world.database.check_invariants()
+            check_rows(self.world.database.rows)
         except AssertionError as error:
             raise InvariantViolation(f"store: {error}") from error
         self._known.update(after)

@@ -9,8 +9,9 @@ from typing import Final
 
 from rota.runners.codes import JobType
 from rota.runners.gateway.core.events import Identity, Job, Lease
-from rota.runners.matching import Needs, Queued, RunnerKind, Target, choose
+from rota.runners.matching import Needs, RunnerKind, Target
 from rota.runners.messages import Capabilities, Limits, Requires
+from tests.simulation.runner_choice import Queued, choose
 
 LEASE_S: Final = 45.0
 CANCEL_AFTER_S: Final = 15.0

@@ -274,11 +274,6 @@ class LeaseTable:
             held.lost_deadline, held.deadline = min(now, held.deadline or held.lost_deadline), 0.0
             held.closing = True
 
-    def holds(self, lease: Lease, *, now: float) -> bool:
-        """Returns whether the holder may still act under this lease."""
-        held = self._held.get(lease.job_id)
-        return held is not None and held.lease == lease and now < held.deadline
-
     def due(self, *, now: float) -> list[Renewal]:
         """Returns the renewals to send now, ordered by job ID, and marks them as in flight.
 

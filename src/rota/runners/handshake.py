@@ -2,7 +2,7 @@
 
 A gateway runs the checks cheapest first: the format and versions (`check_hello`), then the clock (`check_time`), then
 those that need the database. These are the device's signature (`verify_device`) or the pool's secret
-(`credential_digest`), and finally the nonce. The store remembers a nonce for `NONCE_LIFE_S`, across replicas and
+(`credential_digest`), and finally the nonce. The store remembers a nonce for at least 240 s, across replicas and
 restarts. A refusal never contains a secret. See docs/protocol/runners.md.
 """
 
@@ -22,8 +22,6 @@ from rota.runners.codes import CloseCode
 from rota.runners.messages import DeviceAuth, Hello
 
 CLOCK_WINDOW_S: Final = 120.0
-NONCE_LIFE_S: Final = 240.0
-"""Twice the clock window, because a hello is valid from 120 s before its timestamp until 120 s after it."""
 NONCE_BYTES_MIN: Final = 16
 NONCE_BYTES_MAX: Final = 128
 SIGNATURE_BYTES: Final = 64

@@ -1,12 +1,10 @@
-"""The rules for which runner may take a job, and in which order jobs are assigned.
+"""The rules for which runner may take a job.
 
-In production `claim_jobs.sql` makes this decision. This module has the same rules for the simulation, for tests that
-compare the two, and for the gateway and the agent to double-check an assignment. Runners report their own capabilities;
-a false report only gets a runner jobs that it then fails.
+`claim_jobs.sql` makes this decision. This module has the same rules, for the gateway and the agent to double-check an
+assignment. Runners report their own capabilities; a false report only gets a runner jobs that it then fails.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
@@ -56,23 +54,6 @@ class Needs:
     requires: Requires
     output_bytes_max: int
     template: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Queued:
-    """The fields of a queued job that decide its assignment.
-
-    Attributes:
-        job_id: Breaks ties.
-        needs: The job's requirements.
-        priority: Higher priorities go first.
-        created_at: Older jobs go first.
-    """
-
-    job_id: str
-    needs: Needs
-    priority: int
-    created_at: float
 
 
 def target_of(kind: str) -> Target:
@@ -142,59 +123,6 @@ def workspace_refusal(capabilities: Capabilities, *, allow_bubblewrap: bool) -> 
     if capabilities.container == BUBBLEWRAP and not allow_bubblewrap:
         return "it uses bubblewrap, and the gateway's setting gateway_allow_bubblewrap is off"
     return None
-
-
-def choose(
-    queued: Iterable[Queued],
-    *,
-    kind: str,
-    org_id: str | None,
-    capabilities: Capabilities,
-    slots: int,
-    pool_running: Mapping[str, int],
-    pool_cap: int | None,
-    without: Collection[str] = (),
-) -> list[Queued]:
-    """Selects the jobs to claim for one runner.
-
-    Jobs are ordered by priority, then (in the pool) by how few jobs their organisation has running, then by age. An
-    organisation that has reached its limit of pool slots gets no more.
-
-    Args:
-        queued: The queued jobs.
-        kind: The runner's `RunnerKind`.
-        org_id: The runner's organisation, or None for the pool.
-        capabilities: The runner's capabilities.
-        slots: The most jobs to select.
-        pool_running: The number of jobs leased to the pool, by organisation.
-        pool_cap: The most pool slots per organisation, or None for no limit.
-        without: The ids of jobs that this runner declined recently.
-
-    Returns:
-        The selected jobs, in assignment order.
-    """
-    fits = [
-        job
-        for job in queued
-        if job.job_id not in without
-        and is_eligible(job.needs, kind=kind, org_id=org_id)
-        and unmet_requirement(job.needs, capabilities) is None
-    ]
-    running = Counter(pool_running)
-    shared = kind == RunnerKind.CLOUD_POOL
-    chosen: list[Queued] = []
-    while len(chosen) < slots:
-        within = [job for job in fits if not shared or pool_cap is None or running[job.needs.org_id] < pool_cap]
-        if not within:
-            break
-        first = min(
-            within,
-            key=lambda job: (-job.priority, running[job.needs.org_id] if shared else 0, job.created_at, job.job_id),
-        )
-        fits.remove(first)
-        chosen.append(first)
-        running[first.needs.org_id] += 1
-    return chosen
 
 
 def is_permanent(reason: str) -> bool:

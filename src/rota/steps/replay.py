@@ -94,11 +94,6 @@ class Replay:
         self._bytes = sum([_size(step.result) for step in stored.steps if step.result is not None])
         self._waits: dict[str, tuple[str, Failure | None] | None] = {}
 
-    @property
-    def is_replaying(self) -> bool:
-        """Whether an earlier run has got further than this one."""
-        return self.turns.is_replaying
-
     @cached_property
     def last_epoch(self) -> int:
         """The latest earlier run that has written a step."""

@@ -30,7 +30,8 @@ from rota.io.postgres.embedded import binaries as embedded_binaries
 from rota.io.postgres.embedded import folder as embedded_folder
 from rota.io.postgres.embedded import initdb, probe
 from rota.io.postgres.embedded.binaries import launch_command, server_user
-from rota.io.postgres.embedded.server import EmbeddedPostgres, clone_template, find_binaries, make_template
+from rota.io.postgres.embedded.server import EmbeddedPostgres, find_binaries
+from tests.integration.io.embedded_templates import clone_template, make_template
 from tests.postgres_servers import ALL_SERVERS, BINARIES, DEFAULT_SERVER, Psql, server_binaries, unavailable
 
 NOBODY = 65534

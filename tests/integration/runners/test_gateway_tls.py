@@ -1,6 +1,7 @@
 """Gateways that terminate TLS themselves, with certificates from a private authority."""
 
 import asyncio
+import json
 from pathlib import Path
 from typing import Any
 
@@ -49,7 +50,7 @@ async def test_runners_engines_operators_and_replicas_trust_the_configured_autho
             await database.stop()
         client = GatewayClient(here.server.serving.address, token=TOKEN, tls=trusted_gateways(ca))
         try:
-            assert (await client.scaling())["connectedCloudPool"] == 0
+            assert json.loads(await client._request_with_retries("GET", "/scaling"))["connectedCloudPool"] == 0
         finally:
             await client.close()
 

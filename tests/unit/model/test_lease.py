@@ -22,6 +22,12 @@ def lease(number: int = 1, *, epoch: int = 1) -> Lease:
     return Lease(JobId(UUID(int=number)), epoch)
 
 
+def holds(table: LeaseTable, lease: Lease, *, now: float) -> bool:
+    """Returns whether the holder may still act under this lease."""
+    held = table._held.get(lease.job_id)
+    return held is not None and held.lease == lease and now < held.deadline
+
+
 def granted(
     *leases: Lease, sent_at: float = 0.0, lease_s: float = LEASE_S, heartbeat_s: float = HEARTBEAT_S
 ) -> LeaseTable:
@@ -44,16 +50,16 @@ def renew(table: LeaseTable, *, now: float, answered_at: float | None = None) ->
 
 def test_a_lease_is_valid_for_its_duration_from_before_the_claim() -> None:
     table = granted(sent_at=100.0)
-    assert table.holds(lease(), now=100.0)
-    assert table.holds(lease(), now=399.999)
-    assert not table.holds(lease(), now=400.0)
+    assert holds(table, lease(), now=100.0)
+    assert holds(table, lease(), now=399.999)
+    assert not holds(table, lease(), now=400.0)
     assert table.deadline(lease()) == 400.0
 
 
 @pytest.mark.parametrize("other", [lease(2), lease(epoch=0), lease(epoch=2)])
 def test_a_lease_that_was_not_granted_is_not_held(other: Lease) -> None:
     table = granted()
-    assert not table.holds(other, now=1.0)
+    assert not holds(table, other, now=1.0)
     assert not table.progressed(other)
     assert table.deadline(other) == 0.0
     table.drop(other)
@@ -65,7 +71,7 @@ def test_a_dropped_lease_is_not_held() -> None:
     table.drop(lease(1))
     table.drop(lease(1))
     assert (list(table), len(table)) == ([lease(2)], 1)
-    assert not table.holds(lease(1), now=1.0)
+    assert not holds(table, lease(1), now=1.0)
     assert not table.progressed(lease(1))
 
 
@@ -74,7 +80,7 @@ def test_a_lease_that_is_held_is_not_granted_a_second_time() -> None:
     first = table.grant(lease(), table.terms(lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=0.0))
     assert first is not None
     assert table.grant(lease(), table.terms(lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=50.0)) is None
-    assert table.holds(lease(), now=LEASE_S - 1) and not table.holds(lease(), now=LEASE_S + 1), "not extended"
+    assert holds(table, lease(), now=LEASE_S - 1) and not holds(table, lease(), now=LEASE_S + 1), "not extended"
     table.drop(lease())
     assert table.grant(lease(), table.terms(lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=50.0)) is not None
 
@@ -83,7 +89,7 @@ def test_a_new_lease_of_the_same_job_replaces_the_old_one() -> None:
     table = granted(lease(epoch=1))
     table.grant(lease(epoch=2), table.terms(lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=50.0))
     assert list(table) == [lease(epoch=2)]
-    assert not table.holds(lease(epoch=1), now=51.0)
+    assert not holds(table, lease(epoch=1), now=51.0)
 
 
 # Renewing
@@ -108,7 +114,7 @@ def test_the_new_deadline_is_measured_from_when_the_renewal_was_sent() -> None:
     table = granted()
     table.progressed(lease())
     due = table.due(now=30.0)
-    assert table.holds(lease(), now=299.0)
+    assert holds(table, lease(), now=299.0)
     assert table.renewed(due, kept=[lease().job_id], now=55.0) == []
     assert table.deadline(lease()) == 330.0
     table.progressed(lease())
@@ -150,7 +156,7 @@ def test_a_lease_missing_from_the_reply_is_lost() -> None:
         table.progressed(each)
     assert table.renewed(table.due(now=30.0), kept=[lease(2).job_id], now=31.0) == [lease(1)]
     assert list(table) == [lease(2)]
-    assert not table.holds(lease(1), now=31.0)
+    assert not holds(table, lease(1), now=31.0)
     assert first.deadline == 0.0
 
 
@@ -272,7 +278,7 @@ def test_a_lease_is_reported_as_ending_while_it_is_still_valid() -> None:
     table = granted()
     assert table.ending(now=299.49) == []
     assert table.ending(now=299.5) == [lease()]
-    assert table.holds(lease(), now=299.5)
+    assert holds(table, lease(), now=299.5)
 
 
 # Scheduling checks
@@ -466,7 +472,7 @@ class HolderAndDatabase(RuleBasedStateMachine):
     @invariant()
     def one_running_holder(self) -> None:
         for held in self.table:
-            if self.table.holds(held, now=self.now):
+            if holds(self.table, held, now=self.now):
                 stored = self.stored[held.job_id]
                 assert stored.epoch == held.epoch, "two holders of one job"
                 assert stored.until >= self.now, "another could have begun"
@@ -548,7 +554,7 @@ def test_abandoning_invalidates_all_leases() -> None:
     (renewal,) = table.due(now=10)
     table.grant(other, table.terms(lease_s=5, heartbeat_s=1, sent_at=0))
     table.abandon(now=20)
-    assert not table.holds(lease, now=20) and held.deadline == 0.0
+    assert not holds(table, lease, now=20) and held.deadline == 0.0
     # Neither the reply to a renewal in flight nor a late claim yields a valid lease.
     assert table.renewed([renewal], kept=[lease.job_id], now=21) == [] and held.deadline == 0.0
     assert table.grant(late, table.terms(lease_s=60, heartbeat_s=10, sent_at=20)).deadline == 0.0

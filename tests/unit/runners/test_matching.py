@@ -5,8 +5,6 @@ import pytest
 
 from rota.runners.matching import (
     Needs,
-    Queued,
-    choose,
     failure_class,
     is_eligible,
     is_permanent,
@@ -15,6 +13,7 @@ from rota.runners.matching import (
     usable_job_types,
 )
 from rota.runners.messages import Capabilities, Requires
+from tests.simulation.runner_choice import Queued, choose
 
 CAPABILITIES = Capabilities(
     protocol_version="1.0", agent_version="1", os="linux", arch="amd64", slots=2, container="podman",

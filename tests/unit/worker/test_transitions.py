@@ -93,9 +93,9 @@ def test_claim_requests_match_the_free_slots() -> None:
     assert slots.divide(slots.requests(slots.kinds)) == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
     assert slots.free_kinds() == ["a", "b"]
     slots.occupy([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
-    assert (free(slots), slots.free_kinds(), slots.count) == ({"b": 4}, ["b"], 3)
+    assert (free(slots), slots.free_kinds(), sum(slots.running.values())) == ({"b": 4}, ["b"], 3)
     slots.left("a")
-    assert (free(slots), slots.count) == ({"a": 1, "b": 4}, 2)
+    assert (free(slots), sum(slots.running.values())) == ({"a": 1, "b": 4}, 2)
 
 
 def test_paused_kinds_are_not_claimed() -> None:

@@ -115,27 +115,6 @@ class MemoryRows:
             if other != holder and until >= expired_before
         }
 
-    def check_invariants(self) -> None:
-        """Asserts what must hold between any two calls. State transitions are checked by `write`."""
-        assert not self.open.keys() & self.ended.keys(), "a job is open and ended"
-        keys = [
-            (row.dedupe_scope, row.dedupe_key)
-            for row in self.open.values()
-            if row.dedupe_scope is Scope.OPEN or (row.dedupe_scope is Scope.QUEUED and row.state is State.QUEUED)
-        ]
-        assert len(keys) == len(set(keys)), f"a key is held twice: {keys}"
-        for row in (*self.open.values(), *self.ended.values()):
-            leased = row.state is State.LEASED
-            assert (row.state in ENDED) == (row.id in self.ended), f"{row.id} is {row.state} in the wrong table"
-            assert (row.finished_at is not None) == (row.state in ENDED), f"{row.id}: finished_at and {row.state}"
-            assert (row.lease_until is not None) == leased, f"{row.id}: lease_until and {row.state}"
-            assert leased or row.cancel_asked_at is None, f"{row.id} is {row.state} and asked to stop"
-            assert row.state is State.DONE or row.result is None, f"{row.id} is {row.state} with a result"
-            assert 0 <= row.tries <= row.lease_epoch, f"{row.id}: {row.tries} tries, epoch {row.lease_epoch}"
-            assert not leased or row.leased_by, f"{row.id} is leased to nobody"
-            if row.dedupe_scope is Scope.FOREVER:
-                assert self.forever.get(row.dedupe_key or "") == row.id, f"{row.id} has another job's forever key"
-
     def write(self, row: JobRow, **changes: Any) -> JobRow:
         """Replaces a row, moving it between `open` and `ended` if needed. Only a claim may change the epoch."""
         new = replace(row, **changes)

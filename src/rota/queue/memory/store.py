@@ -61,7 +61,6 @@ class MemoryStore:
         self.mute = rows.mute
         self.needs_polling = rows.needs_polling
         self.relay = rows.relay
-        self.check_invariants = rows.check_invariants
 
         self.enqueue = enqueuer.enqueue
         self.enqueue_many = enqueuer.enqueue_many

@@ -418,11 +418,3 @@ class Demand:
     def _placed_on(self, connection: int, job_id: str) -> _Entry | None:
         entry = self._entries.get(job_id)
         return entry if entry is not None and entry.placed == connection else None
-
-    def check(self) -> None:
-        """Asserts the invariants. Used by the tests and the simulation."""
-        for entry in self._entries.values():
-            assert entry.placed is None or not entry.parked, "a want that has a slot must not be parked"
-            assert entry.parked <= set(self._connections), "wants are parked only on open connections"
-            for number in entry.parked:
-                assert self._connections[number].offers(entry.want.service), "the service must be offered"

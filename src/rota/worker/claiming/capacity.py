@@ -241,8 +241,3 @@ class Slots:
         if kind in self.sharing:
             self._occupied -= count
             self._in_reserve.discard(kind)
-
-    @property
-    def count(self) -> int:
-        """The total number of running jobs."""
-        return sum(self.running.values())

@@ -13,6 +13,7 @@ from rota.model.ids import Holder, JobId
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
 from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
+from tests.invariants import check_rows
 
 HOLDER = Holder("here:1:aa")
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -40,7 +41,7 @@ def with_one_of_each() -> tuple[MemoryStore, dict[State, JobId]]:
         (job,) = queue.claim([ClaimRequest(kind, 1, 60.0, 3)], holder=HOLDER)
         if outcome is not None:
             queue.finish([Finish(job.lease, outcome)])
-    queue.check_invariants()
+    check_rows(queue.rows)
     return queue, dict(zip((State.QUEUED, State.LEASED, State.FAILED, State.DONE), ids, strict=True))
 
 
@@ -92,37 +93,37 @@ def test_clock_is_used_unless_now_is_given() -> None:
         (State.DONE, {"lease_until": START}, "lease_until and done"),
     ],
 )
-def test_check_invariants_detects_an_inconsistent_row(state: State, changes: dict[str, Any], message: str) -> None:
+def test_check_rows_detects_an_inconsistent_row(state: State, changes: dict[str, Any], message: str) -> None:
     queue, ids = with_one_of_each()
     table = queue.rows.open if ids[state] in queue.rows.open else queue.rows.ended
     table[ids[state]] = replace(table[ids[state]], **changes)
     with pytest.raises(AssertionError, match=message):
-        queue.check_invariants()
+        check_rows(queue.rows)
 
 
 @pytest.mark.parametrize("key", [open_key("a"), queued_key("a")], ids=lambda key: key.scope)
-def test_check_invariants_detects_a_key_held_twice(key: Any) -> None:
+def test_check_rows_detects_a_key_held_twice(key: Any) -> None:
     queue, _ = new_store()
     first = queue.enqueue(NewJob("work", dedupe=key)).id
     other = queue.enqueue(NewJob("work")).id
     queue.rows.open[other] = replace(queue.rows.open[first], id=other)
     with pytest.raises(AssertionError, match="a key is held twice"):
-        queue.check_invariants()
+        check_rows(queue.rows)
 
 
-def test_check_invariants_detects_a_forever_key_of_another_job() -> None:
+def test_check_rows_detects_a_forever_key_of_another_job() -> None:
     queue, _ = new_store()
     queue.enqueue(NewJob("work", dedupe=forever_key("a")))
     queue.rows.forever["a"] = queue.enqueue(NewJob("work")).id
     with pytest.raises(AssertionError, match=r".* has another job's forever key"):
-        queue.check_invariants()
+        check_rows(queue.rows)
 
 
-def test_check_invariants_detects_a_job_in_both_tables() -> None:
+def test_check_rows_detects_a_job_in_both_tables() -> None:
     queue, ids = with_one_of_each()
     queue.rows.open[ids[State.DONE]] = queue.rows.ended[ids[State.DONE]]
     with pytest.raises(AssertionError, match="open and ended"):
-        queue.check_invariants()
+        check_rows(queue.rows)
 
 
 @pytest.mark.parametrize(

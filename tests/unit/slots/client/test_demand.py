@@ -27,6 +27,7 @@ from rota.slots.client.demand import (  # fmt: skip
     Withdrawn,
 )
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
+from tests.invariants import check_demand
 
 RECEIPT = Receipt(ended_by="exit", exit=0)
 
@@ -40,7 +41,7 @@ class Harness:
 
     def __call__(self, event: Event) -> list[Command]:
         commands = self.demand.handle(event, self.now)
-        self.demand.check()
+        check_demand(self.demand)
         return commands
 
     def wants(self, job_id: str, service: str = "ocr", **options: Any) -> list[Command]:

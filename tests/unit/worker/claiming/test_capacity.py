@@ -137,7 +137,7 @@ def test_cpu_slots_are_never_exceeded_and_the_reserve_is_only_for_urgent_jobs(
         elif ended := [one for one in running if one.kind == kind]:
             running.remove(ended[0])
             slots.left(kind)
-        assert len(running) == slots.count <= cpus
+        assert len(running) == sum(slots.running.values()) <= cpus
         assert sum(one.priority < 50 for one in running) <= cpus - kept
 
 

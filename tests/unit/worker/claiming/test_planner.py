@@ -104,7 +104,7 @@ def test_many_kinds_are_prefetched_only_if_all_are_short_and_may_be(run_s, tries
     worker.add([kind.name for kind in kinds], [1] * 15 + [0] * 15)
     for step in range(45):
         worker.after(Ended({name: count for name, count in worker.slots.running.items() if count}), now=step * run_s)
-        assert worker.slots.count == 6
+        assert sum(worker.slots.running.values()) == 6
         prefetched |= bool(worker.planner.prefetcher.jobs())
     assert prefetched == prefetches
     assert [job.priority for job in worker.started] == [1] * 180 + [0] * 90

@@ -87,14 +87,14 @@ def test_kinds_with_exact_limits_are_not_prefetched(options):
 def test_prefetched_jobs_start_in_order_and_within_the_limit():
     prefetcher = measured()
     claim(prefetcher, jobs(50))
-    assert (prefetcher.slots.count, prefetcher.take("work"), asked(prefetcher)) == (10, [], [])
+    assert (sum(prefetcher.slots.running.values()), prefetcher.take("work"), asked(prefetcher)) == (10, [], [])
     assert end_and_start(prefetcher, 10) + end_and_start(prefetcher, 9) == jobs(19, first=10)
     assert asked(prefetcher) == []
     assert end_and_start(prefetcher, 8) == jobs(8, first=29)
     assert asked(prefetcher) == [(0, 27)]
     claim(prefetcher, jobs(27, first=50))
     assert end_and_start(prefetcher, 10) + end_and_start(prefetcher, 10) == jobs(20, first=37)
-    assert prefetcher.slots.count == 10
+    assert sum(prefetcher.slots.running.values()) == 10
 
 
 def test_after_a_short_reply_the_next_claim_waits_for_a_free_slot():

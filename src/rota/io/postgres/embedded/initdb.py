@@ -1,4 +1,4 @@
-"""Creates the data directory of an embedded PostgreSQL, with initdb or by copying a template.
+"""Creates the data directory of an embedded PostgreSQL with initdb.
 
 It starts no server that accepts connections, and never changes existing data. `data` appears by one atomic rename,
 complete with the role and the database `rota`. A crash before that leaves a `data.new`, which the next attempt
@@ -22,57 +22,11 @@ from rota.io.postgres.embedded.binaries import (
     how_to_install,
     launch_command,
     major_of,
-    server_user,
 )
 from rota.io.postgres.embedded.folder import Folder, tail
 from rota.io.postgres.embedded.probe import DATABASE, ROLE
 
 INITDB_S_MAX = 120.0  # 0.3 s on a laptop; a slow disk that honours fsync may need a hundred times that
-
-
-def make_template(folder: Path, *, binaries: Path | None = None, fsync: bool = True) -> None:
-    """Creates a server's data without starting it, for `clone_template` to copy.
-
-    Args:
-        folder: A new or empty folder.
-        binaries: The folder of PostgreSQL's programs. By default `find_binaries` finds it.
-        fsync: Set this to False only for data that may be lost.
-
-    Raises:
-        EmbeddedError: The folder is in use or not empty, or PostgreSQL could not create the data.
-    """
-    target = Folder.at(folder)
-    with _locked_for_new_data(target) as lock:
-        make_data(target, binaries=find_binaries(binaries), user=server_user(target.path), lock=lock, fsync=fsync)
-
-
-def clone_template(template: Path, *, folder: Path) -> None:
-    """Copies the data of a stopped server to a new folder, which is several times faster than initdb.
-
-    The copy is for tests and experiments: it is not synced to disk, so a power cut soon afterwards may destroy it.
-
-    Args:
-        template: A folder created by `make_template`, or that of a stopped server.
-        folder: A new or empty folder. An `EmbeddedPostgres` can then be started on it.
-
-    Raises:
-        EmbeddedError: The template is in use or has no data, or the folder is in use or not empty.
-    """
-    source, target = Folder.at(template), Folder.at(folder)
-    if source.major() is None:
-        raise EmbeddedError(f"{source.path} holds no PostgreSQL data to copy.")
-    with _locked_for_new_data(target):
-        source_lock = source.try_lock()
-        if source_lock is None:
-            raise EmbeddedError(f"{source.path} is held by {source.lock_holder()}: stop its server before copying it.")
-        try:
-            user = server_user(target.path)
-            target.give_to(user)
-            with _renamed_when_complete(target, fsync=False):
-                _copy(source.data, to=target.new_data)
-                user.own_tree(target.new_data)
-        finally:
-            os.close(source_lock)
 
 
 def make_data(folder: Folder, *, binaries: Path, user: ServerUser, lock: int, fsync: bool) -> None:
@@ -145,23 +99,6 @@ def binaries_for(folder: Folder, *, explicit: Path | None) -> Path:
 
 
 @contextmanager
-def _locked_for_new_data(target: Folder) -> Iterator[int]:
-    try:
-        target.prepare()
-        lock = target.try_lock()
-        if lock is None:
-            raise EmbeddedError(f"{target.path} is held by {target.lock_holder()}.")
-        try:
-            if target.major() is not None:
-                raise EmbeddedError(f"{target.path} has PostgreSQL data already.")
-            yield lock
-        finally:
-            os.close(lock)
-    except OSError as error:
-        raise EmbeddedError(f"{target.path} cannot hold a PostgreSQL: {error.strerror or error}.") from error
-
-
-@contextmanager
 def _renamed_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
     shutil.rmtree(folder.new_data, ignore_errors=True)
     try:
@@ -177,14 +114,6 @@ def _renamed_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
         os.fsync(descriptor)  # the rename must be durable before the server acknowledges a commit
     finally:
         os.close(descriptor)
-
-
-def _copy(source: Path, *, to: Path) -> None:
-    try:
-        shutil.copytree(source, to, symlinks=True)
-    except shutil.Error as error:  # it may list a thousand files, and the first reason is enough
-        reason = error.args[0][0][2]
-        raise EmbeddedError(f"{source} cannot be copied: {reason}.") from error
 
 
 def _run(command: list[str], *, folder: Folder, lock: int, stdin: str) -> None:

@@ -31,10 +31,10 @@ from rota.io.postgres.embedded.binaries import (
     watch_command,
 )
 from rota.io.postgres.embedded.folder import Folder, dsn_of
-from rota.io.postgres.embedded.initdb import binaries_for, clone_template, make_data, make_template
+from rota.io.postgres.embedded.initdb import binaries_for, make_data
 from rota.io.postgres.embedded.probe import DATABASE, PORT, State, probe_server
 
-__all__ = ["EmbeddedPostgres", "clone_template", "find_binaries", "make_template"]
+__all__ = ["EmbeddedPostgres", "find_binaries"]
 
 START_S_MAX = 60.0  # crash recovery replays at most one checkpoint's worth of WAL, which takes seconds on a slow disk
 STOP_S_MAX = 30.0  # a fast shutdown waits for a checkpoint; the immediate shutdown after this time loses nothing either

@@ -49,11 +49,6 @@ class Results:
         self._poller: asyncio.Task[None] | None = None
         self._new_waiter = asyncio.Event()
 
-    @property
-    def waiting(self) -> int:
-        """The number of jobs being waited for."""
-        return len(self._waiters)
-
     async def wait(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits until the job has ended, and returns its result or None. With a timeout of 0, it checks only once.
 

@@ -160,10 +160,6 @@ class GatewayClient:
         query = {name: value for name, value in (("org", org), ("caps", caps)) if value is not None}
         return msgspec.json.decode(await self._request_with_retries("GET", "/runners", query=query))
 
-    async def scaling(self) -> Any:
-        """Returns the number of slots that the pool should have, and the figures that it is based on."""
-        return msgspec.json.decode(await self._request_with_retries("GET", "/scaling"))
-
     async def op(self, session_id: str, *, op_id: str, op: str, args: Mapping[str, Any], timeout_s: int) -> OpAnswer:
         """Executes one op and returns the runner's response. Repeating an `op_id` does not execute the op again.
 

@@ -54,11 +54,11 @@ async def test_all_waits_share_one_query() -> None:
     assert store.queries[-1] == {ONE, TWO}
     store.states[ONE] = Answer(State.DONE, '{"n": [1, null]}', None)
     assert await waits[0] == await waits[1] == {"n": [1, None]}
-    assert results.waiting == 1
+    assert len(results._waiters) == 1
     store.states[TWO] = Answer(State.EXPIRED, None, "too late")
     with pytest.raises(rota.JobFailed, match="expired: too late"):
         await waits[2]
-    assert results.waiting == 0
+    assert len(results._waiters) == 0
     count = len(store.queries)
     await asyncio.sleep(0)
     await asyncio.sleep(0)
@@ -86,7 +86,7 @@ async def test_cancelled_wait_leaves_no_waiter() -> None:
     wait.cancel()
     with pytest.raises(asyncio.CancelledError):
         await wait
-    assert results.waiting == 0
+    assert len(results._waiters) == 0
     await results.stop()
     await results.stop()
 
