@@ -130,7 +130,8 @@ def grants(
     role: Annotated[str, typer.Argument(help="The name of the PostgreSQL role.")],
     *,
     uses: Annotated[
-        list[Use], typer.Option("--for", case_sensitive=False, help="What the role's programs do. Can be repeated.")
+        list[Use],
+        typer.Option("--for", metavar="USE", case_sensitive=False, help=f"One of {', '.join(Use)}. May be repeated."),
     ],
     apply: Annotated[bool, typer.Option("--apply", help="Run the SQL instead of printing it.")] = False,
     dsn: Dsn = None,
