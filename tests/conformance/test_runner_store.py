@@ -340,15 +340,6 @@ async def test_one_session_of_an_execution_is_open_at_a_time(fleet: Fleet) -> No
     assert (await fleet.one()).session_id != third.id
 
 
-async def test_a_session_is_closed_before_its_job_ends(fleet: Fleet) -> None:
-    await fleet.add()
-    assigned = await fleet.one()
-    assert await fleet.store.close_session(assigned.session_id, reason="closed", now=fleet.now)
-    assert not await fleet.store.close_session(assigned.session_id, reason="again", now=fleet.now)
-    session = await fleet.store.session(assigned.session_id, now=fleet.now)
-    assert session is not None and (session.closed_reason, session.state) == ("closed", "leased")
-
-
 async def test_staging_numbers_are_never_given_twice(fleet: Fleet) -> None:
     job = await fleet.add()
     numbers = await asyncio.gather(*(fleet.store.next_staging(job.id, count=2) for _ in range(10)))

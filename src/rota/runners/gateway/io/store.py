@@ -274,10 +274,6 @@ class RunnerStore(LeaseStore):
         rows = await self._fetch("session.sql", session_id, now)
         return SessionRow(**dict(rows[0])) if rows else None
 
-    async def close_session(self, session_id: UUID, *, reason: str, now: datetime | None = None) -> bool:
-        """Closes a session. Returns False if it is unknown or already closed."""
-        return bool(await self._fetch("close_session.sql", session_id, reason, now))
-
     async def next_staging(self, job_id: UUID, *, count: int = 1) -> int:
         """Allocates `count` consecutive numbers for a job's staging keys, and returns the first.
 
