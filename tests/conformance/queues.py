@@ -36,9 +36,9 @@ from rota.queue.job import (
     State,
     Swept,
 )
-from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Keep, Pruned, Rule
 from tests.invariants import check_rows
+from tests.reference.store import ReferenceStore
 
 LEASE_S = 300.0
 MAX_TRIES = 3
@@ -53,7 +53,7 @@ class Queue:
 
     def __init__(self, store: Store | None = None, *, dsn: str | None = None, random: Any = None) -> None:
         self.now = datetime.now(UTC).replace(microsecond=0)
-        self.memory = None if store is not None else MemoryStore(clock=lambda: self.now, random=random)
+        self.memory = None if store is not None else ReferenceStore(clock=lambda: self.now, random=random)
         self.inner: Any = store or self.memory
         self._dsn = dsn
         self._listener: asyncpg.Connection | None = None

@@ -5,9 +5,10 @@ import json
 import msgspec
 import pytest
 
-from rota.queue.failures import CHAIN_MAX, LEASE_EXPIRED, PAYLOAD_BYTES_MAX, Failure, JobFailure, fingerprint
+from rota.queue.failures import CHAIN_MAX, PAYLOAD_BYTES_MAX, Failure, JobFailure, fingerprint
 from rota.queue.job import Finish, NewJob, Outcome, State
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, Queue
+from tests.reference.leases import LEASE_EXPIRED
 
 BROKEN = Failure("shop.Declined", "é cause", "Traceback …\nshop.Declined: no")
 

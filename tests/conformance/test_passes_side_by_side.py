@@ -14,9 +14,9 @@ from rota.io.postgres.database import Database, Target
 from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome
-from rota.queue.memory.store import MemoryStore
 from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, latest, reconcile
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, empty, plain
+from tests.reference.store import ReferenceStore
 
 START = datetime(2026, 3, 28, 22, 30, tzinfo=UTC)
 """A few hours before daylight saving time begins in Berlin."""
@@ -116,7 +116,7 @@ def test_both_stores_agree_on_passes(stored: Target) -> None:
             runner.run(empty(database))
             now = START
             store = Subject(runner, Store(database))
-            reference = Subject(runner, MemoryStore(clock=lambda: now, random=Random(1)))
+            reference = Subject(runner, ReferenceStore(clock=lambda: now, random=Random(1)))
             for step in [("tend", "old", 0.0), *sequence]:
                 now += timedelta(milliseconds=1)
                 if step[0] == "later":

@@ -41,10 +41,10 @@ from rota.queue.job import (
     throttle_key,
 )
 from rota.queue.limits import Limits, Rate
-from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, OTHER, UNKNOWN_ID, empty, plain
 from tests.invariants import check_rows
+from tests.reference.store import ReferenceStore
 
 GRACE_S = 20.0
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -130,7 +130,7 @@ reasons = st.sampled_from([None, "why"])
 texts = st.sampled_from([None, "1", '{"n": 2}'])
 
 
-class Mirror(MemoryStore):
+class Mirror(ReferenceStore):
     """The in-memory store, using the ids that PostgreSQL generated."""
 
     given: Sequence[JobId] = ()

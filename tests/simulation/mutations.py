@@ -15,8 +15,8 @@ from rota.model.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.enqueue import MemoryEnqueue
-from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows
+from tests.reference.leases import ReferenceLeases
 from tests.simulation.server import Server
 
 Patch = Callable[[pytest.MonkeyPatch], None]
@@ -79,7 +79,7 @@ def _any_epoch(rows: MemoryRows, lease: Lease) -> JobRow | None:
     return row if row is not None and row.state is State.LEASED else None
 
 
-def _renews_expired(original: Any, leases: MemoryLeases, renewals: Any, *, now: datetime | None = None) -> Any:
+def _renews_expired(original: Any, leases: ReferenceLeases, renewals: Any, *, now: datetime | None = None) -> Any:
     return original(leases, renewals, now=datetime(2000, 1, 1, tzinfo=leases._rows.clock().tzinfo))
 
 
@@ -90,11 +90,11 @@ def _no_new_epoch(original: Any, rows: MemoryRows, row: JobRow, **changes: Any) 
     return written
 
 
-def _early_sweep(original: Any, leases: MemoryLeases, *, now: datetime | None = None, **options: Any) -> Any:
+def _early_sweep(original: Any, leases: ReferenceLeases, *, now: datetime | None = None, **options: Any) -> Any:
     return original(leases, now=leases._rows.time(now) + timedelta(seconds=3), **options)
 
 
-def _early_claim(original: Any, leases: MemoryLeases, asks: Any, *, holder: Any, now: datetime | None = None) -> Any:
+def _early_claim(original: Any, leases: ReferenceLeases, asks: Any, *, holder: Any, now: datetime | None = None) -> Any:
     return original(leases, asks, holder=holder, now=leases._rows.time(now) + timedelta(seconds=1))
 
 
@@ -102,7 +102,7 @@ def _claims_leased_jobs(rows: MemoryRows) -> list[JobRow]:
     return list(rows.open.values())
 
 
-def _loses_swept_jobs(original: Any, leases: MemoryLeases, row: JobRow, at: datetime, **options) -> Any:
+def _loses_swept_jobs(original: Any, leases: ReferenceLeases, row: JobRow, at: datetime, **options) -> Any:
     swept = original(leases, row, at, **options)
     leases._rows.open.pop(row.id, None)
     return swept
@@ -116,7 +116,7 @@ def _loses_failed_jobs(
         batches._rows.ended.pop(row.id, None)
 
 
-def _late_disown(original: Any, leases: MemoryLeases, holder: Any, *, known: Any, before: datetime, **o: Any) -> Any:
+def _late_disown(original: Any, leases: ReferenceLeases, holder: Any, *, known: Any, before: datetime, **o: Any) -> Any:
     return original(leases, holder, known=known, before=before + timedelta(days=1), **o)
 
 
@@ -124,7 +124,7 @@ def _no_key(enqueuer: MemoryEnqueue, dedupe: Any, at: Any) -> None:
     return None
 
 
-def _counts_no_try(original: Any, leases: MemoryLeases, asks: Any, **options: Any) -> Any:
+def _counts_no_try(original: Any, leases: ReferenceLeases, asks: Any, **options: Any) -> Any:
     claimed = original(leases, asks, **options)
     for job in claimed:
         row = leases._rows.open[job.id]
@@ -141,17 +141,17 @@ def _never_exits(server: Server, lease: Lease) -> None:
 
 
 MUTATIONS: Final = (
-    Mutation("durability", "the sweep loses jobs", around(MemoryLeases, "_end_lease", _loses_swept_jobs)),
+    Mutation("durability", "the sweep loses jobs", around(ReferenceLeases, "_end_lease", _loses_swept_jobs)),
     Mutation("durability", "a failed job is lost", around(MemoryBatches, "end_job", _loses_failed_jobs)),
-    Mutation("durability", "expired leases are never swept", method(MemoryLeases, "sweep", lambda self, **o: [])),
-    Mutation("durability", "a claim counts no try", around(MemoryLeases, "claim", _counts_no_try)),
+    Mutation("durability", "expired leases are never swept", method(ReferenceLeases, "sweep", lambda self, **o: [])),
+    Mutation("durability", "a claim counts no try", around(ReferenceLeases, "claim", _counts_no_try)),
     Mutation("exclusivity", "a lease is trusted for too long", around(LeaseTable, "grant", _longer_trust)),
     Mutation("exclusivity", "a lease counts from the response", around(LeaseTable, "renewed", _trust_from_the_answer)),
     Mutation("exclusivity", "an unanswered renewal counts", method(LeaseTable, "unanswered", _unanswered_is_kept)),
-    Mutation("exclusivity", "an expired lease is renewed", around(MemoryLeases, "renew", _renews_expired)),
+    Mutation("exclusivity", "an expired lease is renewed", around(ReferenceLeases, "renew", _renews_expired)),
     Mutation("exclusivity", "a leased job is claimed", method(MemoryRows, "queued", _claims_leased_jobs)),
-    Mutation("exclusivity", "leases are swept early", around(MemoryLeases, "sweep", _early_sweep)),
-    Mutation("exclusivity", "a late disown ends new leases", around(MemoryLeases, "disown", _late_disown)),
+    Mutation("exclusivity", "leases are swept early", around(ReferenceLeases, "sweep", _early_sweep)),
+    Mutation("exclusivity", "a late disown ends new leases", around(ReferenceLeases, "disown", _late_disown)),
     Mutation("exclusivity", "overdue jobs are not stopped", around(LeaseTable, "overdue", _never_overdue)),
     Mutation("exclusivity", "a stuck process does not exit", method(Server, "_end_process", _never_exits)),
     Mutation("exclusivity", "steps ignore their deadline", method(Server, "_must_stop", lambda self, run: False)),
@@ -159,6 +159,6 @@ MUTATIONS: Final = (
     Mutation("fencing", "any epoch may write", method(MemoryRows, "leased", _any_epoch)),
     Mutation("fencing", "a claim keeps the epoch", around(MemoryRows, "write", _no_new_epoch)),
     Mutation("progress", "a lease is renewed without progress", around(LeaseTable, "due", _always_due)),
-    Mutation("timing", "a job is claimed before it is due", around(MemoryLeases, "claim", _early_claim)),
+    Mutation("timing", "a job is claimed before it is due", around(ReferenceLeases, "claim", _early_claim)),
     Mutation("uniqueness", "keys are ignored", method(MemoryEnqueue, "key_holder", _no_key)),
 )

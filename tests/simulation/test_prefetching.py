@@ -13,9 +13,9 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.job import NewJob, State
-from rota.queue.memory import leases
 from rota.worker.claiming import prefetch
 from tests.levels import sized
+from tests.reference import leases
 from tests.simulation import history
 from tests.simulation.checks import Checks, InvariantViolation
 from tests.simulation.server import Server

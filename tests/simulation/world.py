@@ -15,7 +15,7 @@ from typing import Any
 from rota.errors import DatabaseAway
 from rota.model.ids import JobId
 from rota.queue.job import JobRow
-from rota.queue.memory.store import MemoryStore
+from tests.reference.store import ReferenceStore
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 
@@ -68,12 +68,12 @@ class World:
     outage_until_s: float = 0.0
     before_statement: list[Callable[[str, tuple[Any, ...]], None]] = field(default_factory=list)
     watchers: list[Watcher] = field(default_factory=list)
-    database: MemoryStore = field(init=False)
+    database: ReferenceStore = field(init=False)
     _events: list[tuple[float, int, Callable[[], None]]] = field(default_factory=list)
     _scheduled: int = 0
 
     def __post_init__(self) -> None:
-        self.database = MemoryStore(clock=self.clock, random=self.random)
+        self.database = ReferenceStore(clock=self.clock, random=self.random)
 
     def clock(self) -> datetime:
         """Returns the database's current time."""

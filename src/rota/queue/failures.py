@@ -38,9 +38,6 @@ class Failure(Struct, frozen=True, gc=False):
     traceback: str | None = None
 
 
-LEASE_EXPIRED: Final = Failure("LeaseExpired")
-
-
 class JobFailure(Struct, frozen=True):
     """The payload of an `on_failure` job: the job that has failed for good, and why.
 

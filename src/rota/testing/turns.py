@@ -64,7 +64,7 @@ class JobPicker:
             self.sync_passes(now=now)
         if self._store.schedules.enqueue_due():
             self._store.admit()  # A late run may have expired already.
-        paused = paused_of(self._store.poll([], holder=HOLDER).paused)
+        paused = paused_of([f"{pause.scope}:{pause.name}" for pause in self._store.pauses()])
         slots = Slots({name: handler.kind for name, handler in self._handlers.items()}, paused=paused)
         names = [name for name in self._handlers if among is None or name in among]
         claim_requests = {request.kind: request for request in slots.requests(names)}

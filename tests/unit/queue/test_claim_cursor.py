@@ -17,7 +17,7 @@ from rota.queue.claim_cursor import (
     FullScans,
 )
 from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Release
-from rota.queue.memory.store import MemoryStore
+from tests.reference.store import ReferenceStore
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 HOLDER = Holder("here:1:aa")
@@ -30,7 +30,7 @@ class Clocked:
     def __init__(self) -> None:
         self.now_s = 0.0
         self.marks = ClaimCursors()
-        self.queue = MemoryStore(clock=lambda: START + timedelta(seconds=self.now_s), random=Random(1))
+        self.queue = ReferenceStore(clock=lambda: START + timedelta(seconds=self.now_s), random=Random(1))
 
     def add(self, count: int = 1, **options: object) -> list[JobId]:
         return [added.id for added in self.queue.enqueue_many([NewJob(KIND, **options) for _ in range(count)])]  # type: ignore[arg-type]

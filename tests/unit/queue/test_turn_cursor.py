@@ -6,8 +6,8 @@ from random import Random
 from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.limits import Limits
-from rota.queue.memory.store import MemoryStore
 from rota.queue.turn_cursor import KEPT_MAX, SENT_MAX, TurnCursors
+from tests.reference.store import ReferenceStore
 
 
 def request(after=None):
@@ -15,7 +15,7 @@ def request(after=None):
 
 
 def after_claim(tenants, *, after=None):
-    store = MemoryStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(1))
+    store = ReferenceStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(1))
     store.enqueue_many([NewJob("work", tenant=tenant) for tenant in tenants])
     jobs, cursors = store.claim_turns([request()], holder=Holder("here:1:aa")), TurnCursors()
     cursors.claimed(request(after), jobs, full_scan=True, sent_at=100.0, took_s=0.1)

@@ -16,7 +16,7 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
-from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 
 
@@ -76,24 +76,6 @@ class MemoryBatches:
             return structs.replace(status, open=still_open)
         counts = Counter(row.state.value for row in self._rows.ended.values() if row.batch_id == batch_id)
         return structs.replace(status, open=still_open, **{state.value: counts[state.value] for state in sorted(ENDED)})
-
-    def prune_batches(self, *, keep_s: float, limit: int = 1000, now: datetime | None = None) -> int:
-        """Deletes batches closed over `keep_s` seconds ago, and expired throttle keys, at most `limit` of each."""
-        at = self._rows.time(now)
-        ended_before = after(at, -keep_s)
-        closed = (one.id for one in self._batches.values() if one.ended_at and one.ended_at < ended_before)
-        old = [batch_id for batch_id in closed if not self.keeps_jobs(batch_id)][:limit]
-        expired = [key for key, (_, until) in self._enqueuer.throttled.items() if until < at][:limit]
-        for batch_id in old:
-            del self._batches[batch_id], self._follow_ups[batch_id]
-        for key in expired:
-            del self._enqueuer.throttled[key]
-        return len(old) + len(expired)
-
-    def keeps_jobs(self, batch_id: BatchId | None) -> bool:
-        """Returns whether this batch protects its jobs from retention: it is open, or its follow-up is."""
-        batch = None if batch_id is None else self._batches.get(batch_id)
-        return batch is not None and (batch.ended_at is None or batch.then_id in self._rows.open)
 
     def followed_by(self, job_id: JobId) -> BatchStatus | None:
         """Returns the batch whose follow-up this open job is, if there is one."""

@@ -1,12 +1,11 @@
-"""Leases in memory: claiming, renewing, completing, releasing and sweeping jobs.
+"""Leases in memory: claiming, renewing, completing and releasing jobs.
 
 Only a claim increments a job's epoch, and a write with any other epoch than the current one is ignored (fencing).
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
-from itertools import chain
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
 from math import inf
 from typing import Final
 
@@ -14,22 +13,16 @@ from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
 from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
-from rota.queue.failures import LEASE_EXPIRED
 from rota.queue.history import TryEnd
 from rota.queue.job import (
-    CANCEL_GRACE_S,
     ClaimedJob,
     ClaimRequest,
     Finish,
-    FullKind,
     JobRow,
     Outcome,
-    Poll,
     Release,
     Scope,
-    SharedClaim,
     State,
-    Swept,
     as_first_try,
     failure_to_store,
 )
@@ -40,13 +33,11 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.failures import MemoryFailures
 from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
-from rota.queue.memory.limits import Starts, by_turns, divide
+from rota.queue.memory.limits import Starts, by_turns
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
-from rota.queue.servers import CLOCK_AHEAD_S
 
-LAST_TRY: Final = "The lease ran out on the last try"
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
 
@@ -113,7 +104,7 @@ class MemoryLeases:
         claimed = []
         for request in asks:
             limits, capacity = request.limits, request.free
-            live = [row for row in self._counted() if row.kind == request.kind and _lease_end(row) > at]
+            live = [row for row in self._counted() if row.kind == request.kind and lease_end(row) > at]
             if limits.fleet is not None:
                 capacity = min(capacity, limits.fleet - len(live))
             if limits.rate is not None:
@@ -133,35 +124,6 @@ class MemoryLeases:
                 self._starts.add(request.kind, limits.rate, at, len(jobs))
             claimed += jobs
         return sorted(claimed, key=lambda job: job.order)
-
-    def claim_shared(
-        self,
-        requests: Sequence[ClaimRequest],
-        *,
-        places: int,
-        holder: Holder,
-        marks: Sequence[ClaimCursor] = (),
-        now: datetime | None = None,
-    ) -> SharedClaim:
-        """Like `claim` and `claim_turns` together, for kinds that compete for `places` free slots."""
-        at, in_turns = self._rows.time(now), {one.kind for one in requests if one.limits.by_turns}
-        kind_marks = [mark for mark in marks if mark.kind not in in_turns]
-        first = self.next_priorities([one.kind for one in requests], marks=kind_marks, now=at)
-        due = [one for one in requests if one.kind in first]
-        priorities = first | {one.kind: min(first[one.kind], one.ceiling) for one in due if one.ceiling is not None}
-        asks = divide(places, [one for one in due if one.lowest is None or first[one.kind] >= one.lowest], priorities)
-        jobs = self.claim_turns([one for one in asks if one.limits], holder=holder, marks=marks, now=at)
-        jobs += self.claim([one for one in asks if not one.limits], holder=holder, marks=marks, now=at)
-        shares = {one.kind: one.free for one in asks if one.free}
-        return SharedClaim(sorted(jobs, key=lambda job: job.order), shares, priorities)
-
-    def next_priorities(
-        self, kinds: Sequence[str], *, marks: Sequence[ClaimCursor] = (), now: datetime | None = None
-    ) -> dict[str, int]:
-        """Returns the priority of the job that `claim` would take next, for each of these kinds that has one."""
-        at = self._rows.time(now)
-        due = [row for kind in kinds for row in self._due(ClaimRequest(kind, 0, 0, 0), at)]
-        return {row.kind: row.priority for row in reversed(due) if not is_before(row, marks, at)}
 
     def record_start(self, lease: Lease, *, once: bool = False, solo: bool = False) -> bool:
         """Records that a handler is about to be called, and returns whether it may be."""
@@ -251,10 +213,6 @@ class MemoryLeases:
             written[row.id] = state
         return written
 
-    def finish_each(self, finishes: Sequence[Finish], *, now: datetime | None = None) -> dict[JobId, State]:
-        """The same as `finish`, because there are no commits in memory."""
-        return self.finish(finishes, now=now)
-
     def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
         """Requeues jobs without counting their tries. The result is that of `finish`."""
         at = self._rows.time(now)
@@ -292,130 +250,6 @@ class MemoryLeases:
             written[row.id] = state
         return written
 
-    def disown(self, holder: Holder, *, known: Sequence[JobId], before: datetime, now: datetime | None = None) -> int:
-        """Expires, without counting a try, the leases that `holder` claimed up to `before` and that are not `known`.
-
-        Returns the number of such leases.
-        """
-        at = self._rows.time(now)
-        lost = [
-            row
-            for row in self._rows.open.values()
-            if row.leased_by == holder
-            and row.lease_until is not None
-            and row.lease_until > at
-            and row.id not in known
-            and row.started_at is not None
-            and row.started_at <= before
-        ]
-        for row in lost:
-            self._rows.write(row, lease_until=at - timedelta(microseconds=1), tries=max(row.tries - 1, 0))
-        return len(lost)
-
-    def sweep(
-        self,
-        *,
-        grace_s: float = CANCEL_GRACE_S,
-        limit: int = 1000,
-        takes: Collection[str] | None = None,
-        strict: Collection[str] = (),
-        now: datetime | None = None,
-    ) -> list[Swept]:
-        """Ends at most `limit` expired leases. Jobs with a queued-scope key come last.
-
-        A job on its last try is failed only if its kind is in `takes`, the kinds that this worker runs (None for all).
-        In the `strict` kinds, a job with one try fails even if it is not to blame.
-        """
-        at = self._rows.time(now)
-        leased = [row for row in self._rows.open.values() if row.state is State.LEASED and _may_sweep(row, takes)]
-        expired = sorted((row for row in leased if row.lease_until and row.lease_until < at), key=_lease_end)[:limit]
-        asked_before = after(at, -grace_s)
-        past_grace = [row for row in leased if row.cancel_asked_at and row.cancel_asked_at < asked_before][:limit]
-        to_end = {row.id: row for row in (*expired, *past_grace)}
-        # One statement judges all jobs without a queued-scope key, before it ends any of them.
-        ordered = sorted(to_end.values(), key=lambda row: row.id)
-        plain = [(row, self._had_neighbours(row)) for row in ordered if row.dedupe_scope is not Scope.QUEUED]
-        keyed = ((row, self._had_neighbours(row)) for row in ordered if row.dedupe_scope is Scope.QUEUED)
-        return [
-            self._end_lease(row, at, had_neighbours=shared, is_strict=row.kind in strict)
-            for row, shared in chain(plain, keyed)
-        ]
-
-    def set_back(self, *, ahead_s: float = CLOCK_AHEAD_S, now: datetime | None = None) -> tuple[int, int]:
-        """Repairs timestamps that are more than `ahead_s` seconds in the future because the clock was set back.
-
-        Returns the number of leases restarted and the number of jobs made due.
-        """
-        at = self._rows.time(now)
-        ahead = after(at, ahead_s)
-        leased = [
-            (row, row.lease_until - row.heartbeat_at)
-            for row in self._rows.open.values()
-            if row.lease_until is not None and row.heartbeat_at is not None and row.heartbeat_at > ahead
-        ]
-        due = [
-            row
-            for row in self._rows.open.values()
-            if row.state is State.QUEUED and row.created_at > ahead and row.run_after == row.created_at
-        ]
-        for row, lease in leased:
-            self._rows.write(row, lease_until=at + lease, heartbeat_at=at)
-        for row in due:
-            self._rows.write(row, run_after=at)
-        self._starts.forget(ahead)
-        self._fleet.reset_seen_times(at, ahead)
-        return len(leased), len(due)
-
-    def poll(
-        self,
-        kinds: Sequence[str],
-        *,
-        holder: Holder,
-        full: Sequence[FullKind] = (),
-        grace_s: float = CANCEL_GRACE_S,
-        marks: Sequence[ClaimCursor] = (),
-        none_expired_s: float | None = None,
-        takes: Collection[str] | None = None,
-        now: datetime | None = None,
-    ) -> Poll:
-        """Reports due jobs, expired leases, cancellations and pauses to a worker, without changing anything."""
-        at = self._rows.time(now)
-        waiting = [row for row in self._fleet.unpaused(at) if not is_before(row, marks, at)]
-        waiting = [row for row in waiting if may_start(row, at)]
-        urgent = {}
-        for one in full:
-            due = [row.priority for row in waiting if row.kind == one.kind and row.run_after <= at]
-            above = sorted((priority for priority in due if priority > one.lowest), reverse=True)[: one.running]
-            if above:
-                urgent[one.kind] = above
-        # As in poll.sql, a job in the far future counts even if it could not be claimed.
-        waiting += [row for row in self._rows.queued() if row.run_after > after(at, 60)]
-        next_due = min((row.run_after for row in waiting if row.kind in kinds), default=None)
-        asked_before = after(at, -grace_s)
-        expired_after = None if none_expired_s is None else after(at, -none_expired_s - MARGIN_S)
-        return Poll(
-            next_due_s=None if next_due is None else (next_due - at).total_seconds(),
-            expired=any(
-                (
-                    row.lease_until is not None
-                    and row.lease_until < at
-                    and (expired_after is None or row.lease_until > expired_after)
-                    and _may_sweep(row, takes)
-                )
-                or (row.cancel_asked_at is not None and row.cancel_asked_at < asked_before)
-                for row in self._rows.open.values()
-            ),
-            cancels=tuple(
-                sorted(
-                    row.id
-                    for row in self._rows.open.values()
-                    if row.cancel_asked_at is not None and row.leased_by == holder
-                )
-            ),
-            urgent=urgent,
-            paused=tuple(f"{pause.scope}:{pause.name}" for pause in self._fleet.pauses(now=at)),
-        )
-
     def await_result(self, running: JobId, awaited: JobId) -> None:
         """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
         if awaited in self._rows.tenant_from:
@@ -426,7 +260,7 @@ class MemoryLeases:
         limits = self._fleet.limits_for(row)
         if limits is None:
             return True
-        tenants = [one.tenant for one in self._counted() if one.kind == row.kind and _lease_end(one) > at]
+        tenants = [one.tenant for one in self._counted() if one.kind == row.kind and lease_end(one) > at]
         rate = Rate(limits["rate_count"], limits["rate_s"]) if "rate_s" in limits else None
         return bool(
             len(tenants) >= limits.get("fleet", inf)
@@ -509,54 +343,6 @@ class MemoryLeases:
         self.failures.job_failed(row, INTERRUPTED, error=NOT_REPEATED, at=at)
         return True
 
-    def _had_neighbours(self, row: JobRow) -> bool:
-        """Returns whether the job's worker holds another lease, or has lost one since this job started."""
-        leased = (one for one in self._rows.open.values() if one.state is State.LEASED and one.id != row.id)
-        lost = (one for one in self._history.tries.values() if one.ended in (TryEnd.LOST, TryEnd.FENCED))
-        return any(one.leased_by == row.leased_by for one in leased) or any(
-            one.holder == row.leased_by and one.job_id != row.id and row.started_at and one.ended_at > row.started_at
-            for one in lost
-        )
-
-    def _end_lease(self, row: JobRow, at: datetime, *, had_neighbours: bool, is_strict: bool) -> Swept:
-        if self._steps.has_progressed(Lease(row.id, row.lease_epoch)):
-            row = self._reset_counts(row)
-        assert row.lease_until is not None and row.leased_by is not None, f"{row.id} is leased without a lease"
-        state = self._state_after_requeue(row)
-        record, cause, max_tries = self._rows.crashes[row.id], LEASE_EXPIRED, row.max_tries or 1
-        record.count_crash(row.lease_epoch)
-        swept = row if record.once_epoch is None else self._rows.write(row, tries=1 + record.redeliveries)
-        if state is State.CANCELLED:
-            error = _coalesce(row.last_error, "Cancelled")
-        elif record.once_epoch is not None:
-            state, error, cause = State.FAILED, NOT_REPEATED, INTERRUPTED
-        elif row.tries >= max_tries and (
-            (is_strict and max_tries == 1) or record.is_to_blame(had_neighbours=had_neighbours)
-        ):
-            state, error = State.FAILED, LAST_TRY
-        else:
-            error = (
-                f"The lease ran out: {row.leased_by} wrote nothing until "
-                f"{row.lease_until.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
-            )
-        failure = None if state is State.CANCELLED else cause
-        self._history.record_try(
-            row, ended=TryEnd.LOST, error=error, ended_at=min(row.lease_until, at), failure=failure
-        )
-        if state is State.QUEUED:
-            self._rows.requeue(
-                row, at, last_error=error, tries=0 if _may_be_unstarted(row) else min(row.tries, max_tries - 1)
-            )
-        else:
-            runs_until = row.lease_until if state is State.CANCELLED and row.lease_until > at else None
-            self._batches.end_job(swept, state, at, last_error=error)
-            if runs_until is not None:
-                self.runs_until[row.id] = runs_until
-                self._rows.stopping.append((row, runs_until))
-        if state is State.FAILED:
-            self.failures.job_failed(swept, cause, error=error, at=at)
-        return Swept(Lease(row.id, row.lease_epoch), row.kind, row.leased_by, state, swept.tries)
-
     def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
         """Returns the state for a leased job that is to be requeued. It is done if a queued duplicate does its work."""
         if row.cancel_asked_at is not None:
@@ -568,11 +354,6 @@ class MemoryLeases:
         if twin and (has_succeeded or self._enqueuer.duplicates.takes_over(row, twin)):
             return State.DONE
         return State.QUEUED
-
-
-def _may_sweep(row: JobRow, takes: Collection[str] | None) -> bool:
-    """Returns whether a worker that runs these kinds may end this lease. It must not fail a job of another kind."""
-    return takes is None or row.kind in takes or row.tries < (row.max_tries or 1) or row.cancel_asked_at is not None
 
 
 def _claimed(row: JobRow, record: CrashRecord, pausing_job: JobId | None, *, has_steps: bool) -> ClaimedJob:
@@ -624,11 +405,8 @@ def _needs_slot(row: JobRow, request: ClaimRequest) -> bool:
     return row.lease_epoch > 0 or row.tries > 0 or max_tries == 1 or row.dedupe_scope is Scope.QUEUED
 
 
-def _may_be_unstarted(row: JobRow) -> bool:
-    return row.lease_epoch == 1 and row.started_at is not None and row.heartbeat_at == row.started_at - PREFETCH_MARK
-
-
-def _lease_end(row: JobRow) -> datetime:
+def lease_end(row: JobRow) -> datetime:
+    """Returns the time at which the lease of a running job expires."""
     assert row.lease_until is not None, f"{row.id} has no lease"
     return row.lease_until
 

@@ -1,4 +1,4 @@
-"""Limits in memory: shared places, round-robin among tenants, and the starts that count towards a rate limit.
+"""Limits in memory: round-robin among tenants, and the starts that count towards a rate limit.
 
 This code is written for clarity, not speed. The SQL function `claim_turns` is tested against it.
 """
@@ -7,32 +7,11 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from math import floor, inf
-
-from msgspec import structs
+from math import floor
 
 from rota.model.ids import JobId
-from rota.queue.job import ClaimRequest, JobRow
+from rota.queue.job import JobRow
 from rota.queue.limits import SLICES, Rate
-
-
-def divide(places: int, requests: Sequence[ClaimRequest], priorities: Mapping[str, int]) -> list[ClaimRequest]:
-    """Reduces the requests to their shares of the places, and to the priorities that overtake no other kind."""
-    rivals = [priorities[one.kind] for one in requests if not one.free and not one.prefetch]
-    line = [one for one in requests if one.free and priorities[one.kind] >= max(rivals, default=-inf)]
-    shares: Counter[str] = Counter()
-    while line and shares.total() < places:
-        best = min(line, key=lambda one: (-priorities[one.kind], one.running + shares[one.kind]))
-        shares[best.kind] += 1
-        if shares[best.kind] == best.free:
-            line.remove(best)
-
-    def reduced(request: ClaimRequest) -> ClaimRequest:
-        floors = [request.lowest, *rivals, *(priorities[one.kind] for one in line if one is not request)]
-        lowest = max((priority for priority in floors if priority is not None), default=None)
-        return structs.replace(request, free=shares[request.kind], lowest=lowest)
-
-    return [reduced(one) for one in requests if shares[one.kind] or one.prefetch]
 
 
 def by_turns(

@@ -1,17 +1,17 @@
-"""The job tables of the in-memory store: `open_jobs`, `ended_jobs`, `forever_keys` and `waiting`.
+"""The job tables of the in-memory store: `open_jobs`, `ended_jobs` and `forever_keys`.
 
 Rows are immutable. `write` is the only method that replaces one, and it checks the transition against `NEXT_STATES`.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from operator import attrgetter
 from random import Random
 from typing import Any, Final
 
-from rota.model.ids import Holder, JobId, uuid_v7s
+from rota.model.ids import JobId, uuid_v7s
 from rota.model.lease import Lease
 from rota.queue.crashes import CrashRecord
 from rota.queue.job import ENDED, NEXT_STATES, JobRow, OnDuplicate, Scope, State
@@ -42,7 +42,8 @@ class MemoryRows:
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
         tenant_from: The job from which each job has inherited its tenant.
         awaited_results: The jobs whose results each job has waited for.
-        notices: See `MemoryStore.notices`.
+        notices: The notifications that LISTEN would have delivered, oldest first. Each is a kind that an idle worker
+            waits for, or `!` followed by a holder that has a job to cancel. The reader clears the list.
     """
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
@@ -63,8 +64,6 @@ class MemoryRows:
         self.tenant_from: dict[JobId, JobId] = {}
         self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
         self.notices: list[str] = []
-        self._waiting: dict[Holder, tuple[frozenset[str], datetime]] = {}
-        self._muted: dict[Holder, tuple[frozenset[str], datetime]] = {}
         self._again_epochs: dict[JobId, int] = {}
         self.on_run_after: Callable[[datetime], None] = lambda _run_after: None
         """Called with each due time that a program gives, which a test may have computed from its own clock."""
@@ -75,45 +74,6 @@ class MemoryRows:
     def clock(self) -> datetime:
         """Returns the current time of the store's clock."""
         return self._clock()
-
-    def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
-        """Registers an idle worker, so that enqueueing one of `kinds` adds a notice. Returns the number of them."""
-        self._waiting[holder] = (frozenset(kinds), after(self._clock(), seconds))
-        return sum(other == holder or until > self._clock() for other, (_, until) in self._waiting.items())
-
-    def mute(self, holder: Holder, *, kinds: Collection[str], seconds: float) -> set[str]:
-        """Sets the kinds that a registered worker polls for, which add no notice. Returns those that it has got."""
-        if holder not in self._waiting or self._waiting[holder][1] <= self._clock():
-            return set()
-        granted = set(kinds) - self._kinds_in(self._muted, without=holder)
-        self._muted[holder] = (frozenset(granted), after(self._clock(), seconds))
-        return granted
-
-    def needs_polling(self, holder: Holder, *, kinds: Collection[str]) -> set[str]:
-        """Returns no kind, because this store has no open transactions."""
-        return set()
-
-    def relay(self, holder: Holder, *, kinds: Collection[str]) -> None:
-        """Adds a notice for each of `kinds` that another idle worker waits for, even if it is muted."""
-        self.notices += sorted(self._kinds_in(self._waiting, without=holder).intersection(kinds))
-
-    def _kinds_in(self, rows: dict[Holder, tuple[frozenset[str], datetime]], without: Holder | None = None) -> set[str]:
-        return {
-            kind
-            for holder, (kinds, until) in rows.items()
-            if holder != without and until > self._clock()
-            for kind in kinds
-        }
-
-    def awake(self, holder: Holder) -> None:
-        """Removes the registration made by `wait`, and any that expired more than a minute ago."""
-        self._muted.pop(holder, None)
-        expired_before = after(self._clock(), -60)
-        self._waiting = {
-            other: (kinds, until)
-            for other, (kinds, until) in self._waiting.items()
-            if other != holder and until >= expired_before
-        }
 
     def write(self, row: JobRow, **changes: Any) -> JobRow:
         """Replaces a row, moving it between `open` and `ended` if needed. Only a claim may change the epoch."""
@@ -204,10 +164,7 @@ class MemoryRows:
         return [row for row in self.open.values() if row.state is State.QUEUED]
 
     def wake(self, kinds: Sequence[str], at: datetime) -> None:
-        """Adds a notice for each of `kinds` that is not muted, if an idle worker is waiting for any of these."""
-        audible = set(kinds) - self._kinds_in(self._muted)
-        if any(until > at and not waited.isdisjoint(audible) for waited, until in self._waiting.values()):
-            self.notices += sorted(audible)
+        """Called when jobs of these kinds become due. A subclass that has idle workers notifies them here."""
 
     def new_ids(self, count: int, at: datetime) -> list[JobId]:
         """Returns new job ids. They always increase, so id order is age order even if the clock does not advance."""

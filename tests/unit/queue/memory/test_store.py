@@ -11,9 +11,9 @@ import pytest
 
 from rota.model.ids import Holder, JobId
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
-from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
 from tests.invariants import check_rows
+from tests.reference.store import ReferenceStore
 
 HOLDER = Holder("here:1:aa")
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -27,12 +27,12 @@ class Clock:
         return self.now
 
 
-def new_store(*, seed: int = 1) -> tuple[MemoryStore, Clock]:
+def new_store(*, seed: int = 1) -> tuple[ReferenceStore, Clock]:
     clock = Clock()
-    return MemoryStore(clock=clock, random=Random(seed)), clock
+    return ReferenceStore(clock=clock, random=Random(seed)), clock
 
 
-def with_one_of_each() -> tuple[MemoryStore, dict[State, JobId]]:
+def with_one_of_each() -> tuple[ReferenceStore, dict[State, JobId]]:
     """Returns a store with a queued, a leased, a failed and a done job."""
     queue, _ = new_store()
     ids = [queue.enqueue(NewJob(kind)).id for kind in ("queued", "leased", "failed", "done")]
@@ -169,7 +169,7 @@ def test_awake_removes_stale_idle_registrations() -> None:
     assert queue.rows._waiting == {}
 
 
-Act = Callable[[MemoryStore], Any]
+Act = Callable[[ReferenceStore], Any]
 
 
 @pytest.mark.parametrize(

@@ -7,12 +7,12 @@ import pytest
 
 from rota.queue.job import NewJob
 from rota.queue.kind import Kind
-from rota.queue.memory.store import MemoryStore
 from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import BecameDue, Claim, Disown, Ended, Failed, Replied, Subscribe, TimerFired
 from rota.worker.claiming.planner import Planner
 from rota.worker.claiming.subscription import SUBSCRIPTION_S
+from tests.reference.store import ReferenceStore
 
 
 class Worker:
@@ -20,7 +20,7 @@ class Worker:
 
     def __init__(self, kinds, *, places=0, cpus=1):
         kinds = {kind.name: kind for kind in kinds}
-        self.store = MemoryStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(0))
+        self.store = ReferenceStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(0))
         self.slots = Slots(kinds, cpus=cpus, budget=Budget(places, frozenset(kinds if places else ())))
         self.planner = Planner(self.slots, running_jobs=tuple, random=Random(0))
         self.started = []

@@ -3,7 +3,7 @@
 Most methods run the one statement of the same name under `sql/`; the queue's rules are in those statements. Start with
 `claim.sql`. Operations that take several statements are in `completions`.
 
-`rota.queue.memory.store` implements the same methods in memory, and `tests/conformance` checks that the two agree.
+`tests/reference` implements the same methods in memory, and `tests/conformance` checks that the two agree.
 """
 
 from rota.queue.io.store.claims import Claims

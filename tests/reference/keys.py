@@ -9,8 +9,8 @@ from rota.queue.job import State
 from rota.queue.memory.rows import MemoryRows, after
 
 
-class MemoryKeys:
-    """The part of `MemoryStore` that changes keys."""
+class ReferenceKeys:
+    """The part of `ReferenceStore` that changes keys."""
 
     def __init__(self, rows: MemoryRows) -> None:
         self._rows = rows

@@ -1,0 +1,187 @@
+"""Retention, logs, failed jobs and job lists."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from rota.model.ids import Holder, JobId
+from rota.model.lease import Lease
+from rota.queue.capacity_report import UNCLAIMED_MAX
+from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry
+from rota.queue.job import FailedJob, JobFilter, JobRow, Scope, State
+from rota.queue.memory.jobs import MemoryJobs
+from rota.queue.memory.rows import EPOCH, after
+from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
+
+
+class ReferenceJobs(MemoryJobs):
+    """Adds the operations of housekeeping and of operators' tools."""
+
+    # History
+
+    def keep(self, rules: Sequence[Keep]) -> list[Keep]:
+        """Stores the retention rules of these kinds, and returns the rules of all applications."""
+        return self._history.keep(rules)
+
+    def prune(
+        self,
+        rule: Rule,
+        *,
+        since: datetime | None = None,
+        limit: int = 1000,
+        look_at: int = SCAN_ROWS,
+        now: datetime | None = None,
+    ) -> Pruned:
+        """Deletes at most `limit` ended jobs whose retention period under `rule` is over."""
+        before = after(self._rows.time(now), -rule.keep_s)
+        ends = (row.finished_at for row in self._rows.ended.values() if row.finished_at is not None)
+        unseen = sorted(end for end in ends if (since or EPOCH) < end < before)[look_at:]
+        before = unseen[0] if unseen else before
+        blocked = {row.order_key for row in self._rows.open.values() if row.order_key and rule.failed}
+        old = [
+            row
+            for row in self._rows.ended.values()
+            if row.finished_at is not None and (since or EPOCH) <= row.finished_at < before
+            if (row.state is State.FAILED) == rule.failed
+            and (row.kind not in rule.others if rule.kind is None else row.kind == rule.kind)
+            and not self._batches.keeps_jobs(row.batch_id)
+            and not (row.order_key in blocked and self._rows.blocks_key(row))
+        ][:limit]
+        for row in old:
+            del self._rows.ended[row.id]
+            self._history.delete_job(row.id)
+            self._steps.delete_job(row.id)
+        return Pruned(len(old), before, more=bool(unseen))
+
+    def stopped(
+        self, stops: Iterable[OverlapReport], *, holder: Holder, now: datetime | None = None
+    ) -> dict[Lease, float]:
+        """Records when `holder` really stopped the runs whose leases it had lost, and returns the overlap of each."""
+        return self._history.stopped(stops, holder=holder, at=self._rows.time(now), running=self._rows.open.values())
+
+    def overlap_s(self, *, now: datetime | None = None) -> float:
+        """Returns the total seconds for which two holders ran the same job at once."""
+        rows, at = list(self._rows.open.values()), self._rows.time(now)
+        return sum(self._history.overlap_s(lease, at=at, running=rows) for lease in self._history.tries)
+
+    def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
+        """Stores the log records of handlers. Records of jobs that do not exist are dropped."""
+        known = [
+            entry for entry in lines if entry.lease.job_id in self._rows.open or entry.lease.job_id in self._rows.ended
+        ]
+        self._history.log(known, clock=clock, at=self._rows.time(now), has_steps=self._steps.has_had_steps)
+
+    def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
+        """Returns the last `limit` log records of each of these jobs."""
+        wanted = sorted(set(ids))
+        lines = [entry for _, entry in sorted(self._history.lines.items())]
+        return [entry for job_id in wanted for entry in [entry for entry in lines if entry.job_id == job_id][-limit:]]
+
+    # Failed jobs
+
+    def failed_count(
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        runners: bool = False,
+        now: datetime | None = None,
+    ) -> dict[str, int]:
+        """Counts failed jobs by kind. The in-memory store has no runner jobs."""
+        found = [] if runners else [row.kind for row in self._failed(kinds, since_s, self._rows.time(now))]
+        return {kind: found.count(kind) for kind in sorted(set(found))}
+
+    def failed(
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        above: JobId | None = None,
+        limit: int = 1000,
+        now: datetime | None = None,
+    ) -> list[FailedJob]:
+        """Returns one page of failed jobs, ordered by id."""
+        rows = self._failed(kinds, since_s, self._rows.time(now))
+        return [
+            FailedJob(row.id, row.dedupe_scope in (Scope.OPEN, Scope.QUEUED))
+            for row in rows
+            if above is None or row.id > above
+        ][:limit]
+
+    def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
+        """Requeues the failed jobs that have no open- or queued-scope key, and returns their ids."""
+        at, queued = self._rows.time(now), []
+        for job_id in sorted(ids):
+            row = self._rows.ended.get(job_id)
+            if row is None or row.state is not State.FAILED or row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
+                continue
+            self._reopen(row, at, at)
+            self._rows.wake([row.kind], at)
+            queued.append(job_id)
+        return queued
+
+    def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
+        ended_since = EPOCH if since_s is None else after(at, -since_s)
+        return sorted(
+            (
+                row
+                for row in self._rows.ended.values()
+                if row.state is State.FAILED and row.finished_at is not None and row.finished_at >= ended_since
+                if kinds is None or row.kind in kinds
+            ),
+            key=lambda row: row.id,
+        )
+
+    # Reading jobs
+
+    def page(
+        self, wanted: JobFilter, *, limit: int, below: JobId | None = None, now: datetime | None = None
+    ) -> list[JobRow]:
+        """Returns one page of matching jobs, newest first. For the next page, pass its last id as `below`."""
+        at = self._rows.time(now)
+        found = [
+            replace(row, now=at, payload=None, result=None, trace=None, execution_id=None)
+            for row in (*self._rows.open.values(), *self._rows.ended.values())
+            if (below is None or row.id < below) and _matches(row, wanted, at)
+        ]
+        return sorted(found, key=lambda row: row.id, reverse=True)[:limit]
+
+    def forever_holder(self, key: str) -> JobId | None:
+        """Returns the id of the job that was enqueued under a forever-scope key. That job may have been pruned."""
+        return self._rows.forever.get(key)
+
+    def unclaimed(self, job_id: JobId, *, kinds: Sequence[str], now: datetime | None = None) -> dict[str, int]:
+        """Counts, by kind, the due and unclaimed jobs that are ahead of this job."""
+        at, job = self._rows.time(now), self._rows.open.get(job_id)
+        if job is None:
+            return {}
+        due = [
+            row for row in self._rows.queued() if row.place == "worker" and row.kind in kinds and row.run_after <= at
+        ]
+        before = [
+            row.kind
+            for row in due
+            if row.priority > job.priority
+            or (job.state is State.QUEUED and row.priority == job.priority
+                and (row.run_after, row.id) < (job.run_after, job.id))
+        ]  # fmt: skip
+        return dict(Counter(before[:UNCLAIMED_MAX]))
+
+    def unclaimed_above(self, priority: int, *, kinds: Sequence[str], now: datetime | None = None) -> int:
+        """Counts the due and unclaimed jobs of these kinds with a higher priority."""
+        at = self._rows.time(now)
+        due = [
+            row for row in self._rows.queued() if row.place == "worker" and row.kind in kinds and row.run_after <= at
+        ]
+        return min(UNCLAIMED_MAX, sum(row.priority > priority for row in due))
+
+
+def _matches(row: JobRow, wanted: JobFilter, at: datetime) -> bool:
+    return (
+        (wanted.kinds is None or row.kind in wanted.kinds)
+        and (wanted.states is None or row.state in wanted.states)
+        and (wanted.tenant is None or row.tenant == wanted.tenant)
+        and (wanted.older_s is None or row.created_at <= after(at, -wanted.older_s))
+        and (wanted.newer_s is None or row.created_at >= after(at, -wanted.newer_s))
+    )
