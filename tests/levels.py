@@ -22,7 +22,7 @@ FILES: Final = {
     "soak": (
         "compat/behaviour/test_key_locks.py",
         "compat/test_handover.py",
-        "compat/test_older_workers.py",
+        "compat/test_previous_release.py",
         "compat/test_rolling_upgrade.py",
         "compat/test_workspace_releases.py",
         "deploy/test_image.py",

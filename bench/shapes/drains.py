@@ -136,7 +136,7 @@ async def _start(deployment: Deployment, shape: Shape) -> None:
                 SELECT rota.enqueue_with('task0', queue => 'other') FROM generate_series(1, {shape.elsewhere})"""
         )
         while await conn.fetchval("SELECT rota.conditions_due_at() <= now()"):
-            await conn.execute("SELECT rota.admit_jobs(NULL)")
+            await conn.execute("SELECT kinds FROM rota.admit(NULL, false)")
         await conn.execute("VACUUM ANALYZE")
         await conn.close()
     if shape.paused:

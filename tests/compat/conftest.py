@@ -19,7 +19,7 @@ def release(request):
 
 @pytest.fixture(scope="session")
 def environ_of():
-    """Returns the variables with which a process runs a release: `site.worker(**environ_of("0.2.0"))`."""
+    """Returns the variables with which a process runs a release: `site.worker(**environ_of("0.4.0"))`."""
 
     def environ(version):
         return {} if version == CURRENT else {"PYTHONPATH": str(source_of(version))}

@@ -1,4 +1,4 @@
-"""A message reaches a successor even if its sender and the worker are of release 0.3.0."""
+"""A message reaches a successor even if its sender and the worker are of release 0.4.0."""
 
 TASKS = """
     import psycopg
@@ -19,8 +19,8 @@ TASKS = """
 
 def test_a_message_during_the_last_step_is_received(site, environ_of):
     site.write(TASKS)
-    site.run("post('first')", **environ_of("0.3.0"))
-    site.worker(ROTA_POLL_S="0.2", **environ_of("0.3.0"))
+    site.run("post('first')", **environ_of("0.4.0"))
+    site.worker(ROTA_POLL_S="0.2", **environ_of("0.4.0"))
     site.wait_until("count(*) = 2 FROM rota.jobs")
     assert site.outcomes() == [("done", "first"), ("done", "late")]
     assert site.sql("SELECT order_key FROM rota.jobs ORDER BY id") == [("first",), ("late",)]

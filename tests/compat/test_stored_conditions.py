@@ -26,7 +26,7 @@ def stream(site, kind):
     return [(item["offset"], item["value"]) for item in map(json.loads, lines)]
 
 
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.3.0", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("worker", ["current", pytest.param("0.4.0", marks=pytest.mark.soak)])
 def test_open_work_continues_under_its_stored_conditions(site, environ_of, worker):
     (loan,) = site.job_ids("kind = 'loan'")
     for name in ("offer", "discount", "signature"):  # the first two have lost their races

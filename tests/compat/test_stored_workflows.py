@@ -19,7 +19,7 @@ def site(tmp_path, dsn):
         yield deployment
 
 
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.2.0", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("worker", ["current", pytest.param("0.4.0", marks=pytest.mark.soak)])
 def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, environ_of, worker):
     environ = environ_of(worker)
     site.environ |= LOOPBACK

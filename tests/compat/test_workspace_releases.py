@@ -17,7 +17,8 @@ import asyncio, json, sys
 import rota
 
 async def main(execution_id, *scripts):
-    async with rota.App() as app, app.workspace(execution_id=execution_id, keep_journal=True) as ws:
+    # An older release cannot start on this schema, and an engine needs only the gateway.
+    async with rota.App().workspace(execution_id=execution_id, keep_journal=True) as ws:
         for script in scripts:
             await ws.write("package.json", json.dumps({"scripts": {"build": script}}))
             await ws.exec("npm run build", check=True)
@@ -93,8 +94,7 @@ STUDIO = """
 """
 
 
-@pytest.mark.parametrize("old", ["0.2.0", "0.3.0"])
-def test_an_old_worker_leaves_the_job_whose_journal_it_cannot_read(site, environ_of, old):
+def test_a_worker_of_the_previous_release_continues_a_workspace(site, environ_of):
     def start(release):
         environ = local_environ(site.folder) | environ_for("bubblewrap") | environ_of(release)
         return site.worker(RELEASE=release, ROTA_POLL_S="0.2", **environ)
@@ -109,8 +109,5 @@ def test_an_old_worker_leaves_the_job_whose_journal_it_cannot_read(site, environ
     for job in (built, written):
         site.run(f"app.sync.signal({job!r}, 'approval')")
 
-    start(old)
-    assert site.outcomes(f"id = '{written}'") == [("done", [old, False])]
-    assert "needs a worker of Rota 0.4.0 or later for its workspace" in site.rota("jobs", "why", built).out
-    start(CURRENT)
-    assert site.outcomes(f"id = '{built}'") == [("done", [CURRENT, True])]
+    start("0.4.0")
+    assert site.outcomes() == [("done", ["0.4.0", True]), ("done", ["0.4.0", False])]

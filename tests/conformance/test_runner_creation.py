@@ -15,6 +15,7 @@ from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.usage import CreditTotals, UsageRecorder
 from rota.runners.gateway.usage import credits_of
 from rota.runners.records import POOL, JobOutcome, NewRunnerJob
+from tests.claims import AS_WORKER
 from tests.conformance.test_runner_store import fleet
 
 __all__ = ["fleet"]
@@ -76,7 +77,7 @@ async def test_the_next_try_of_a_queue_job_cancels_the_session_of_the_last(fleet
     fetch = fleet.store.database.fetch
     execution = (await fetch("SELECT * FROM rota.enqueue('film', '{}')"))[0][0]
     claim = "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = lease_epoch + 1, lease_until = now(), "
-    claim += "leased_by = 'w' WHERE id = $1"
+    claim += f"leased_by = 'w' WHERE id = $1 AND {AS_WORKER}"
     await fetch(claim, execution)
     job = await create(fleet, execution=str(execution))
     for state in ("Queued", "Cancelled"):

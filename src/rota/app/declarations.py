@@ -49,7 +49,6 @@ from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
-from rota.worker.needs import needs_of
 from rota.worker.signatures import signature_warning
 
 if TYPE_CHECKING:
@@ -236,8 +235,7 @@ class Declarations(HookDecorators):
             self._passes.pop(kind, None)
             payload_type = cache(partial(_payload_type, function, kind, _given_type(options)))
             no_timeout = why_no_timeout(function, isolation=isolation)
-            needs = needs_of(payload, at_most_once=at_most_once, compensate=compensate)
-            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout, needs)
+            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout)
             self._registry.add(function, rules)
             if payload is not Any:
                 with suppress(AttributeError, TypeError):

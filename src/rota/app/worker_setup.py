@@ -72,11 +72,7 @@ def new_worker(app: Declarations, *, clients: _Clients, ends_process: bool, mete
             fork=settings.fork,
             process_pool=settings.pool == "process",
             prefetch=settings.prefetch,
-            declared=declared_kinds(
-                [handler.kind for handler in app.handlers.values()],
-                table=settings.roles,
-                has_proxy=bool(settings.webhook_proxy),
-            ),
+            declared=declared_kinds([handler.kind for handler in app.handlers.values()], table=settings.roles),
         ),
         commands=lambda: clients.exec_servers,
         sessions=lambda: clients.sessions,

@@ -71,7 +71,3 @@ class JobRecords(Protocol):
     def interrupted_runs(self) -> Awaitable[Collection[int]]:
         """Returns the epochs of the recent runs that ended in another way than by `Snooze`, `Yield` or `Again`."""
         ...
-
-    def require_manifests(self) -> Awaitable[None]:
-        """Keeps the job from the workers of releases that cannot read a manifest in its journal."""
-        ...

@@ -27,7 +27,7 @@ class ServerFacts:
         concurrency: The most jobs of `concurrency_kinds` that it runs at once, or 0 if only each kind's limit applies.
         concurrency_kinds: The kinds that share those places.
         concurrency_lent: How many of their running jobs have freed their place while they wait for another job.
-        follows_overrides: Whether it applies the limits that operators set. Workers up to 0.2.0 do not.
+        follows_overrides: True for every worker. Without it, release 0.4.0 warns that `rota limit` is ignored.
         guest_kinds: The kinds that it runs only for the jobs that name one of its queues.
         connections: How many database connections it can need, or 0 behind a pooler.
     """

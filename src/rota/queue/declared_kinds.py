@@ -15,30 +15,19 @@ class DeclaredKind:
     Attributes:
         roles: The roles whose workers run the kind, besides `all`.
         limits: Its limits across all workers, from `Limits.as_dict`.
-        needs: The feature for which older workers may not run the kind while this worker is live. It is only stored in
-            the worker's row.
     """
 
     roles: Sequence[str]
     limits: Mapping[str, int | float | bool]
-    needs: str | None = None
 
 
-def needed_feature(*, at_most_once: bool, compensate: bool) -> str | None:
-    """Returns the option of a kind that a worker of release 0.2.0 would not keep to, if there is one."""
-    return "at_most_once" if at_most_once else "compensate" if compensate else None
-
-
-def declared_kinds(
-    kinds: Sequence[Kind], *, table: Mapping[str, Sequence[str]], has_proxy: bool = False
-) -> dict[str, DeclaredKind]:
+def declared_kinds(kinds: Sequence[Kind], *, table: Mapping[str, Sequence[str]]) -> dict[str, DeclaredKind]:
     """Returns the declarations of a program's kinds and of the webhook deliveries. `table` is the setting `roles`."""
     delivering = [role for role in {DEFAULT_ROLE, WEBHOOK_ROLE, *table} if delivers_webhooks([role], table=table)]
-    declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {}, "webhook_proxy" if has_proxy else None)}
+    declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
     for kind in kinds:
         roles = [role for role, named in table.items() if kind.name in named]
         if kind.role not in table:
             roles.append(kind.role)
-        needs = needed_feature(at_most_once=kind.at_most_once, compensate=kind.compensate)
-        declared[kind.name] = DeclaredKind(sorted(roles), kind.limits.as_dict(), needs)
+        declared[kind.name] = DeclaredKind(sorted(roles), kind.limits.as_dict())
     return declared

@@ -236,8 +236,8 @@ class NewJob(Struct, frozen=True, gc=False):
     after: tuple[JobId, ...] = ()
     runs_after_failure: bool = False
     conditions: Conditions | None = None
-    # The columns needs, tenant_from, execution_id and baggage, which schema/jobs.sql describes.
-    _needs: str | None = None
+    _needs: str | None = None  # Unused. It keeps the positions of the released arguments.
+    # The columns tenant_from, execution_id and baggage, which schema/jobs.sql describes.
     _tenant_from: JobId | None = None
     _execution_id: str | None = None
     _baggage: str | None = None

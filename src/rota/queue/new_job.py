@@ -67,8 +67,6 @@ class KindRules(Struct, frozen=True):
     max_tries: int | None = None
     at_most_once: bool = False
     why_no_timeout: str | None = None
-    needs: Callable[[str], str | None] | None = None
-    """Returns the feature that a worker must support for a payload, if older workers lack one."""
 
 
 def build_job(
@@ -138,7 +136,6 @@ def build_job(
     return NewJob(
         kind, text, priority, tenant, dedupe, start, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
         runs_anyway, None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
-        target.needs(text) if target.needs else None,
     )  # fmt: skip
 
 

@@ -13,7 +13,7 @@ class LimitOverride:
     """The limits that an operator has set for a kind. Where one is null, the code's value applies.
 
     At most `worker_limit` jobs run at once on each worker and `fleet_limit` on all, and at most `rate_count` start in
-    any `rate_s` seconds. `ignored_by` names the live workers of the kind that are too old to apply them.
+    any `rate_s` seconds. `ignored_by` is always empty, because every worker applies them.
     """
 
     kind: str
@@ -29,13 +29,6 @@ class LimitOverride:
     def words(self) -> str:
         """The limits as a phrase."""
         return describe(limits_of(self.worker_limit, self.fleet_limit, self.rate_count, self.rate_s))
-
-    @property
-    def warning(self) -> str | None:
-        """A sentence about the workers that ignore the limits, if there are any."""
-        if not self.ignored_by:
-            return None
-        return f"Workers of Rota 0.2.0 or older start no job of {self.kind}: {', '.join(self.ignored_by)}."
 
 
 def limits_of(worker: int | None, fleet: int | None, rate_count: int | None, rate_s: float | None) -> Override:

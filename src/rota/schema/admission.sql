@@ -289,9 +289,10 @@ BEGIN
     SELECT coalesce(v.fleet_limit, l.fleet) AS fleet, l.tenant, coalesce(v.rate_count, l.rate_count) AS rate_count,
            coalesce(v.rate_s, l.rate_s) AS rate_s
     INTO kind
-    FROM (SELECT w.holder FROM :"schema".live_programs(of_kind, of_queue) AS w
-          WHERE w.program >= :"schema".program_for('key_limit') LIMIT 1) AS w
-    JOIN :"schema".servers AS s ON s.holder = w.holder
+    -- The 60 seconds are LIVE_S of rota.queue.servers.
+    FROM (SELECT w.limits FROM :"schema".servers AS w
+          WHERE w.seen_at >= now() - interval '60 seconds' AND NOT w.draining AND :claims_from(w, of_kind, of_queue)
+          LIMIT 1) AS s
     CROSS JOIN jsonb_to_record(coalesce(s.limits -> of_kind, '{}'))
         AS l(fleet integer, tenant integer, rate_count integer, rate_s double precision)
     LEFT JOIN :"schema".limit_overrides AS v ON v.kind = of_kind;

@@ -26,13 +26,13 @@ BEGIN
           AND j.leased_by = coalesce(holder, j.leased_by)
         RETURNING id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
                   place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-                  progress, parent_id, batch_id, timeout_s, needs, tenant_from,
+                  progress, parent_id, batch_id, timeout_s, tenant_from,
                   queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
     ), kept AS (
         INSERT INTO :"schema".ended_jobs
             (id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
              place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-             progress, parent_id, batch_id, timeout_s, needs, tenant_from,
+             progress, parent_id, batch_id, timeout_s, tenant_from,
              queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, finished_at, state)
         SELECT ended.*, coalesce(over_at, now()), 'done' FROM ended
         RETURNING id, batch_id
@@ -61,13 +61,13 @@ BEGIN
                   AND j.leased_by = coalesce(held_by, j.leased_by) AND j.batch_id IS NULL
                 RETURNING id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries,
                           kind, place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace,
-                          payload, progress, parent_id, timeout_s, needs, tenant_from,
+                          payload, progress, parent_id, timeout_s, tenant_from,
                           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
             )
             INSERT INTO :"schema".ended_jobs
                 (id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
                  place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-                 progress, parent_id, timeout_s, needs, tenant_from,
+                 progress, parent_id, timeout_s, tenant_from,
                  queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, finished_at, state)
             SELECT ended.*, coalesce(over_at, now()), 'done' FROM ended;
             -- A job that belongs to a batch, or whose lease does not match, takes the general path below.
@@ -85,12 +85,12 @@ BEGIN
         INSERT INTO :"schema".ended_jobs AS e
             (id, run_after, created_at, started_at, heartbeat_at, finished_at, lease_epoch, priority, tries, max_tries,
              kind, state, place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-             progress, result, parent_id, batch_id, timeout_s, needs, tenant_from,
+             progress, result, parent_id, batch_id, timeout_s, tenant_from,
              queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, compensates)
         SELECT id, run_after, created_at, started_at, heartbeat_at, coalesce(over_at, now()), lease_epoch,
                priority, tries, max_tries, kind, coalesce(outcomes[n], 'done'), place, tenant, dedupe_key, dedupe_scope,
                leased_by, coalesce(errors[n], last_error), execution_id, trace, payload,
-               coalesce(moved[n], progress), results[n], parent_id, batch_id, timeout_s, needs, tenant_from,
+               coalesce(moved[n], progress), results[n], parent_id, batch_id, timeout_s, tenant_from,
                queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, compensates
         FROM ended
         RETURNING e.lease_epoch = 1 AND e.state = 'done' AND e.batch_id IS NULL INTO usual;

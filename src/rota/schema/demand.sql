@@ -157,6 +157,14 @@ BEGIN
 END
 $$;
 
+-- The due jobs of a kind that may start although their tenant is paused.
+CREATE FUNCTION :"schema".jobs_passing_pauses(of_kind text, clock timestamptz) RETURNS TABLE (queue text)
+    LANGUAGE sql STABLE AS $$
+    SELECT o.queue FROM :"schema".pauses AS p JOIN :"schema".open_jobs AS o ON o.tenant COLLATE "C" = p.name
+    WHERE p.job_ids IS NOT NULL AND p.until IS NULL AND o.state = 'queued' AND o.place = 'worker'
+      AND o.kind = of_kind AND o.run_after <= clock AND :"schema".passes_pause(o.id, o.tenant_from, p.job_ids)
+$$;
+
 -- Returns the number of jobs that are running or could start now, up to `cap`: SELECT rota.demand(role => 'media').
 -- `role` is the role of the workers, or several with commas. docs/operations/autoscaling.md states what counts.
 -- It runs as the schema's owner, so a caller needs no access to the jobs. It writes nothing, and works on a standby.
@@ -244,7 +252,7 @@ BEGIN
         LEFT JOIN :"schema".declared_kinds AS d ON d.kind = k.kind
         WHERE kinds IS NULL OR k.kind = ANY (kinds)
     LOOP
-        -- The limits of a live worker are the ones in force. A worker of release 0.1.0 declares nothing.
+        -- The limits of a live worker are the ones in force.
         limits := CASE WHEN this.worker IS NULL THEN coalesce(declared -> this.kind -> 'limits', this.limits)
                        ELSE this.worker -> 'limits' -> this.kind END;
         limits := coalesce(limits, '{}') || coalesce(
@@ -282,20 +290,12 @@ BEGIN
                 jobs := jobs + :"schema".count_startable(
                     this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
             END IF;
-            -- Those functions miss the jobs that are set aside, and the jobs that pass their tenant's pause.
-            IF hides_jobs OR EXISTS (SELECT FROM :"schema".key_holds AS h
-                                     WHERE h.key = this.kind AND h.type = 'kind' AND h.reason = 'set_aside') THEN
+            -- Those functions miss the jobs that pass their tenant's pause.
+            IF hides_jobs THEN
                 SELECT jobs + count(*) - count(hidden.queue), total + count(hidden.queue) INTO jobs, total
-                FROM (SELECT one.queue
-                      FROM (SELECT a.queue FROM :"schema".jobs_set_aside(this.kind) AS a
-                            WHERE (paused_tenants ? a.tenant) IS NOT TRUE
-                            UNION ALL
-                            SELECT o.queue FROM :"schema".pauses AS p JOIN :"schema".open_jobs AS o ON o.tenant COLLATE "C" = p.name
-                            WHERE p.job_ids IS NOT NULL AND p.until IS NULL AND o.state = 'queued' AND o.place = 'worker'
-                              AND o.kind = this.kind AND o.run_after <= clock
-                              AND :"schema".passes_pause(o.id, o.tenant_from, p.job_ids)) AS one
-                      WHERE CASE WHEN one.queue IS NULL THEN counts_own ELSE wanted IS NULL OR one.queue = ANY (wanted) END
-                        AND NOT :"schema".in_paused_queue(this.kind, one.queue, paused_queues)
+                FROM (SELECT o.queue FROM :"schema".jobs_passing_pauses(this.kind, clock) AS o
+                      WHERE CASE WHEN o.queue IS NULL THEN counts_own ELSE wanted IS NULL OR o.queue = ANY (wanted) END
+                        AND NOT :"schema".in_paused_queue(this.kind, o.queue, paused_queues)
                       LIMIT greatest(room - jobs, 0)) AS hidden;
             END IF;
         END IF;
@@ -392,7 +392,7 @@ CREATE FUNCTION :"schema".role_names(role text) RETURNS text[]
     FROM regexp_split_to_table(btrim(role), '\s*,\s*') AS name
 $function$;
 
--- Converts the columns of a row of `servers`. A worker of release 0.2.0 reports no concurrency.
+-- Converts the columns of a row of `servers`.
 CREATE FUNCTION :"schema".reported_capacity(role text, kinds jsonb, facts jsonb) RETURNS :"schema".role_capacities
     LANGUAGE sql IMMUTABLE AS $function$
     SELECT :"schema".role_names(role), kinds,

@@ -92,7 +92,7 @@ CREATE FUNCTION :"schema".enqueue_after(
 $function$;
 
 -- Stores a waiting step, or returns false if the job has a step of that name. A signal of that name is replaced.
--- In this function and the next two, the caller has locked the job.
+-- In this function and the next, the caller has locked the job.
 CREATE FUNCTION :"schema".begin_step(
     of_job uuid, of_epoch bigint, of_name text, of_number integer, of_type text, clock timestamptz
 ) RETURNS boolean
@@ -105,20 +105,6 @@ BEGIN
         result = NULL
     WHERE s.number IS NULL;
     RETURN FOUND;
-END
-$function$;
-
--- add_child for the workers of Rota 0.2.0 and 0.3.0.
-CREATE FUNCTION :"schema".write_spawn(of_job uuid, of_epoch bigint, of_name text, of_number integer, kind text,
-    payload jsonb, priority integer, tenant text, dedupe_key text, dedupe_scope text, run_after timestamptz, delay_s
-    double precision, max_tries integer, trace text, dedupe_window_s double precision, timeout_s double precision, after
-    uuid[], if_failed text, at timestamptz)
-    RETURNS :"schema".steps LANGUAGE plpgsql
-AS $function$
-BEGIN
-    RETURN :"schema".add_child(of_job, of_epoch, of_name, of_number, (
-        SELECT to_jsonb(job) FROM (SELECT kind, priority, tenant, dedupe_key, dedupe_scope, run_after, delay_s, max_tries,
-                                          trace, dedupe_window_s, timeout_s, after, if_failed) AS job), payload, at);
 END
 $function$;
 
@@ -472,11 +458,11 @@ BEGIN
         INSERT INTO :"schema".ended_jobs
             (id, run_after, created_at, finished_at, lease_epoch, priority, tries, max_tries, kind, state, place,
              tenant, dedupe_key, dedupe_scope, last_error, trace, payload, parent_id, batch_id, timeout_s,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from, baggage)
+             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, tenant_from, baggage)
         SELECT id, own_run_after, created_at, coalesce(at, greatest(now(), created_at)), lease_epoch, priority, tries,
                max_tries, kind, 'cancelled', place, tenant, dedupe_key, dedupe_scope, reason, trace, payload, parent_id,
                batch_id, timeout_s,
-               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from, baggage
+               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, tenant_from, baggage
         FROM ended
     ), started AS (
         UPDATE :"schema".open_jobs AS o

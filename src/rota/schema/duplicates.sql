@@ -99,7 +99,7 @@ BEGIN
     ELSIF job.tenant <> duplicate.tenant THEN
         PERFORM :"schema".share_job(job_id, duplicate.tenant);
     END IF;
-    IF num_nonnulls(job.expires_at, job.expires_s, duplicate.needs) > 0 THEN
+    IF num_nonnulls(job.expires_at, job.expires_s) > 0 THEN
         PERFORM :"schema".extend_job(job_id, duplicate, at);
         -- It may have expired while this waited for its lock.
         IF way IN ('open', 'queued') AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = job_id) THEN

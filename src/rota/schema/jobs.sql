@@ -55,10 +55,10 @@ CREATE TABLE :"schema".open_jobs (
     parked_at             timestamptz,  -- its run_after before it was parked
     has_turn              boolean,  -- it holds its order key until it ends; null: no
     released_as           text,  -- retrying, suspended or scheduled: why a run ended with the job queued again
-    released_epoch        bigint,  -- the lease of that run. Sweeps, gateways and Rota 0.2.0 set neither column.
-    needs                 text,  -- a feature of its task that the producer knew and no other column shows
-    set_aside_for         integer,  -- the program that it needs, while it is kept out of an older worker's way
-    set_aside_due         timestamptz,  -- its run_after before that
+    released_epoch        bigint,  -- the lease of that run. Sweeps and gateways set neither column.
+    needs                 text,  -- unused, but release 0.4.0 writes it, also in ended_jobs and new_job
+    set_aside_for         integer,  -- always null, but the functions of release 0.4.0 read it
+    set_aside_due         timestamptz,  -- its run_after before it was set aside for a pause
     tenant_from           uuid,  -- the job whose tenant it inherited, or the ancestor that has paused the tenant
     baggage               text,  -- the W3C Baggage of the enqueue
     awaited_results       uuid[],  -- with a tenant_limit: the jobs for which its handler has called app.result
@@ -252,7 +252,7 @@ CREATE TABLE :"schema".batches (
     then_id         uuid,
     then_timeout_s  double precision,
     then_parent_id  uuid,
-    then_conditions jsonb,  -- the argument of set_conditions
+    then_conditions jsonb,  -- further options of the follow-up, as in new_job
     CONSTRAINT batches_pkey PRIMARY KEY (id)
 );
 -- Those that may be over; few, however many there have been.
@@ -571,8 +571,8 @@ BEGIN
 END
 $$;
 
--- Gives an unstarted job the later of its own deadline and a duplicate's. No deadline is the latest. It also passes on
--- the duplicate's needs. A dropped enqueue waits for the job's lock only if its work could otherwise expire.
+-- Gives an unstarted job the later of its own deadline and a duplicate's. No deadline is the latest.
+-- A dropped enqueue waits for the job's lock only if its work could otherwise expire.
 CREATE FUNCTION :"schema".extend_job(job_id uuid, duplicate :"schema".new_job, at timestamptz)
     RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
@@ -581,10 +581,6 @@ DECLARE
     job   :"schema".open_jobs;
 BEGIN
     SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || '' = 'queued';
-    IF duplicate.needs IS NOT NULL AND job.needs IS NULL THEN
-        UPDATE :"schema".open_jobs AS j SET needs = duplicate.needs
-        WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = job.id FOR NO KEY UPDATE SKIP LOCKED);
-    END IF;
     -- A worker enqueues the run of a pass again to make sure that it exists.
     IF job.started_at IS NOT NULL OR num_nonnulls(job.expires_at, job.expires_s) = 0 OR job.dedupe_key = 'pass:' || job.kind
        OR duplicate.expires_at <= job.expires_at THEN
@@ -721,11 +717,11 @@ BEGIN
     IF cardinality(jobs) > 1 OR given.dedupe_key IS NULL THEN
         INSERT INTO :"schema".open_jobs
             (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-             execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at, expires_s,
+             execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
              queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage)
         SELECT j.id, j.kind, j.payload, coalesce(j.priority, 0), j.tenant, j.dedupe_key,
                NULL, due, j.max_tries, j.trace, coalesce(j.place, 'worker'),
-               j.execution_id, j.parent_id, j.batch_id, clock, j.timeout_s, j.needs,
+               j.execution_id, j.parent_id, j.batch_id, clock, j.timeout_s,
                j.tenant_from, :"schema".deadline(j.expires_at, j.expires_s, due, at), j.expires_s,
                j.queue, j.order_key, j.limit_key, j.key_concurrency, j.key_rate_count,
                j.key_rate_s, j.baggage
@@ -774,11 +770,11 @@ BEGIN
                 IF job.stored_scope IN ('open', 'queued') OR FOUND THEN
                     INSERT INTO :"schema".open_jobs
                         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-                         execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at, expires_s,
+                         execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
                          queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate)
                     VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
                             job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
-                            job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s, job.needs,
+                            job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
                             job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
                             job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
                             job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END)

@@ -37,17 +37,6 @@ CREATE FUNCTION :"schema".slice_at(at timestamptz, window_s double precision) RE
     SELECT to_timestamp(floor(extract(epoch FROM at)::double precision * 60 / window_s) * window_s / 60)
 $function$;
 
--- The claim of workers up to 0.2.0, which have no cursors for it.
-CREATE FUNCTION :"schema".claim_turns(
-    kind text, free integer, lease_s double precision, kind_tries integer, lowest integer, fleet_limit integer,
-    tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer, rate_s double precision, holder text,
-    at timestamptz
-) RETURNS SETOF :"schema".open_jobs LANGUAGE sql VOLATILE AS $function$
-    SELECT * FROM :"schema".claim_within_limits(
-        kind, free, lease_s, kind_tries, lowest, fleet_limit, tenant_limit, by_turns, turn_after, rate_jobs, rate_s,
-        holder, at, '{}', '{}', '{}', '{}', NULL, NULL)
-$function$;
-
 -- The schedules that wait for a worker and whose run could start, for demand. A broken one counts once an hour.
 CREATE FUNCTION :"schema".due_schedules()
     RETURNS TABLE(kind text, queue text) LANGUAGE sql STABLE
@@ -92,7 +81,7 @@ DECLARE
     locked     uuid[];
     ids        uuid[] := '{}';      -- locked, and not yet leased
     started    bigint;
-    leased     bigint := 0;         -- fewer than were locked if check_claim refuses some
+    leased     bigint := 0;         -- fewer than were locked if check_claim refuses them
 BEGIN
     IF counts OR rate_jobs IS NOT NULL THEN
         PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || kind, 0));

@@ -1,6 +1,6 @@
 -- Pauses and statistics of queues. A job's queue is the one that it names, or else each role of its kind.
 
--- The pauses of queues. They are not in `pauses`, because releases up to 0.3.0 fail on a scope that they do not know.
+-- The pauses of queues. Those of kinds and tenants are in `pauses`.
 CREATE TABLE :"schema".queue_pauses (
     name      text PRIMARY KEY,
     note      text,
@@ -204,6 +204,21 @@ BEGIN
 END
 $$;
 
+-- A job that gets a new start time, queue or tenant is not set aside any more.
+CREATE FUNCTION :"schema".set_aside_job_moved()
+    RETURNS trigger LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF (NEW.run_after, NEW.queue, NEW.tenant) IS DISTINCT FROM (OLD.run_after, OLD.queue, OLD.tenant) THEN
+        NEW.run_after := coalesce(nullif(NEW.run_after, OLD.run_after), OLD.set_aside_due);
+        NEW.set_aside_due := NULL;
+    END IF;
+    RETURN NEW;
+END
+$$;
+CREATE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after, queue, tenant ON :"schema".open_jobs
+    FOR EACH ROW WHEN (OLD.set_aside_due IS NOT NULL) EXECUTE FUNCTION :"schema".set_aside_job_moved();
+
 -- Whether a pause, named as in paused_jobs, is in force and applies to a job.
 CREATE FUNCTION :"schema".is_held_by(job :"schema".open_jobs, pause text, at timestamptz) RETURNS boolean
     LANGUAGE plpgsql STABLE AS $$
@@ -253,7 +268,7 @@ BEGIN
 END
 $$;
 
--- A pause was changed or removed, or the admission has deleted its hold. Workers of 0.3.0 run the admission too.
+-- A pause was changed or removed, or the admission has deleted its hold.
 CREATE FUNCTION :"schema".review_paused_jobs() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
     SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -86,7 +86,8 @@ WHEN (NEW.paused AND NOT OLD.paused
           NEW.order_key, NEW.limit_key, NEW.key_concurrency, NEW.key_rate_count, NEW.key_rate_s))
 EXECUTE FUNCTION :"schema".withdraw_scheduled_run();
 
--- put_schedule for set_schedule and Rota 0.3.0. They cannot name an order key or a key limit, so the stored ones stay.
+-- put_schedule for set_schedule and the producers of Rota 0.3.0. They cannot name an order key or a key limit, so the
+-- stored ones stay.
 CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload jsonb, at timestamptz)
 RETURNS :"schema".schedules LANGUAGE sql AS $$
     SELECT * FROM :"schema".put_schedule(given, payload, at, false)
@@ -243,31 +244,3 @@ END
 $$;
 CREATE TRIGGER check_schedule_keys BEFORE UPDATE OF order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
 ON :"schema".schedules FOR EACH ROW EXECUTE FUNCTION :"schema".check_schedule_keys();
-
--- A worker of Rota 0.3.0 enqueues a run without the keys of its schedule. This adds them before the run is committed.
-CREATE FUNCTION :"schema".complete_scheduled_run() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
-BEGIN
-    UPDATE :"schema".open_jobs AS o
-    SET order_key = NEW.order_key, limit_key = NEW.limit_key, key_concurrency = NEW.key_concurrency,
-        key_rate_count = NEW.key_rate_count, key_rate_s = NEW.key_rate_s
-    WHERE o.id = NEW.last_job_id AND coalesce(o.order_key, o.limit_key) IS NULL AND o.created_at = now();
-    RETURN NULL;
-END
-$$;
-CREATE TRIGGER complete_scheduled_run AFTER UPDATE OF last_job_id ON :"schema".schedules FOR EACH ROW
-WHEN (coalesce(NEW.order_key, NEW.limit_key) IS NOT NULL) EXECUTE FUNCTION :"schema".complete_scheduled_run();
-
--- The same for the start time of a batch's follow-up, which workers up to Rota 0.3.0 leave out.
-CREATE FUNCTION :"schema".complete_follow_up() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
-DECLARE
-    given :"schema".new_job := jsonb_populate_record(NULL:::"schema".new_job, NEW.then_conditions);
-    due   timestamptz := coalesce(given.run_after, NEW.ended_at + make_interval(secs => given.delay_s));
-BEGIN
-    UPDATE :"schema".open_jobs AS o
-    SET run_after = due, expires_at = :"schema".deadline(given.expires_at, given.expires_s, due, NULL)
-    WHERE o.id = NEW.then_id AND o.run_after < due;
-    RETURN NULL;
-END
-$$;
-CREATE TRIGGER complete_follow_up AFTER UPDATE OF then_id ON :"schema".batches FOR EACH ROW
-WHEN (NEW.then_conditions ?| '{run_after,delay_s}') EXECUTE FUNCTION :"schema".complete_follow_up();

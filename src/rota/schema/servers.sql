@@ -21,8 +21,8 @@ CREATE UNLOGGED TABLE :"schema".servers (
     declared              jsonb,
     housekeeping_failures jsonb,  -- the tasks that keep failing: see rota.io.health.housekeeping
     settings              jsonb,  -- the shared ones that are not at their default: see rota.settings.shared
-    pass_expiries         jsonb,  -- expires_s by pass; Rota 0.2.0 cannot read a further key in `passes`
-    program               integer,  -- null up to release 0.3.0: see live_programs
+    pass_expiries         jsonb,  -- expires_s by pass
+    program               integer,  -- tells an upgrade whether its release is supported: see fragments.sql
     handler_waits         jsonb,  -- its running jobs that wait for other jobs, as an array of HandlerWait
     CONSTRAINT servers_pkey PRIMARY KEY (holder)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);

@@ -1,6 +1,6 @@
 -- Start conditions: a job's queue, its deadline, its order key and the limits of its key.
 
--- The times at which admit_jobs must examine a key again, and what holds the key until then. Rows are only added and
+-- The times at which the admission must examine a key again, and what holds the key until then. Rows are only added and
 -- deleted, so no completion waits for another.
 CREATE TABLE :"schema".key_holds (
     id           bigint      GENERATED ALWAYS AS IDENTITY,
@@ -20,13 +20,6 @@ CREATE TABLE :"schema".key_holds (
     PRIMARY KEY (until, id)
 ) WITH (autovacuum_vacuum_threshold = 2000, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_cost_delay = 0);
 CREATE INDEX key_holds_key ON :"schema".key_holds (key, type, reason, until) WHERE reason IS NOT NULL;
-
--- may_claim for the statements of release 0.3.0. It reads the pauses again for each job.
-CREATE FUNCTION :"schema".may_start(job :"schema".open_jobs, at timestamptz, queues text[], guests text[])
-    RETURNS boolean LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN :"schema".may_claim(job, at, queues, guests, '{}')
-                THEN NOT :"schema".is_queue_paused(job.kind, job.queue, at) ELSE false END
-$$;
 
 -- When a worker next has to expire a job or examine a key, or null. Work that is before the cursor of all keys is found
 -- when that cursor ends.
@@ -51,7 +44,8 @@ BEGIN
 END
 $$;
 
--- Stores the start conditions of a job that this transaction has just enqueued without them, as Rota 0.3.0 does.
+-- Stores the start conditions of a job that this transaction has just enqueued without them. put_pass.sql does
+-- that, and so do the producers of Rota 0.3.0, which an upgrade cannot detect.
 CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT
     NULL)
     RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
@@ -74,7 +68,7 @@ BEGIN
         RETURN;
     END IF;
     UPDATE :"schema".open_jobs AS o
-    SET needs = coalesce(c.needs, o.needs), tenant_from = coalesce(c.tenant_from, o.tenant_from),
+    SET tenant_from = coalesce(c.tenant_from, o.tenant_from),
         expires_at = :"schema".deadline(c.expires_at, CASE WHEN o.own_run_after IS NULL THEN c.expires_s END, o.run_after, at),
         expires_s = c.expires_s,
         queue = c.queue, order_key = c.order_key, limit_key = c.limit_key, key_concurrency = c.key_concurrency,
@@ -86,20 +80,6 @@ BEGIN
     END IF;
 END
 $$;
-
--- The same for the child of a spawn. A repeated write of the step leaves the child alone.
-CREATE FUNCTION :"schema".set_child_conditions(step :"schema".steps, conditions jsonb, at timestamptz)
-    RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $function$
-BEGIN
-    IF (SELECT o.order_key FROM :"schema".open_jobs AS o WHERE o.id = step.job_id) = conditions ->> 'order_key' THEN
-        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-            MESSAGE = 'rota: a child with the order_key of its parent could not start before the parent has ended';
-    END IF;
-    IF step.started_at = coalesce(at, now()) THEN
-        PERFORM :"schema".set_conditions(step.child_id, step.result IS NULL, conditions, at);
-    END IF;
-END
-$function$;
 
 -- Adds one job with start conditions: enqueue_with('send', '{}', queue => 'urgent', expires_s => 60). The other
 -- parameters are those of enqueue and enqueue_after.
@@ -156,8 +136,7 @@ BEGIN
 END
 $$;
 
--- A job with a key has ended or was deleted. One that has failed holds its order key, unless a worker of release 0.2.0
--- has dropped the key, so that no retry could free it.
+-- A job with a key has ended or was deleted. One that has failed holds its order key.
 CREATE FUNCTION :"schema".keyed_job_ended()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off'
@@ -245,19 +224,3 @@ CREATE TRIGGER pause_changed AFTER INSERT OR UPDATE OR DELETE ON :"schema".pause
     EXECUTE FUNCTION :"schema".pause_changed();
 CREATE TRIGGER pause_changed AFTER INSERT OR UPDATE OR DELETE ON :"schema".queue_pauses
     FOR EACH ROW EXECUTE FUNCTION :"schema".pause_changed();
-
--- For a call of the previous admit_jobs that is under way during the upgrade. It leaves the keys to the next admission.
-CREATE FUNCTION :"schema".admit_in_order(keys text[], clock timestamptz, OUT kinds text[], OUT limit_keys text[])
-    LANGUAGE sql AS $$
-    INSERT INTO :"schema".key_holds (until, type, key) SELECT clock, 'order', unnest(keys) RETURNING NULL::text[], NULL::text[]
-$$;
-
--- The same for limit keys.
-CREATE FUNCTION :"schema".admit_within_limits(keys text[], clock timestamptz) RETURNS text[] LANGUAGE sql AS $$
-    INSERT INTO :"schema".key_holds (until, type, key) SELECT clock, 'limit', unnest(keys) RETURNING NULL::text[]
-$$;
-
--- The admission of release 0.3.0, whose workers would not look behind their claim cursors.
-CREATE FUNCTION :"schema".admit_jobs(at timestamptz) RETURNS text[] LANGUAGE sql AS $$
-    SELECT kinds FROM :"schema".admit(at, false)
-$$;

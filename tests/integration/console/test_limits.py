@@ -159,22 +159,21 @@ async def test_invalid_limits_and_the_users_of_a_tenant_are_refused(site):
 
 
 @pytest.mark.ci
-async def test_the_page_sets_and_resets_limits_and_names_an_old_worker(site):
+async def test_the_page_sets_and_resets_limits(site):
     database = await site.app.database()
-    old = Server(
-        "old:1:a", "old", 1, "0.2.0", "all", "", kinds={"narrow": 10}, passes={}, limits={"narrow": {"fleet": 1}}
+    worker = Server(
+        "web:1:a", "web", 1, "1.0", "all", "", kinds={"narrow": 10}, passes={}, limits={"narrow": {"fleet": 1}}
     )
-    await Store(database).serve(old, running={})
+    await Store(database).serve(worker, running={})
     page = await site.page("/limits?kind=narrow", "operator")
     await page.get_by_label("at once on all workers").fill("5")
     await page.get_by_label("Jobs that start").fill("100")
     await page.get_by_label("In any period of").fill("2m")
     await page.get_by_role("button", name="Set limits").click()
     await expect(page.locator("#current")).to_contain_text("5 at once, 100 per 120 s")
-    await expect(page.get_by_text("start no job of narrow: old:1:a")).to_be_visible()
     await check_page(page, "limits")
     (check,) = (one for one in examine_fleet(await read_fleet(database)) if "is limited" in one.words)
-    assert check.level == "warning" and "old:1:a" in check.advice
+    assert check.level == "note"
     await page.get_by_role("button", name="Reset").click()
     await expect(page.locator("#current")).to_have_text("In the code1 at once")
 

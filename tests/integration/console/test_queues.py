@@ -45,7 +45,7 @@ async def fill(app):
     jobs += [app.new("mail", queue="video"), app.new("mail", queue="globex", tenant="globex")]
     await app.enqueue_many(jobs + [app.new("transcode", queue="urgent", order_key="k") for _ in range(5)])
     await sql(app, "UPDATE rota.open_jobs SET run_after = run_after - interval '1 hour'")
-    await sql(app, "SELECT rota.admit_jobs(NULL)")
+    await sql(app, "SELECT kinds FROM rota.admit(NULL, false)")
 
 
 async def depths(app):

@@ -163,12 +163,12 @@ for path in ("", f"{Job.objects.get(kind='publish').pk}/change/"):
 @pytest.mark.soak
 def test_a_dump_restores_a_blocked_order_key(shop: str, psql, tmp_path: Path) -> None:
     psql(shop, "SELECT rota.enqueue_with('count', order_key => 'k') FROM generate_series(1, 2)")
-    psql(shop, "SELECT rota.admit_jobs(NULL)")
+    psql(shop, "SELECT kinds FROM rota.admit(NULL, false)")
     first = psql(shop, "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'w' WHERE has_turn RETURNING id")
     psql(shop, f"CALL rota.finish_each('{{{first}}}', '{{0}}', '{{failed}}', NULL, NULL, NULL, NULL, NULL, NULL)")
     manage(shop, "dumpdata", "rota", "-o", tmp_path / "jobs.json")
     psql(shop, "TRUNCATE rota.open_jobs, rota.ended_jobs, rota.key_holds, rota.job_errors")
     manage(shop, "loaddata", tmp_path / "jobs.json")
-    assert psql(shop, "SELECT rota.admit_jobs(NULL)") == "{}"
+    assert psql(shop, "SELECT kinds FROM rota.admit(NULL, false)") == "{}"
     psql(shop, "DELETE FROM rota.ended_jobs")
-    assert psql(shop, "SELECT rota.admit_jobs(NULL)") == "{count}"
+    assert psql(shop, "SELECT kinds FROM rota.admit(NULL, false)") == "{count}"

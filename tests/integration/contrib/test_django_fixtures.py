@@ -22,7 +22,6 @@ NOT_DUMPED = (
     "webhook_",
     "usage_records",
     "dependency_changes",
-    "refused_claims",
     "job_errors",
     "paused_jobs",
 )

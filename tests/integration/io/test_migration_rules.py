@@ -29,6 +29,19 @@ SCANS = """
     SELECT relname, seq_scan + coalesce(idx_scan, 0) FROM pg_stat_xact_user_tables
     WHERE schemaname = 'rota' AND relname <> 'migrations'"""
 
+EXCEPTIONS = {
+    "0076_previous_release": {
+        # It reads these before it takes a lock that a worker waits for.
+        "reads open_jobs", "reads key_holds",
+        # Only the workers of 0.3.0 and earlier use these.
+        "removes column refused_claims",
+        *(f"removes function {name}" for name in (
+            "admit_in_order", "admit_jobs", "admit_within_limits", "claim_turns", "complete_follow_up",
+            "complete_scheduled_run", "may_start", "put_back", "set_aside", "set_child_conditions", "write_spawn",
+        )),
+    },
+}  # fmt: skip
+
 
 def last_released():
     """Returns the last migration in the recorded databases of the releases."""
@@ -66,8 +79,9 @@ async def conn(dsn):
 
 @pytest.mark.soak
 async def test_each_migration_keeps_the_rules(conn):
-    found = {step.label: await violations(conn, step) for step in STEPS[FIRST - 1 :]}
-    assert found == {label: [] for label in found}, "See 'A migration' in docs/HACKING.md."
+    for step in STEPS[FIRST - 1 :]:
+        found = {re.sub(r" \d+ (?:rota\.)?(\w+).*", r" \1", line) for line in await violations(conn, step)}
+        assert found == EXCEPTIONS.get(step.label, set()), f"{step.label}: see 'A migration' in docs/HACKING.md."
 
 
 async def test_the_rules_find_the_usual_mistakes(conn):

@@ -71,7 +71,7 @@ async def test_a_runner_publishes_through_a_gateway(s3_server, migrated_dsn, tmp
     """An older runner requests encryption in the query, which SeaweedFS ignores, so its policy exempts the upload."""
     environ = {"PYTHONPATH": str(source_of(release))} if release else {}
     async with strict_bucket(s3_server, keys) as (location, encryption_of), proxy_to(s3_server.settings) as proxy:
-        with fabric_of(migrated_dsn, tmp_path, **environ) as fabric:
+        with fabric_of(migrated_dsn, tmp_path) as fabric:
             gateway = {name: getattr(fabric.settings, name) for name in ("dsn", "gateway_url", "gateway_token")}
             more = {"gateway_wait_s": 60, "objects_encryption": "AES256"}
             async with rota.App(settings=settings_of(proxy.settings.endpoint, location, **gateway, **more)) as app:

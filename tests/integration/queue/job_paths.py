@@ -24,7 +24,7 @@ ONLY_OPEN = {
     "lease_generation", "released_as", "released_epoch", "expires_at", "key_stage", "parked_at", "has_turn",
     "once_epoch", "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
-    "redeliveries",
+    "redeliveries", "needs",
 }  # fmt: skip
 ONLY_ENDED = {"finished_at", "result", "runs_until"}
 SET_BY_RETRIES = {"state", "run_after", "tries"}

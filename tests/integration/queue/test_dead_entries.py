@@ -14,6 +14,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Poll
 from rota.worker.claiming.io import claimer as claims_module
 from rota.worker.claiming.io.claimer import Claimer
+from tests.claims import AS_WORKER
 
 HOLDER = Holder("here:1:aa")
 DEAD = 20_000
@@ -74,7 +75,8 @@ async def leave_dead_entries(store: Store, *, priority: int = 0) -> None:
         "SELECT gen_random_uuid(), 'work', '{}', $2, clock_timestamp() - interval '1 minute' "
         "FROM generate_series(1, $1) AS n",
         "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = 'h', tries = 1, "
-        "lease_until = clock_timestamp() - interval '1 hour' WHERE kind = 'work' AND $1 > 0 AND priority = $2",
+        "lease_until = clock_timestamp() - interval '1 hour' "
+        f"WHERE kind = 'work' AND $1 > 0 AND priority = $2 AND {AS_WORKER}",
         "DELETE FROM rota.open_jobs WHERE state || '' = 'leased' AND $1 > 0 AND priority = $2",
     ):
         await store.database.fetch(sql, DEAD, priority)

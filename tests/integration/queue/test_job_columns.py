@@ -40,7 +40,7 @@ async def test_every_column_survives_every_path(store):
     for batch_id in (None, uuid4()):
         for path in PATHS:
             job = structs.replace(JOB, dedupe=forever_key(str(uuid4())), parent_id=uuid4(), batch_id=batch_id)
-            job = structs.replace(job, _needs="compensate", _tenant_from=uuid4(), _baggage="a=b")
+            job = structs.replace(job, _tenant_from=uuid4(), _baggage="a=b")
             added = await store.enqueue(structs.replace(job, conditions=Conditions("q", None, 60, "a", "b", 2, 3, 4)))
             await follow(store, added.id, path)
     unset = {name for name, value in (await stored_row(store, added.id)).items() if value is None}
@@ -86,7 +86,7 @@ async def test_the_stored_options_reach_every_claim_and_list(store):
 
 @pytest.mark.parametrize("count", [1, COPY_JOBS_MIN])
 async def test_the_insert_stores_every_option(store, count):
-    job = structs.replace(JOB, _needs="compensate", _tenant_from=uuid4())
+    job = structs.replace(JOB, _tenant_from=uuid4())
     async with store.database.transaction() as conn:
         await copy_on(conn, [job] * count, schema="rota")
         writes = "SELECT n_tup_ins, n_tup_upd FROM pg_stat_xact_user_tables WHERE relname = 'open_jobs'"

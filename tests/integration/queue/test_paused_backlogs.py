@@ -135,7 +135,7 @@ async def test_the_end_of_a_timed_pause_asks_for_a_worker_and_returns_the_jobs(a
     assert await aside(app) == 0
     await app.pause(queue="bulk", for_s=600)
     assert await (await app.store()).set_aside_paused(["work"]) == 600
-    await sql(app, "SELECT rota.admit_jobs(now() + interval '601 s')")
+    await sql(app, "SELECT kinds FROM rota.admit(now() + interval '601 s', false)")
     assert await aside(app) == 0
 
 

@@ -13,6 +13,7 @@ from rota.model.ids import Holder
 from rota.model.lease import Lease
 from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.steps import Rejected, Succeeded
+from tests.claims import AS_WORKER
 from tests.integration.queue.callers_libraries import CALLERS
 
 HOLDER = Holder("here:1:aa")
@@ -36,7 +37,8 @@ def job_id(sql):
     """A job that `HOLDER` runs."""
     (job_id,) = sql.execute("SELECT id FROM rota.enqueue('work')").fetchone()
     sql.execute(
-        "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = %s WHERE id = %s", [HOLDER, job_id]
+        f"UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = %s WHERE id = %s AND {AS_WORKER}",
+        [HOLDER, job_id],
     )
     return job_id
 

@@ -69,10 +69,10 @@ async def check_uploads(channel, uploads, files):
     ("runner", "gateway", "expected"),
     [
         (None, None, ["staging", "publishFiles"]),
-        pytest.param(None, "0.3.0", [*["staging"] * 3, "publishFiles"], marks=pytest.mark.soak),
+        pytest.param(None, "0.4.0", ["staging", "publishFiles"], marks=pytest.mark.soak),
         pytest.param("0.3.0", None, ["staging", "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak),
         pytest.param(
-            "0.2.0", "0.2.0", [*["staging"] * 3, "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak
+            "0.2.0", "0.4.0", ["staging", "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak
         ),
     ],
 )

@@ -23,6 +23,7 @@ from rota.queue.servers import Server
 from rota.version import __version__
 from rota.worker.io import registration as registration_module
 from rota.worker.io.registration import Registration
+from tests.claims import AS_WORKER
 from tests.integration.worker.test_worker import Bench, bench, made_bench, until, working
 
 __all__ = ["bench"]
@@ -171,7 +172,8 @@ async def test_leases_are_corrected_when_the_database_clock_is_set_back(bench: B
     async def be_claimed_ahead() -> None:
         await bench.value(
             "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone', lease_epoch = 1, "
-            "heartbeat_at = now() + interval '5 h', lease_until = now() + interval '5 h 60 s' RETURNING 1"
+            "heartbeat_at = now() + interval '5 h', lease_until = now() + interval '5 h 60 s' "
+            f"WHERE {AS_WORKER} RETURNING 1"
         )
 
     await store.enqueue(NewJob("work"))

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 import sentry_sdk
 
+from tests.claims import AS_WORKER
 from tests.integration.collectors import sentry_server
 from tests.integration.programs import ROTA, running, until
 
@@ -127,7 +128,8 @@ def test_a_job_that_fails_without_an_exception_of_its_own_is_reported(work, enqu
     psql(
         migrated_dsn,
         "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone:1:aa', lease_epoch = 1, once_epoch = 1, "
-        f"tries = 1, max_tries = 1, started_at = now(), heartbeat_at = now(), lease_until = now() WHERE id = '{lost}'",
+        "tries = 1, max_tries = 1, started_at = now(), heartbeat_at = now(), lease_until = now() "
+        f"WHERE id = '{lost}' AND {AS_WORKER}",
     )
     events = work("init(integrations=[LoggingIntegration(event_level=None)])")
     assert sorted((event["tags"]["job_id"], chain(event)[-1]) for event in events) == sorted(expected)

@@ -10,6 +10,7 @@ import pytest
 
 import rota
 from rota.settings import Settings
+from tests.claims import AS_WORKER
 
 WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
@@ -100,7 +101,7 @@ async def test_a_lease_that_expired_on_the_last_try_is_logged(shop: Shop) -> Non
     job_id = await shop.conn.fetchval("SELECT id FROM rota.enqueue('idle', delay_s => 3600)")
     await shop.conn.execute(
         "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone:1:a', lease_epoch = 3, tries = 3, "
-        "max_tries = 3, lease_until = now(), started_at = now() - interval '9 s' WHERE id = $1",
+        f"max_tries = 3, lease_until = now(), started_at = now() - interval '9 s' WHERE id = $1 AND {AS_WORKER}",
         job_id,
     )
     fields = await shop.warned("job failed: its lease ran out on its last try")

@@ -91,6 +91,3 @@ def _print(overrides: list[LimitOverride], kind: str | None, *, as_json: bool) -
         )
     else:
         terminal.out.print(terminal.plain(f"{kind or 'Every kind'} has the limits of the code."))
-    for one in overrides:
-        if one.warning:
-            warn(one.warning, as_json=as_json)

@@ -6,7 +6,7 @@
 -- The columns that stay the same when a job moves between open_jobs and ended_jobs.
 :carried_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
-    compensates, needs, tenant_from, baggage, :each_kept({name})
+    compensates, tenant_from, baggage, :each_kept({name})
 
 -- The job j as a ClaimedJob, with Unix timestamps.
 :claimed_columns =
@@ -16,14 +16,9 @@
     CASE WHEN j.lease_epoch > 1 THEN nullif(:"schema".has_steps(j.id), false) END, j.key_stage,
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage
 
--- The last migration that has added something which jobs need from a worker, in four digits. See older_workers.sql in
--- schema/.
+-- The number by which a worker shows that its release is supported, in four digits. See schema/previous_release.sql.
 :program =
     '0068'
-
--- The program of the worker s, a row of servers, as in the function live_programs.
-:program_of(s) =
-    coalesce({s}.program, CASE WHEN {s}.settings IS NULL THEN 26 ELSE 50 END)
 
 -- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
 :state_program =
@@ -176,8 +171,7 @@
         ORDER BY p.priority DESC, p.parked_at, p.id LIMIT 1
     ) AS p WHERE NOT :"schema".is_paused(p.kind, p.tenant, p.queue, {now})
 
--- The Substate of the job o. The function does not tell keys apart, because release 0.3.0 fails on a value that it does
--- not know. A job that is set aside counts as due.
+-- The Substate of the job o. The function does not tell keys apart. A job that is set aside counts as due.
 :substate(now) =
     CASE WHEN o.key_stage <> 'admitted' THEN 'waiting_for_key'
          WHEN o.set_aside_due IS NULL THEN :"schema".substate(o, {now}) END

@@ -2,16 +2,14 @@
 
 from rota.io.postgres.database import Database
 from rota.queue.io.statements import queue_statements
-from rota.queue.io.store import Store
 from rota.queue.limits import Override
-from rota.queue.overrides import LimitOverride, workers_of
+from rota.queue.overrides import LimitOverride
 
 
 async def read_overrides(database: Database) -> list[LimitOverride]:
     """Returns all overrides, by kind."""
     rows = await queue_statements(database).fetch("overrides.sql")
-    old = [server for server in await Store(database).servers() if not server.facts.follows_overrides] if rows else []
-    return [LimitOverride(**row, ignored_by=[one.holder for one in workers_of(row["kind"], old)]) for row in rows]
+    return [LimitOverride(**row, ignored_by=[]) for row in rows]
 
 
 async def set_override(database: Database, kind: str, limits: Override, *, set_by: str, merge: bool = False) -> None:

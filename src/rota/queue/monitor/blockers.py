@@ -13,7 +13,6 @@ from typing import Final
 from rota.formats.durations import duration
 from rota.queue.job import JobRow
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
-from rota.queue.monitor.older_workers import advice, needed_worker
 from rota.queue.monitor.waits import awaited_key, due_at
 from rota.queue.validation import PRIORITY_MAX
 from rota.settings import limit_variable
@@ -58,14 +57,6 @@ def blockers_of(facts: Facts) -> Iterator[Blocker]:
     yield from (paused(pause) for pause in facts.pauses)
     if facts.target is not None:
         yield from _target_blockers(facts.target)
-    if (need := facts.unmet_need) is not None and need.too_old:
-        yield Blocker(
-            "worker_too_old", f"It needs {needed_worker(need)} for {need.feature}.",
-            [f"Worker {holder} is too old for it." for holder in need.too_old[:KINDS_NAMED]],
-            None if need.is_served else advice(need),
-        )  # fmt: skip
-        if not facts.takers and job.queue is None:
-            return
     if not facts.takers:
         yield _no_worker(facts)
         return

@@ -77,9 +77,7 @@ def _explain_state(facts: Facts) -> Explanation:
     if job.state is State.QUEUED:
         blockers = list(blockers_of(facts))
         can_estimate = all(blocker.code in SELF_CLEARING for blocker in blockers)
-        # Jobs that are set aside are not counted as being ahead.
-        has_position = job.run_after <= job.now and facts.unmet_need is None
-        position, starts_in_s = _position(facts, blockers) if has_position else (None, None)
+        position, starts_in_s = _position(facts, blockers) if job.run_after <= job.now else (None, None)
         blockers = blockers or [no_blocker(facts)]
         return Explanation(headline(job), blockers, position, starts_in_s if can_estimate else None)
     gates = [_running(facts) if job.state is State.LEASED else _ended(job, _retry_advice(facts))]

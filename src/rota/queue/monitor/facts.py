@@ -231,18 +231,6 @@ class EndFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class UnmetNeed:
-    """A feature of a queued job that some workers of its kind lack: a row of the SQL function `unmet_needs`."""
-
-    kind: str
-    feature: str
-    program: int
-    too_old: Sequence[str]
-    is_served: bool
-    set_aside_due: datetime | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class Facts:
     """A snapshot of a job and of everything that affects when it runs.
 
@@ -265,7 +253,6 @@ class Facts:
         rivals: The kinds that share a worker's concurrency with its kind, and have jobs of a higher priority.
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
-        unmet_need: What it needs that some workers are too old for. Those are not among the `takers`.
         cycle: Jobs that wait for each other, and so keep it waiting.
         end: For a job that has ended: what decides the advice.
     """
@@ -288,7 +275,6 @@ class Facts:
     rivals: Sequence[RivalKind] = ()
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
-    unmet_need: UnmetNeed | None = None
     cycle: Cycle | None = None
     end: EndFacts = field(default_factory=EndFacts)
     unread: int = 0

@@ -113,19 +113,11 @@ def _servers(fleet: FleetHealth) -> Iterator[Check]:
 
 
 def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:
-    """Compares the values of the workers that record them, and the digests of the others within each release."""
-    recorded = [server for server in live if server.settings is not None]
     differences = []
-    for name in sorted({name for server in recorded for name in server.settings or {}}):
-        if len(values := _groups(recorded, partial(_value_of, name))) > 1:
+    for name in sorted({name for server in live for name in server.settings or {}}):
+        if len(values := _groups(live, partial(_value_of, name))) > 1:
             shown = " and ".join(f"{value} on {_some(holders)}" for value, holders in sorted(values.items()))
             differences.append(f"{name} is {shown}")
-    older = [server for server in live if server.settings is None]
-    for version in sorted({server.version for server in older}):
-        digests = _groups([one for one in older if one.version == version], lambda server: server.settings_digest)
-        if len(digests) > 1:
-            shown = " and ".join(map(_some, digests.values()))
-            differences.append(f"{shown} differ in settings that Rota {version} does not record")
     if differences:
         yield Check(
             "servers", Level.WARNING, f"workers have different settings: {'; '.join(differences)}",
@@ -201,10 +193,7 @@ def _housekeeping(fleet: FleetHealth) -> Iterator[Check]:
 def _limits(fleet: FleetHealth) -> Iterator[Check]:
     for one in fleet.overrides:
         finding = f"kind {one.kind} is limited to {one.words} by {one.set_by}, in place of the code's values"
-        if one.warning is None:
-            yield Check("limits", Level.NOTE, finding)
-        else:
-            yield Check("limits", Level.WARNING, finding, f"{one.warning} Upgrade them, or reset the limits.")
+        yield Check("limits", Level.NOTE, finding)
 
 
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:

@@ -10,10 +10,6 @@ LATE_S: Final = 120.0
 """How long a schedule may wait for a worker, which is enough for an autoscaler to start one."""
 _CAUSES: Final = {
     "broken": (Level.PROBLEM, "cannot be enqueued: {error}", "Correct it with rota schedules set, or delete it."),
-    "too_old": (
-        Level.PROBLEM, "gets no runs, because the live workers are too old",
-        "Start a worker of Rota 0.3.0 or later, or pause the schedule.",
-    ),
     "gone": (
         Level.PROBLEM, "has the task {kind}, which no live worker declares",
         "Start a worker that has the task, or change or delete the schedule: see rota schedules list.",

@@ -45,11 +45,11 @@ def test_healthy_workers_pass_every_check() -> None:
     [
         ({"servers": []}, "servers", "problem", "no worker is running, and 3 jobs are due", "rota worker"),
         ({"servers": [], "due": 0}, "servers", "note", "no worker is running, and 0 jobs are due", "rota worker"),
-        ({"servers": [ONE, replace(TWO, settings_digest="bbbb")]}, "servers", "warning",
-         "settings: web-1:1:a and web-2:1:b differ in settings that Rota 1.0 does not record", "the same settings"),
+        ({"servers": [ONE, replace(TWO, settings={"lease_s": "60"})]}, "servers", "warning",
+         "settings: lease_s is 60 on web-2:1:b and the default on web-1:1:a", "the same settings"),
         ({"servers": [ONE, replace(TWO, version="1.1")]}, "servers", "warning",
          "different versions of Rota: 1.0: web-1:1:a | 1.1: web-2:1:b", "rollout"),
-        ({"servers": [ONE, replace(TWO, live=False, seen_at=ago(90), settings_digest="bbbb")]}, "servers", "note",
+        ({"servers": [ONE, replace(TWO, live=False, seen_at=ago(90), settings={"lease_s": "6"})]}, "servers", "note",
          "stopped reporting without shutting down: web-2:1:b (90 s ago)", "when their leases expire"),
         ({"orphans": [OrphanKind("report", ago(600), is_pass=False)]}, "kinds", "warning",
          "no live worker runs the kind report, and its oldest job has been due for 10 min", "check the name"),
@@ -105,10 +105,3 @@ def test_a_secret_is_named_without_its_value() -> None:
     (words,) = differences(Settings(exec_token="hunter2"), *[Settings(exec_token="hunter3")] * 5)
     assert words.startswith("exec_token is secret #") and "hunter" not in words
     assert "on w0" in words and "on w1, w2, w3 (and 2 more)" in words
-
-
-def test_the_digests_of_different_releases_are_not_compared() -> None:
-    servers = [ONE, replace(TWO, version="1.1", settings_digest="bbbb", settings={"lease_s": "60"})]
-    assert [check.words.partition(":")[0] for check in findings(servers=servers)] == [
-        "workers run different versions of Rota"
-    ]

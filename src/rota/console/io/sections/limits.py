@@ -58,7 +58,7 @@ class LimitList(Struct, frozen=True):
 
 
 class LimitsSet(Struct, frozen=True):
-    """`unknown_kind` warns that no worker or recent job has the kind. The workers in `ignored_by` are too old."""
+    """`unknown_kind` warns that no worker or recent job has the kind. `ignored_by` is always empty."""
 
     unknown_kind: bool
     ignored_by: list[str]
@@ -87,9 +87,8 @@ async def set_limits(call: Call, params: NewLimits) -> LimitsSet:
     except SettingsError as error:
         raise Problem(400, str(error), field="kind") from None
     await set_override(call.database, params.kind, params.limits, set_by=call.user.name)
-    override = await _override_of(call, params.kind)
     known = await MonitorQueries(call.database).known_kinds()
-    return LimitsSet(params.kind not in known, override.ignored_by if override else [])
+    return LimitsSet(params.kind not in known, [])
 
 
 @section.form(set_limits)

@@ -223,7 +223,6 @@ _FIELDS: Final[Mapping[str, Callable[[Any], bytes]]] = {
     **{column.name: _TYPES[column.type] for column in COLUMNS},
     "priority": _priority,
     "batch_id": _id,
-    "needs": _text,
     "tenant_from": _id,
     "baggage": _text,
 }

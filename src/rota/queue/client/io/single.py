@@ -14,10 +14,9 @@ def statement_for(job: NewJob) -> tuple[str, tuple[Any, ...]]:
     `INSERT` lacks.
     """
     plain = NewJob(
-        job.kind, job.payload, priority=job.priority, tenant=job.tenant, trace=job.trace,
-        _needs=job._needs, _tenant_from=job._tenant_from,
-    )  # fmt: skip
+        job.kind, job.payload, priority=job.priority, tenant=job.tenant, trace=job.trace, _tenant_from=job._tenant_from
+    )
     if job == plain and 1 <= len(job.kind) <= 200 and len(job.payload) <= COPY_PAYLOAD_CHARS_MAX:
         origin = job._tenant_from and str(job._tenant_from)
-        return "enqueue_plain.sql", (job.kind, job.payload, job.priority, job.tenant, job.trace, job._needs, origin)
+        return "enqueue_plain.sql", (job.kind, job.payload, job.priority, job.tenant, job.trace, origin)
     return enqueue_statement(job)

@@ -6,7 +6,6 @@ Every method raises `DatabaseAway` if the database is unavailable, and `SchemaEr
 
 import json
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -29,7 +28,7 @@ from rota.queue.monitor.facts import (
     RunningJob,
     WorkerFacts,
 )
-from rota.queue.monitor.io.conditions import end_facts, key_uses, unmet_need
+from rota.queue.monitor.io.conditions import end_facts, key_uses
 from rota.queue.monitor.io.statistics import Spawn, Statistics, scopes_of
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.io.webhooks import target_facts
@@ -132,16 +131,11 @@ class MonitorQueries:
         if limits.get("rate_count") is not None:
             rate = (await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now))[0]
         round_robin = limits.get("fair") or limits.get("tenant") is not None
-        takers = [_worker_facts(values) for values in json.loads(row["takers"])]
-        if (need := await unmet_need(self.database, job)) is not None:
-            job = replace(job, run_after=need.set_aside_due or job.run_after)
-            takers = [worker for worker in takers if worker.holder not in need.too_old]
         waits = WaitQueries(self.database)
         unread = [] if job.finished_at is None else await waits.unread_messages(job.id, limit=1)
         return Facts(
             job,
-            takers=takers,
-            unmet_need=need,
+            takers=[_worker_facts(values) for values in json.loads(row["takers"])],
             place=place,
             calls=calls,
             waiting=await waits.facts(job, now=now),

@@ -80,11 +80,9 @@ async def open_workspace(
         template["version"] = request.template_version
     spec = {**session.spec, "executionId": session.execution_id, "template": template, "projectId": request.project}
     queue = None if request.queue is None else await request.queue()
-    records = request.records
-    before_manifests = None if records is None else records.require_manifests
-    journal = Journal(objects, keys, iteration=session.iteration, queue=queue, before_manifests=before_manifests)
+    journal = Journal(objects, keys, iteration=session.iteration, queue=queue)
     state = WorkspaceState(
-        journal, request.owners or BlockOwner(), records=records, has_commands=session.journal_commands
+        journal, request.owners or BlockOwner(), records=request.records, has_commands=session.journal_commands
     )
     sessions = WorkspaceSessions(replace(session, job_type=WORKSPACE_JOB_TYPE, spec=spec), open_session, state)
     await sessions.open()

@@ -22,10 +22,6 @@ class StoredJobRecords:
         """See `JobRecords.interrupted_runs`."""
         return {row["epoch"] for row in await self._statements.fetch("interrupted_runs.sql", [self.job_id])}
 
-    async def require_manifests(self) -> None:
-        """See `JobRecords.require_manifests`."""
-        await self._statements.fetch("require_manifests.sql", [self.job_id])
-
     @property
     def _statements(self) -> Statements:
         return Statements(self.database, "rota.runners.journal.io.sql")

@@ -8,7 +8,7 @@ names, so a writer that has lost the execution cannot overwrite its successor's 
 import hashlib
 import secrets
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 from typing import Any, Literal
@@ -38,7 +38,6 @@ class Journal:
         keys: The journal's keys.
         iteration: See `Marker`.
         queue: See `Marker`.
-        before_manifests: Called once, before the first entry that older releases cannot read is stored.
 
     Attributes:
         commands: The commands that have not been dropped, by their sequence numbers.
@@ -46,13 +45,7 @@ class Journal:
     """
 
     def __init__(
-        self,
-        store: ObjectStore,
-        keys: JournalKeys,
-        *,
-        iteration: str = "0",
-        queue: str | None = None,
-        before_manifests: Callable[[], Awaitable[object]] | None = None,
+        self, store: ObjectStore, keys: JournalKeys, *, iteration: str = "0", queue: str | None = None
     ) -> None:
         self.keys = keys
         self.commands: dict[int, Command] = {}
@@ -60,7 +53,6 @@ class Journal:
         self._store = store
         self._iteration = iteration
         self._queue = queue
-        self._before_manifests = before_manifests
         self._writer = secrets.token_hex(8)
         self._entries: list[Entry] = []
         self._sizes: dict[str, int] = {}
@@ -247,9 +239,6 @@ class Journal:
         if self._unsaved is None:
             return
         entry, content = self._unsaved
-        if entry.path == WHOLE_WORKSPACE and self._before_manifests is not None:
-            await self._before_manifests()
-            self._before_manifests = None
         try:
             if content is not None:
                 await self._put(self.next_blob_key, content)

@@ -150,8 +150,7 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
         error.add_note(f"An enqueue middleware made this change to a job of kind {job.kind!r}.")
         raise
     payload = job.payload if same_payload else changed.payload
-    needs = registry.rules_of(changed.kind).needs
     return structs.replace(
-        with_tenant(changed, None), payload=payload, batch_id=job.batch_id, _needs=needs(payload) if needs else None,
+        with_tenant(changed, None), payload=payload, batch_id=job.batch_id,
         _tenant_from=job._tenant_from if changed.tenant == job.tenant else None, _execution_id=job._execution_id,
     )  # fmt: skip

@@ -62,7 +62,7 @@ def check_rights(call: Call, fields: Mapping[str, Any], *, stored: Mapping[str, 
 def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> NewJob:
     """Builds the job for a payload that has been checked. Raises a `Problem` that names the invalid option."""
     rules = call.app._registry.rules_of(kind)
-    untyped = structs.replace(rules, payload_type=lambda: None, needs=None)
+    untyped = structs.replace(rules, payload_type=lambda: None)
 
     def build(without: str | None = None) -> NewJob | str:
         try:
@@ -74,4 +74,4 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     if isinstance(built := build(), str):
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
-    return structs.replace(built, payload=payload, _needs=rules.needs(payload) if rules.needs else None)
+    return structs.replace(built, payload=payload)

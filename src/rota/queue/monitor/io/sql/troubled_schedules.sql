@@ -1,6 +1,6 @@
 -- Counts the active schedules that cannot run, by cause and kind.
 -- Parameters: $1 seconds for which a worker counts as live float8, $2 seconds after which a schedule is late float8.
--- Rows: at most 20: cause text (broken, too_old, gone or late), kind, count, and the tenant, name and error of one of them.
+-- Rows: at most 20: cause text (broken, gone or late), kind, count, and the tenant, name and error of one of them.
 -- Locks: none.
 -- Index: none; it reads all schedules.
 WITH known AS MATERIALIZED (
@@ -12,8 +12,6 @@ SELECT cause, kind, count, one[1] AS tenant, one[2] AS name, one[3] AS error
 FROM (SELECT found.cause, s.kind, count(*), min(ARRAY[s.tenant, s.name, s.error]) AS one
       FROM :"schema".schedules AS s CROSS JOIN LATERAL (
           SELECT CASE WHEN s.error IS NOT NULL THEN 'broken'
-                      WHEN (SELECT max(:program_of(w)) < 50 FROM :"schema".servers AS w
-                            WHERE w.seen_at >= now() - make_interval(secs => $1) AND NOT w.draining) THEN 'too_old'
                       WHEN EXISTS (SELECT FROM known) AND s.kind NOT IN (SELECT kind FROM known) THEN 'gone'
                       WHEN coalesce(s.due_at, s.timing_set_at) < now() - make_interval(secs => $2)
                            AND s.kind IN (SELECT kind FROM :"schema".due_schedules()) THEN 'late' END

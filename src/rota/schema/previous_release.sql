@@ -1,0 +1,36 @@
+-- The schema supports the workers of this release and of the previous one. See docs/adr/0022-rolling-upgrades.md.
+
+-- Leaves every job out of a worker's claim that does not state a supported program in the setting rota.program. A process
+-- checks the schema only when it starts, so this stops an older worker that was suspended or cut off during the upgrade.
+CREATE FUNCTION :"schema".check_claim() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF OLD.state = 'queued' AND NEW.state = 'leased' AND OLD.place = 'worker' THEN
+        RETURN NULL;
+    END IF;
+    RETURN NEW;
+END
+$$;
+-- Every program that states its number passes both bounds. A change of the condition makes the upgrade lock open_jobs.
+CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs FOR EACH ROW
+    WHEN (coalesce(current_setting('rota.program', true), '') COLLATE "C"
+          < CASE WHEN OLD.needs IS NULL THEN '0050' ELSE '0068' END)
+    EXECUTE FUNCTION :"schema".check_claim();
+
+-- Returns no rows, because every worker can run every job. Release 0.4.0 calls it, and the grants in its manual name it.
+CREATE FUNCTION :"schema".unmet_needs(ids uuid[])
+    RETURNS TABLE (kind text, feature text, program integer, too_old text[], is_served boolean, set_aside_due timestamptz)
+    LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$ BEGIN END $$;
+
+-- The rest serves the calls of demand, stalled_labels, check_claim and unmet_needs that are under way during the upgrade
+-- from 0.4.0, and so have that release's bodies. The next release can drop it.
+CREATE FUNCTION :"schema".live_programs(kind text, queue text) RETURNS TABLE (holder text, program integer)
+    LANGUAGE sql STABLE AS $$
+    SELECT s.holder, s.program FROM :"schema".servers AS s
+    WHERE s.seen_at >= now() - interval '60 seconds' AND NOT s.draining AND :claims_from(s, kind, queue)
+$$;
+CREATE FUNCTION :"schema".program_for(feature text) RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 0 $$;
+CREATE FUNCTION :"schema".job_needs(job :"schema".open_jobs) RETURNS text LANGUAGE sql STABLE AS $$ SELECT NULL $$;
+CREATE FUNCTION :"schema".line_needs(job :"schema".open_jobs) RETURNS text LANGUAGE sql STABLE AS $$ SELECT NULL $$;
+CREATE FUNCTION :"schema".jobs_set_aside(of_kind text) RETURNS SETOF :"schema".open_jobs
+    LANGUAGE plpgsql STABLE AS $$ BEGIN END $$;
