@@ -165,52 +165,40 @@ CREATE FUNCTION :"schema".jobs_passing_pauses(of_kind text, clock timestamptz) R
       AND o.kind = of_kind AND o.run_after <= clock AND :"schema".passes_pause(o.id, o.tenant_from, p.job_ids)
 $$;
 
--- Returns the number of jobs that are running or could start now, up to `cap`: SELECT rota.demand(role => 'media').
--- `role` is the role of the workers, or several with commas. docs/operations/autoscaling.md states what counts.
--- It runs as the schema's owner, so a caller needs no access to the jobs. It writes nothing, and works on a standby.
-CREATE FUNCTION :"schema".demand(kinds text[] DEFAULT NULL, role text DEFAULT NULL, cap integer DEFAULT NULL)
-    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
-        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
-        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
-AS $$
-#variable_conflict use_variable
-DECLARE
-    clock          timestamptz := statement_timestamp();
-    wanted         text[] := regexp_split_to_array(btrim(role), '\s*,\s*');  -- null: every role
-    workers        jsonb := '[]';
-    declared       jsonb;
-    paused_tenants jsonb;
-    paused_queues  text[] := :"schema".paused_queues(clock);
-    hides_jobs     boolean;
-    new_role       boolean;
-    this           record;
-    limits         jsonb;
-    roles          text[];
-    is_foreign     boolean;
-    in_doubt       boolean;
-    counts_own     boolean;  -- whether the jobs that name no queue count
-    routed         bigint;
-    allowed        jsonb;
-    room           bigint;
-    jobs           bigint;
-    total          bigint := 0;
-    wakes          boolean := false;
+-- In the following parts of demand, `kinds` and `wanted` are the kinds and the roles to count, or null for all.
+-- They run with its privileges and planner settings.
+
+-- The given kinds, or else those with open jobs. Of their running jobs, `own` name no queue and `routed` a wanted one.
+CREATE FUNCTION :"schema".kinds_to_count(kinds text[], wanted text[])
+    RETURNS TABLE (kind text, running numeric, own numeric, routed numeric, by_tenant jsonb) LANGUAGE sql STABLE AS $$
+    WITH RECURSIVE queued(kind) AS (
+        SELECT '' WHERE kinds IS NULL
+        UNION ALL
+        SELECT (SELECT o.kind FROM :"schema".open_jobs AS o
+                WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind > queued.kind ORDER BY o.kind LIMIT 1)
+        FROM queued WHERE queued.kind IS NOT NULL
+    ), running AS (
+        -- An expired lease counts too: only a worker can recover its job.
+        SELECT t.kind, sum(t.jobs) AS jobs, sum(t.own) AS own, sum(t.routed) AS routed,
+               jsonb_object_agg(t.tenant, t.jobs) FILTER (WHERE t.tenant <> '') AS by_tenant
+        FROM (SELECT o.kind, o.tenant, count(*) AS jobs, count(*) - count(o.queue) AS own,
+                     count(o.queue) FILTER (WHERE wanted IS NULL OR o.queue = ANY (wanted)) AS routed
+              FROM :"schema".open_jobs AS o
+              WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind, o.tenant) AS t
+        GROUP BY t.kind
+    )
+    SELECT k.kind, coalesce(running.jobs, 0), coalesce(running.own, 0), coalesce(running.routed, 0), running.by_tenant
+    FROM (SELECT queued.kind FROM queued WHERE queued.kind <> ''
+          UNION SELECT running.kind FROM running UNION SELECT unnest(kinds)) AS k
+    LEFT JOIN running ON running.kind = k.kind
+    WHERE kinds IS NULL OR k.kind = ANY (kinds)
+$$;
+
+-- The roles, kinds and limits of each live worker, newest first, and the declarations of the newest.
+CREATE FUNCTION :"schema".live_fleet(clock timestamptz, OUT workers jsonb, OUT declared jsonb)
+    LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    cap := coalesce(cap, 10000);
-    IF cap < 1 THEN
-        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-            MESSAGE = format('rota: invalid cap %s: use 1 or more, or null for 10000', cap);
-    END IF;
-    IF EXISTS (SELECT FROM unnest(wanted) AS name WHERE name !~ '^[a-z0-9_.:@/-]{1,100}$') THEN
-        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
-            'rota: invalid role %L: use names of lower-case letters, digits and _-.:@/, separated by commas', role);
-    END IF;
-    IF 'all' = ANY (wanted) THEN
-        wanted := NULL;
-    END IF;
-    new_role := EXISTS (SELECT FROM unnest(wanted) AS name
-                        WHERE NOT EXISTS (SELECT FROM :"schema".declared_kinds AS d WHERE name = ANY (d.roles))
-                          AND NOT EXISTS (SELECT FROM :"schema".role_capacities AS c WHERE name = ANY (c.roles)));
+    workers := '[]';
     -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.servers.
     IF NOT pg_is_in_recovery() THEN
         SELECT coalesce(jsonb_agg(jsonb_build_object('roles', string_to_array(s.role, ', '), 'kinds', s.kinds,
@@ -222,58 +210,77 @@ BEGIN
         WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining AND s.declared IS NOT NULL
         ORDER BY s.started_at DESC LIMIT 1;
     END IF;
+END
+$$;
+
+-- A kind's limits, whether it belongs to none of the wanted roles, and whether it is in doubt that more workers would
+-- run it. `workers` and `declared` come from live_fleet.
+CREATE FUNCTION :"schema".assess_kind(of_kind text, wanted text[], stored :"schema".declared_kinds, workers jsonb,
+                                      declared jsonb, OUT limits jsonb, OUT is_foreign boolean, OUT in_doubt boolean)
+    LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    worker jsonb := (SELECT w FROM jsonb_array_elements(workers) AS w WHERE w -> 'kinds' ? of_kind LIMIT 1);
+    roles  text[];
+BEGIN
+    -- The limits of a live worker are the ones in force.
+    limits := CASE WHEN worker IS NULL THEN coalesce(declared -> of_kind -> 'limits', stored.limits)
+                   ELSE worker -> 'limits' -> of_kind END;
+    limits := coalesce(limits, '{}') || coalesce(
+        (SELECT jsonb_strip_nulls(
+                    jsonb_build_object('fleet', v.fleet_limit, 'rate_count', v.rate_count, 'rate_s', v.rate_s))
+         FROM :"schema".limit_overrides AS v WHERE v.kind = of_kind), '{}');
+    roles := coalesce(
+        (SELECT array_agg(name) FROM jsonb_array_elements_text(declared -> of_kind -> 'roles') AS name),
+        stored.roles, (SELECT array_agg(name) FROM jsonb_array_elements_text(worker -> 'roles') AS name));
+    is_foreign := coalesce(NOT roles && (wanted || 'all'::text), false) AND wanted IS NOT NULL;
+    -- More workers may not help a kind whose role is unknown, or which a live worker of its role does not run.
+    in_doubt := worker IS NULL AND (
+        is_foreign OR (roles IS NULL AND wanted IS NOT NULL)
+        OR EXISTS (SELECT FROM jsonb_array_elements(workers) AS w
+                   WHERE roles IS NULL OR w -> 'roles' ?| (roles || 'all'::text)));
+END
+$$;
+
+-- Counts the jobs that are running or could start, and stops at `cap`. Kinds in doubt only raise a count of 0 to 1.
+CREATE FUNCTION :"schema".count_demand(kinds text[], wanted text[], cap integer, clock timestamptz) RETURNS integer
+    LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_variable
+DECLARE
+    fleet          record := :"schema".live_fleet(clock);
+    paused_tenants jsonb;
+    paused_queues  text[] := :"schema".paused_queues(clock);
+    hides_jobs     boolean;
+    new_role       boolean;
+    this           record;
+    assessed       record;
+    limits         jsonb;
+    counts_own     boolean;  -- whether the jobs that name no queue count
+    routed         bigint;
+    allowed        jsonb;
+    room           bigint;
+    jobs           bigint;
+    total          bigint := 0;
+    wakes          boolean := false;
+BEGIN
+    new_role := EXISTS (SELECT FROM unnest(wanted) AS name
+                        WHERE NOT EXISTS (SELECT FROM :"schema".declared_kinds AS d WHERE name = ANY (d.roles))
+                          AND NOT EXISTS (SELECT FROM :"schema".role_capacities AS c WHERE name = ANY (c.roles)));
     SELECT coalesce(jsonb_object_agg(name, 0), '{}') INTO paused_tenants FROM unnest(:"schema".paused_tenants(clock)) AS name;
     hides_jobs := EXISTS (SELECT FROM :"schema".pauses AS p WHERE p.job_ids IS NOT NULL);
 
     FOR this IN
-        WITH RECURSIVE queued(kind) AS (
-            SELECT '' WHERE kinds IS NULL
-            UNION ALL
-            SELECT (SELECT o.kind FROM :"schema".open_jobs AS o
-                    WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind > queued.kind ORDER BY o.kind LIMIT 1)
-            FROM queued WHERE queued.kind IS NOT NULL
-        ), running AS (
-            -- An expired lease counts too: only a worker can recover its job.
-            SELECT t.kind, sum(t.jobs) AS jobs, sum(t.own) AS own, sum(t.routed) AS routed,
-                   jsonb_object_agg(t.tenant, t.jobs) FILTER (WHERE t.tenant <> '') AS by_tenant
-            FROM (SELECT o.kind, o.tenant, count(*) AS jobs, count(*) - count(o.queue) AS own,
-                         count(o.queue) FILTER (WHERE wanted IS NULL OR o.queue = ANY (wanted)) AS routed
-                  FROM :"schema".open_jobs AS o
-                  WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind, o.tenant) AS t
-            GROUP BY t.kind
-        )
-        SELECT k.kind, coalesce(running.jobs, 0) AS running, running.by_tenant, d.roles, d.limits,
-               coalesce(running.own, 0) AS own, coalesce(running.routed, 0) AS routed,
-               (SELECT w FROM jsonb_array_elements(workers) AS w WHERE w -> 'kinds' ? k.kind LIMIT 1) AS worker,
-               EXISTS (SELECT FROM :"schema".pauses_of(k.kind, NULL, clock)) AS paused
-        FROM (SELECT queued.kind FROM queued WHERE queued.kind <> ''
-              UNION SELECT running.kind FROM running UNION SELECT unnest(kinds)) AS k
-        LEFT JOIN running ON running.kind = k.kind
-        LEFT JOIN :"schema".declared_kinds AS d ON d.kind = k.kind
-        WHERE kinds IS NULL OR k.kind = ANY (kinds)
+        SELECT k.*, d AS stored, EXISTS (SELECT FROM :"schema".pauses_of(k.kind, NULL, clock)) AS paused
+        FROM :"schema".kinds_to_count(kinds, wanted) AS k LEFT JOIN :"schema".declared_kinds AS d ON d.kind = k.kind
     LOOP
-        -- The limits of a live worker are the ones in force.
-        limits := CASE WHEN this.worker IS NULL THEN coalesce(declared -> this.kind -> 'limits', this.limits)
-                       ELSE this.worker -> 'limits' -> this.kind END;
-        limits := coalesce(limits, '{}') || coalesce(
-            (SELECT jsonb_strip_nulls(
-                        jsonb_build_object('fleet', v.fleet_limit, 'rate_count', v.rate_count, 'rate_s', v.rate_s))
-             FROM :"schema".limit_overrides AS v WHERE v.kind = this.kind), '{}');
-        roles := coalesce(
-            (SELECT array_agg(name) FROM jsonb_array_elements_text(declared -> this.kind -> 'roles') AS name),
-            this.roles, (SELECT array_agg(name) FROM jsonb_array_elements_text(this.worker -> 'roles') AS name));
-        is_foreign := coalesce(NOT roles && (wanted || 'all'::text), false) AND wanted IS NOT NULL;
-        -- More workers may not help a kind whose role is unknown, or which a live worker of its role does not run.
-        in_doubt := this.worker IS NULL AND (
-            is_foreign OR (roles IS NULL AND wanted IS NOT NULL)
-            OR EXISTS (SELECT FROM jsonb_array_elements(workers) AS w
-                       WHERE roles IS NULL OR w -> 'roles' ?| (roles || 'all'::text)));
+        assessed := :"schema".assess_kind(this.kind, wanted, this.stored, fleet.workers, fleet.declared);
+        limits := assessed.limits;
         -- A role that no worker has declared may have taken over any kind.
-        counts_own := NOT (is_foreign AND NOT (in_doubt AND new_role)) AND NOT (in_doubt AND wakes);
+        counts_own := NOT (assessed.is_foreign AND NOT (assessed.in_doubt AND new_role)) AND NOT (assessed.in_doubt AND wakes);
 
         jobs := CASE WHEN counts_own THEN this.own ELSE 0 END;
         total := total + this.routed;
-        room := least(cap - total - CASE WHEN in_doubt THEN 0 ELSE jobs END, (limits ->> 'fleet')::bigint - this.running);
+        room := least(cap - total - CASE WHEN assessed.in_doubt THEN 0 ELSE jobs END,
+                      (limits ->> 'fleet')::bigint - this.running);
         IF limits ? 'rate_count' THEN
             SELECT least(room, (limits ->> 'rate_count')::bigint - coalesce(sum(s.jobs), 0)) INTO room
             FROM :"schema".starts_in_window(this.kind, (limits ->> 'rate_s')::double precision, clock) AS s;
@@ -285,7 +292,7 @@ BEGIN
             allowed := allowed || paused_tenants;
             routed := :"schema".count_in_queues(this.kind, wanted, room, allowed, (limits ->> 'tenant')::bigint);
             total := total + routed;
-            room := least(room - routed, CASE WHEN in_doubt THEN 1 - jobs END);
+            room := least(room - routed, CASE WHEN assessed.in_doubt THEN 1 - jobs END);
             IF counts_own AND room > 0 AND NOT :"schema".in_paused_queue(this.kind, NULL, paused_queues) THEN
                 jobs := jobs + :"schema".count_startable(
                     this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
@@ -300,42 +307,105 @@ BEGIN
             END IF;
         END IF;
 
-        IF in_doubt THEN
+        IF assessed.in_doubt THEN
             wakes := wakes OR jobs > 0;
         ELSE
             total := total + jobs;
         END IF;
         EXIT WHEN total >= cap;
     END LOOP;
+    RETURN least(greatest(total, wakes::integer), cap);
+END
+$$;
 
-    IF total > 0 OR wakes THEN
-        RETURN least(greatest(total, 1), cap);
+-- Some of the jobs that wait for a worker to admit them, expire them or put them back after a pause.
+CREATE FUNCTION :"schema".jobs_to_examine(clock timestamptz) RETURNS TABLE (kind text, queue text)
+    LANGUAGE sql STABLE AS $$
+    (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+     WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.run_after <= clock
+     ORDER BY o.run_after LIMIT 1000)
+    UNION ALL
+    (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+     WHERE o.expires_at <= clock AND o.started_at IS NULL ORDER BY o.expires_at LIMIT 1000)
+    UNION ALL
+    SELECT parked.* FROM :"schema".key_holds AS h CROSS JOIN LATERAL (
+        (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+         WHERE h.type = 'order' AND o.order_key = h.key ORDER BY o.has_turn, o.id LIMIT 1)
+        UNION ALL
+        (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+         WHERE h.type = 'limit' AND o.limit_key = h.key AND o.key_stage = 'limit' LIMIT 1)
+        UNION ALL
+        (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+         WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
+        UNION ALL
+        (SELECT o.kind, o.queue FROM :"schema".paused_jobs AS a JOIN :"schema".open_jobs AS o ON o.id = a.job_id
+         WHERE h.type = 'pause' AND h.reason IS DISTINCT FROM 'replaced' AND a.pause = h.key LIMIT 1000)
+    ) AS parked WHERE h.until <= clock
+$$;
+
+-- The kinds for which a worker must schedule a pass whose next run was cancelled, enqueue the callback of a batch that is
+-- empty or whose last worker died, or apply the changes of dependencies that were left to it. Some rows are null.
+CREATE FUNCTION :"schema".kinds_to_continue(clock timestamptz) RETURNS TABLE (kind text) LANGUAGE sql STABLE AS $$
+    SELECT p.name AS kind FROM :"schema".passes AS p
+    WHERE p.removed_at IS NULL AND p.due_at <= clock
+      AND (SELECT true FROM :"schema".open_jobs AS o
+           WHERE o.dedupe_scope = 'open' AND o.dedupe_key = 'pass:' || p.name) IS NULL
+    UNION ALL
+    SELECT newest.then_kind
+    FROM (SELECT b.id, b.then_kind FROM :"schema".batches AS b WHERE b.ended_at IS NULL
+          ORDER BY b.id DESC LIMIT 1000) AS newest
+    WHERE newest.then_kind IS NOT NULL
+      AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.batch_id = newest.id LIMIT 1) IS NULL
+    UNION ALL
+    SELECT (SELECT o.kind FROM :"schema".open_jobs AS o WHERE o.id = dependent.id)
+    FROM (SELECT c.job_id, c.is_dependent FROM :"schema".dependency_changes AS c
+          ORDER BY c.xact, c.id LIMIT 1000) AS c
+    CROSS JOIN LATERAL (
+        SELECT c.job_id WHERE c.is_dependent
+        UNION ALL
+        (SELECT d.job_id FROM :"schema".dependencies AS d
+         WHERE d.awaited_id = c.job_id AND d.type <> 'spawn' AND NOT c.is_dependent LIMIT 100)
+    ) AS dependent(id)
+    UNION ALL
+    SELECT (SELECT e.options ->> 'kind' FROM :"schema".standby_enqueues AS e WHERE e.job_id = c.job_id LIMIT 1)
+    FROM (SELECT c.job_id FROM :"schema".dependency_changes AS c ORDER BY c.xact, c.id LIMIT 1000) AS c
+$$;
+
+-- Returns the number of jobs that are running or could start now, up to `cap`: SELECT rota.demand(role => 'media').
+-- `role` is the role of the workers, or several with commas. docs/operations/autoscaling.md states what counts.
+-- It runs as the schema's owner, so a caller needs no access to the jobs. It writes nothing, and works on a standby.
+CREATE FUNCTION :"schema".demand(kinds text[] DEFAULT NULL, role text DEFAULT NULL, cap integer DEFAULT NULL)
+    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
+        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
+        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $$
+#variable_conflict use_variable
+DECLARE
+    clock  timestamptz := statement_timestamp();
+    wanted text[] := regexp_split_to_array(btrim(role), '\s*,\s*');  -- null: every role
+    jobs   integer;
+BEGIN
+    cap := coalesce(cap, 10000);
+    IF cap < 1 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = format('rota: invalid cap %s: use 1 or more, or null for 10000', cap);
+    END IF;
+    IF EXISTS (SELECT FROM unnest(wanted) AS name WHERE name !~ '^[a-z0-9_.:@/-]{1,100}$') THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+            'rota: invalid role %L: use names of lower-case letters, digits and _-.:@/, separated by commas', role);
+    END IF;
+    IF 'all' = ANY (wanted) THEN
+        wanted := NULL;
+    END IF;
+
+    jobs := :"schema".count_demand(kinds, wanted, cap, clock);
+    IF jobs > 0 THEN
+        RETURN jobs;
     END IF;
 
     -- Any worker can admit the jobs of a key or expire a job, and each of these jobs asks for one that could run it.
     IF :"schema".conditions_due_at() <= clock AND EXISTS (
-        SELECT FROM (
-            (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.run_after <= clock
-             ORDER BY o.run_after LIMIT 1000)
-            UNION ALL
-            (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-             WHERE o.expires_at <= clock AND o.started_at IS NULL ORDER BY o.expires_at LIMIT 1000)
-            UNION ALL
-            SELECT parked.* FROM :"schema".key_holds AS h CROSS JOIN LATERAL (
-                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-                 WHERE h.type = 'order' AND o.order_key = h.key ORDER BY o.has_turn, o.id LIMIT 1)
-                UNION ALL
-                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-                 WHERE h.type = 'limit' AND o.limit_key = h.key AND o.key_stage = 'limit' LIMIT 1)
-                UNION ALL
-                (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-                 WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
-                UNION ALL
-                (SELECT o.kind, o.queue FROM :"schema".paused_jobs AS a JOIN :"schema".open_jobs AS o ON o.id = a.job_id
-                 WHERE h.type = 'pause' AND h.reason IS DISTINCT FROM 'replaced' AND a.pause = h.key LIMIT 1000)
-            ) AS parked WHERE h.until <= clock
-        ) AS job LEFT JOIN :"schema".declared_kinds AS d ON d.kind = job.kind
+        SELECT FROM :"schema".jobs_to_examine(clock) AS job LEFT JOIN :"schema".declared_kinds AS d ON d.kind = job.kind
         WHERE (kinds IS NULL OR job.kind = ANY (kinds)) AND coalesce(job.queue = ANY (wanted), d.roles && wanted, true)
     ) THEN
         RETURN 1;
@@ -351,34 +421,9 @@ BEGIN
         RETURN 1;
     END IF;
 
-    -- A worker must also schedule a pass whose next run was cancelled, and enqueue the callback of a batch that is empty
-    -- or whose last worker died, and apply the changes of dependencies that were left to it.
     RETURN (EXISTS (
-        SELECT FROM (
-            SELECT p.name AS kind FROM :"schema".passes AS p
-            WHERE p.removed_at IS NULL AND p.due_at <= clock
-              AND (SELECT true FROM :"schema".open_jobs AS o
-                   WHERE o.dedupe_scope = 'open' AND o.dedupe_key = 'pass:' || p.name) IS NULL
-            UNION ALL
-            SELECT newest.then_kind
-            FROM (SELECT b.id, b.then_kind FROM :"schema".batches AS b WHERE b.ended_at IS NULL
-                  ORDER BY b.id DESC LIMIT 1000) AS newest
-            WHERE newest.then_kind IS NOT NULL
-              AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.batch_id = newest.id LIMIT 1) IS NULL
-            UNION ALL
-            SELECT (SELECT o.kind FROM :"schema".open_jobs AS o WHERE o.id = dependent.id)
-            FROM (SELECT c.job_id, c.is_dependent FROM :"schema".dependency_changes AS c
-                  ORDER BY c.xact, c.id LIMIT 1000) AS c
-            CROSS JOIN LATERAL (
-                SELECT c.job_id WHERE c.is_dependent
-                UNION ALL
-                (SELECT d.job_id FROM :"schema".dependencies AS d
-                 WHERE d.awaited_id = c.job_id AND d.type <> 'spawn' AND NOT c.is_dependent LIMIT 100)
-            ) AS dependent(id)
-            UNION ALL
-            SELECT (SELECT e.options ->> 'kind' FROM :"schema".standby_enqueues AS e WHERE e.job_id = c.job_id LIMIT 1)
-            FROM (SELECT c.job_id FROM :"schema".dependency_changes AS c ORDER BY c.xact, c.id LIMIT 1000) AS c
-        ) AS missing LEFT JOIN :"schema".declared_kinds AS d ON d.kind = missing.kind
+        SELECT FROM :"schema".kinds_to_continue(clock) AS missing
+        LEFT JOIN :"schema".declared_kinds AS d ON d.kind = missing.kind
         WHERE missing.kind IS NOT NULL AND (kinds IS NULL OR missing.kind = ANY (kinds))
           AND coalesce(d.roles && wanted, true)))::integer;
 END
