@@ -24,16 +24,9 @@ BEGIN
         DELETE FROM :"schema".open_jobs AS j
         WHERE j.id = ANY (ids) AND j.lease_epoch = 1 AND j.state || '' = 'leased'
           AND j.leased_by = coalesce(holder, j.leased_by)
-        RETURNING id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
-                  place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-                  progress, parent_id, batch_id, timeout_s, tenant_from,
-                  queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
+        RETURNING run_after, tries, last_error, progress, :success_columns
     ), kept AS (
-        INSERT INTO :"schema".ended_jobs
-            (id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
-             place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-             progress, parent_id, batch_id, timeout_s, tenant_from,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, finished_at, state)
+        INSERT INTO :"schema".ended_jobs (run_after, tries, last_error, progress, :success_columns, finished_at, state)
         SELECT ended.*, coalesce(over_at, now()), 'done' FROM ended
         RETURNING id, batch_id
     )
@@ -59,16 +52,9 @@ BEGIN
                 DELETE FROM :"schema".open_jobs AS j
                 WHERE j.id = ids[n] AND j.lease_epoch = 1 AND j.state || '' = 'leased'
                   AND j.leased_by = coalesce(held_by, j.leased_by) AND j.batch_id IS NULL
-                RETURNING id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries,
-                          kind, place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace,
-                          payload, progress, parent_id, timeout_s, tenant_from,
-                          queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
+                RETURNING run_after, tries, last_error, progress, :success_columns
             )
-            INSERT INTO :"schema".ended_jobs
-                (id, run_after, created_at, started_at, heartbeat_at, lease_epoch, priority, tries, max_tries, kind,
-                 place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-                 progress, parent_id, timeout_s, tenant_from,
-                 queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, finished_at, state)
+            INSERT INTO :"schema".ended_jobs (run_after, tries, last_error, progress, :success_columns, finished_at, state)
             SELECT ended.*, coalesce(over_at, now()), 'done' FROM ended;
             -- A job that belongs to a batch, or whose lease does not match, takes the general path below.
             IF FOUND THEN
@@ -83,15 +69,9 @@ BEGIN
             RETURNING j.*
         )
         INSERT INTO :"schema".ended_jobs AS e
-            (id, run_after, created_at, started_at, heartbeat_at, finished_at, lease_epoch, priority, tries, max_tries,
-             kind, state, place, tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload,
-             progress, result, parent_id, batch_id, timeout_s, tenant_from,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, compensates)
-        SELECT id, run_after, created_at, started_at, heartbeat_at, coalesce(over_at, now()), lease_epoch,
-               priority, tries, max_tries, kind, coalesce(outcomes[n], 'done'), place, tenant, dedupe_key, dedupe_scope,
-               leased_by, coalesce(errors[n], last_error), execution_id, trace, payload,
-               coalesce(moved[n], progress), results[n], parent_id, batch_id, timeout_s, tenant_from,
-               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, compensates
+            (state, finished_at, run_after, tries, last_error, progress, result, compensates, :success_columns)
+        SELECT coalesce(outcomes[n], 'done'), coalesce(over_at, now()), run_after, tries, coalesce(errors[n], last_error),
+               coalesce(moved[n], progress), results[n], compensates, :success_columns
         FROM ended
         RETURNING e.lease_epoch = 1 AND e.state = 'done' AND e.batch_id IS NULL INTO usual;
         IF usual IS NOT TRUE THEN

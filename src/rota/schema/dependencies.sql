@@ -456,13 +456,10 @@ BEGIN
         RETURNING o.*, failed.reason
     ), kept AS (
         INSERT INTO :"schema".ended_jobs
-            (id, run_after, created_at, finished_at, lease_epoch, priority, tries, max_tries, kind, state, place,
-             tenant, dedupe_key, dedupe_scope, last_error, trace, payload, parent_id, batch_id, timeout_s,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, tenant_from, baggage)
-        SELECT id, own_run_after, created_at, coalesce(at, greatest(now(), created_at)), lease_epoch, priority, tries,
-               max_tries, kind, 'cancelled', place, tenant, dedupe_key, dedupe_scope, reason, trace, payload, parent_id,
-               batch_id, timeout_s,
-               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, tenant_from, baggage
+            (state, finished_at, run_after, last_error,
+             id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name}))
+        SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason,
+               id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name})
         FROM ended
     ), started AS (
         UPDATE :"schema".open_jobs AS o

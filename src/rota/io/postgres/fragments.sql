@@ -5,8 +5,12 @@
 
 -- The columns that stay the same when a job moves between open_jobs and ended_jobs.
 :carried_columns =
+    :success_columns, compensates, baggage
+
+-- Those that the fastest paths of a success keep. The others matter only to a retry.
+:success_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
-    compensates, tenant_from, baggage, :each_kept({name})
+    tenant_from, :each_kept({name})
 
 -- The job j as a ClaimedJob, with Unix timestamps.
 :claimed_columns =

@@ -1,6 +1,6 @@
 -- The schema supports the workers of one previous release.
 -- oldest program: 74
--- routines: 36b55edd63
+-- routines: 55cd561728
 
 -- Only the claims of older workers use this table. Once it is locked, no further job is set aside for them.
 DROP TABLE :"schema".refused_claims;
