@@ -18,9 +18,10 @@ def site(request, tmp_path, dsn):
 
 
 def test_an_upgrade_keeps_every_row(site):
+    # The upgrade drops refused_claims, whose rows never outlive a transaction.
     columns = site.sql(
         "SELECT table_name, string_agg(quote_ident(column_name), ', ') FROM information_schema.columns "
-        "WHERE table_schema = 'rota' AND table_name <> 'migrations' GROUP BY table_name"
+        "WHERE table_schema = 'rota' AND table_name NOT IN ('migrations', 'refused_claims') GROUP BY table_name"
     )
 
     def rows():
