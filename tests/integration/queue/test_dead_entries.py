@@ -133,6 +133,9 @@ async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
 @pytest.mark.soak
 async def test_cursors_of_different_priorities_hide_no_jobs(store: Measured) -> None:
     """Several priorities have dead entries and a cursor, with live jobs in and between them."""
+    # The first claim on a connection also reads the catalog, to plan its functions.
+    await store.enqueue(NewJob("other"))
+    await store.claim([ClaimRequest("other", 1, 300.0, 3)], holder=HOLDER)
     for priority in (0, 5):
         await leave_dead_entries(store, priority=priority)
     added = [(await store.enqueue(NewJob("work", priority=priority))).id for priority in (5, 3, 0, -1)]
