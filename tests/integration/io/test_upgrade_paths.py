@@ -125,6 +125,13 @@ async def test_a_new_and_an_upgraded_schema_have_the_same_objects_owners_and_gra
     assert site.dump() == expected
 
 
+async def test_the_owner_also_gets_what_the_superuser_created_under_an_earlier_release(site, expected):
+    site.install(50)
+    site.sql(f"RESET ROLE; BEGIN; {archived_sql(74, first=51, schema=SCHEMA)} COMMIT")
+    await migrate.up(Target(site.admin, schema=SCHEMA))
+    assert site.dump() == expected
+
+
 async def test_an_upgrade_that_is_interrupted_after_each_migration_ends_in_the_same_schema(site, expected):
     def interrupt(_steps):
         raise DatabaseError("interrupted")

@@ -289,8 +289,12 @@ def refuse_old_workers(schema: str, last: int) -> str:
 
 
 def hand_over(schema: str, statements: Iterable[str]) -> str:
-    """Returns one statement that gives what these statements create to the schema's owner, if another user migrates."""
-    names = {name for text in statements for name in _CREATE_OBJECT.findall(text)}
+    """Returns one statement that gives this user's objects of Rota to the schema's owner, after these statements.
+
+    That includes those of earlier upgrades, because a function that runs as its owner must move with its tables.
+    """
+    current = schema_source.definitions("TABLE", "VIEW", "SEQUENCE", "TYPE", *schema_source.FUNCTIONS)
+    names = {each.name for each in current} | {name for text in statements for name in _CREATE_OBJECT.findall(text)}
     return fill_in(_HAND_OVER.format(names=",".join(sorted(names))), schema=schema)
 
 
