@@ -127,7 +127,7 @@ def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_js
 @app.command(short_help="Print or apply the grants that a database role needs.")
 def grants(
     context: typer.Context,
-    role: Annotated[str, typer.Argument(help="The name of the PostgreSQL role.")],
+    role: Annotated[str, typer.Argument(metavar="ROLE", help="The name of the PostgreSQL role.")],
     *,
     uses: Annotated[
         list[Use],

@@ -35,6 +35,7 @@ WITHOUT_JSON = {
     "exec",  # it prints the output of the command that it runs
     "runner pause", "runner resume",  # they report nothing but success
     "completion",  # it prints a shell script
+    "migrate grants",  # it prints SQL
     "runner check-argv",  # it always prints JSON lines
     "demo media", "demo runners", "demo console", "demo workspace", "demo pipeline",  # only people read their output
 }  # fmt: skip
