@@ -56,7 +56,8 @@ def test_an_earlier_release_is_upgraded_once_its_workers_have_stopped(dsn, tmp_p
         site.start_traffic()
         refused = site.start("refused", *ROTA, "migrate", "up", old=False)
         assert refused.popen.wait() == 1
-        assert f"{site.value('SELECT min(holder) FROM rota.servers')} (Rota {version})" in refused.err.read_text()
+        named = site.value("SELECT min(holder || ' (Rota ' || version || ')') FROM rota.servers")
+        assert named in refused.err.read_text()
         assert site.value("SELECT max(number) FROM rota.migrations") == migrations
         for worker in site.workers:
             worker.stop()

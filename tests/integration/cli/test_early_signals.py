@@ -41,7 +41,7 @@ def test_rota_dev_stops_its_database_at_every_stage(tmp_path, fast_place):
     data = fast_place / "stopped-early"
     for options, moment in (
         ("", ".s.PGSQL"),
-        ("", "applied 0001"),
+        ("", "Created the schema"),
         ("", "ROTA_DSN="),
         ("shop:app --no-console", "ROTA_DSN="),
         ("shop:app --no-console --no-reload", "ROTA_DSN="),
