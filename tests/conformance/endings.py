@@ -2,6 +2,7 @@
 
 from rota.model.ids import JobId
 from rota.queue.job import NewJob, Outcome, State
+from rota.queue.steps import NEVER
 from tests.conformance.queues import LEASE_S, Queue
 
 ENDINGS = {
@@ -50,3 +51,11 @@ async def end(queue: Queue, job_id: JobId, way: str = "success without a result"
             queue.advance(LEASE_S + 1)
             await queue.sweep()
     assert (await queue.row(job_id)).state is ENDINGS[way]
+
+
+async def assert_ends_with(queue: Queue, job_id: JobId, duplicate: JobId) -> None:
+    """Runs a job's duplicate, and asserts that the job waits for it and then succeeds too."""
+    row = await queue.row(job_id)
+    assert (row.state, row.run_after) == (State.QUEUED, NEVER)
+    await end(queue, duplicate)
+    assert await queue.states([job_id]) == [State.DONE]

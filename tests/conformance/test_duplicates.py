@@ -7,7 +7,7 @@ import pytest
 import rota
 from rota.queue.job import Outcome, State
 from rota.queue.new_job import build_job
-from tests.conformance.endings import end
+from tests.conformance.endings import ENDINGS, end
 from tests.conformance.queues import LEASE_S
 from tests.conformance.test_start_conditions import admit, start, start_only
 
@@ -107,3 +107,59 @@ async def test_a_duration_counts_from_when_the_job_may_start(queue):
     queue.advance(60)
     await admit(queue)
     assert set(await queue.states(jobs)) == {State.EXPIRED}
+
+
+async def hand_over(queue, first, word="new", key=REPLACE, **options):
+    """Starts a job, and requeues it beside a duplicate, which it returns."""
+    lease = await start_only(queue, first)
+    twin = await add(queue, word, key, **options)
+    await queue.finish_one(lease, Outcome.RETRY, error="Own", keyed=True)
+    return twin
+
+
+@pytest.mark.parametrize("way", ENDINGS)
+async def test_jobs_end_like_the_duplicate_that_does_their_work(queue, way):
+    first = await add(queue, "old", REPLACE)
+    last = await hand_over(queue, await hand_over(queue, first))
+    await add(queue, "report", after=[first])
+    await end(queue, last, way)
+    own, its = await queue.row(first), await queue.row(last)
+    assert (own.state, own.result) == (its.state, its.result)
+    assert own.last_error == ("Own" if own.state is State.DONE else its.last_error)
+    assert await run_all(queue) == (["report"] if own.state is State.DONE else [])
+
+
+async def test_only_the_failed_duplicate_blocks_the_order_key_and_a_retry_has_its_payload(queue):
+    first = await add(queue, "old", REPLACE, order_key="o")
+    twin = await hand_over(queue, first, order_key="o")
+    await add(queue, "next", order_key="o")
+    await queue.finish_one(await start_only(queue, twin), Outcome.FAILED)
+    await queue.call("skip", [twin], now=queue.now)
+    assert await run_all(queue) == ["next"]
+    await queue.retry(first)
+    assert (await queue.retry(twin)).outcome == "queued"
+    assert await run_all(queue) == ["new", "new"]
+
+
+@pytest.mark.parametrize("through", ["after", "order_key"])
+async def test_a_job_does_not_wait_for_a_duplicate_that_waits_for_it(queue, through):
+    first = await add(queue, "old", REPLACE)
+    report = await add(queue, "report", after=[first], order_key="o")
+    await hand_over(queue, first, **{through: [report] if through == "after" else "o"})
+    assert await run_all(queue) == ["old", "report", "new"]
+
+
+@pytest.mark.parametrize("way", ["success with a result", "failure"])
+async def test_a_tenant_cannot_read_the_outcome_of_another_tenants_duplicate(queue, way):
+    first = await add(queue, "old", REPLACE, tenant="acme")
+    await end(queue, await hand_over(queue, first, tenant="globex"), way)
+    row = await queue.row(first)
+    assert row.tenant is None and "Broken" not in row.last_error
+
+
+@pytest.mark.parametrize("key", [QUEUED, REPLACE])
+async def test_another_task_does_not_take_over(queue, key):
+    lease = await start_only(queue, await add(queue, "first", key))
+    await queue.add("other", dedupe=key, delay_s=60)
+    await queue.release_one(lease, keyed=True)
+    assert await run_all(queue) == ["first"]

@@ -6,6 +6,7 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.job import Finish, FullKind, NewJob, Outcome, Retried, State, open_key, queued_key, replace_key
+from tests.conformance.endings import assert_ends_with
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID, Queue, claim_request
 
 # Follow-ups
@@ -96,11 +97,12 @@ async def test_again_after_a_cancel_ends_the_job(queue: Queue) -> None:
     assert await queue.finish_one(lease, Outcome.AGAIN) is State.CANCELLED
 
 
-async def test_again_with_a_queued_duplicate_ends_the_job(queue: Queue) -> None:
+async def test_again_with_a_queued_duplicate_ends_with_it(queue: Queue) -> None:
     job_id = await queue.add(dedupe=queued_key("k"))
     lease = await queue.claim_one(job_id)
-    await queue.add(dedupe=queued_key("k"))
-    assert await queue.finish_one(lease, Outcome.AGAIN, keyed=True) is State.DONE
+    duplicate = await queue.add(dedupe=queued_key("k"))
+    await queue.finish_one(lease, Outcome.AGAIN, keyed=True)
+    await assert_ends_with(queue, job_id, duplicate)
 
 
 # Completions in their own commit, and the fast path for plain successes
@@ -335,8 +337,9 @@ async def test_batch_closes_however_its_last_job_ends(queue: Queue, way: str) ->
         case "follow":
             await queue.finish_one(lease, follow_ups=(NewJob("next"),))
         case "twin":
-            await queue.add(dedupe=key)
+            duplicate = await queue.add(dedupe=key)
             await queue.release_one(lease, keyed=True)
+            await assert_ends_with(queue, job_id, duplicate)
         case "cancel":
             await queue.release_one(lease)
             await queue.cancel(job_id)

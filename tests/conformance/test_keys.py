@@ -74,8 +74,7 @@ async def test_twenty_enqueues_while_one_runs_leave_one_queued_job(queue: Queue,
     assert [answer.created for answer in added] == [True] + 19 * [False]
     # The running job is requeued and meets its duplicate, without affecting other jobs.
     other = await queue.add()
-    expected = State.QUEUED if make is merge_key else State.DONE
-    assert await queue.finish_one(lease, Outcome.RETRY, keyed=True) is expected
+    assert await queue.finish_one(lease, Outcome.RETRY, keyed=True) is State.QUEUED
     assert (await queue.row(other)).state is State.QUEUED
     assert [row.state for row in await queue.rows() if row.dedupe_key].count(State.QUEUED) == 1
 

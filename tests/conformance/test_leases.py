@@ -7,6 +7,7 @@ import pytest
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.job import ENDED, Dedupe, Finish, NewJob, Outcome, Release, State, open_key, queued_key
+from tests.conformance.endings import assert_ends_with
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue, plain
 
 Write = Callable[[Queue, Lease], Awaitable[bool]]
@@ -277,20 +278,20 @@ async def _with_duplicate(queue: Queue, key: Dedupe) -> tuple[Lease, JobId]:
     return lease, await queue.add(dedupe=key)
 
 
-async def test_retry_with_a_queued_duplicate_ends_as_done(queue: Queue) -> None:
+async def test_retry_with_a_queued_duplicate_ends_with_it(queue: Queue) -> None:
     lease, duplicate = await _with_duplicate(queue, queued_key("a"))
-    assert await queue.finish_one(lease, Outcome.RETRY, error="no", wait_s=9.0, keyed=True) is State.DONE
+    assert await queue.finish_one(lease, Outcome.RETRY, error="no", wait_s=9.0, keyed=True) is State.QUEUED
+    await assert_ends_with(queue, lease.job_id, duplicate)
     row = await queue.row(lease.job_id)
     assert (row.state, row.finished_at, row.last_error, row.tries, row.result) == (State.DONE, queue.now, "no", 1, None)
-    assert await queue.states([duplicate]) == [State.QUEUED]
 
 
-async def test_release_with_a_queued_duplicate_ends_as_done(queue: Queue) -> None:
+async def test_release_with_a_queued_duplicate_ends_with_it(queue: Queue) -> None:
     lease, duplicate = await _with_duplicate(queue, queued_key("a"))
-    assert await queue.release_one(lease, wait_s=9.0, reason="busy", keyed=True) is State.DONE
+    assert await queue.release_one(lease, wait_s=9.0, reason="busy", keyed=True) is State.QUEUED
+    await assert_ends_with(queue, lease.job_id, duplicate)
     row = await queue.row(lease.job_id)
     assert (row.state, row.last_error, row.tries) == (State.DONE, "busy", 0)
-    assert await queue.states([duplicate]) == [State.QUEUED]
 
 
 @pytest.mark.parametrize("outcome", [Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED])
@@ -304,17 +305,19 @@ async def test_running_duplicate_does_not_prevent_a_requeue(queue: Queue) -> Non
     lease, duplicate = await _with_duplicate(queue, queued_key("a"))
     running = await queue.claim_one(duplicate)
     assert await queue.finish_one(lease, Outcome.RETRY, keyed=True) is State.QUEUED
-    assert await queue.finish_one(running, Outcome.RETRY, keyed=True) is State.DONE
+    await queue.finish_one(running, Outcome.RETRY, keyed=True)
+    await assert_ends_with(queue, duplicate, lease.job_id)
 
 
-async def test_only_one_of_two_duplicates_is_requeued(queue: Queue) -> None:
+async def test_only_one_of_two_duplicates_runs_again(queue: Queue) -> None:
     lease, duplicate = await _with_duplicate(queue, queued_key("a"))
     other = await queue.claim_one(duplicate)
     plain_job = await queue.claim_one(await queue.add())
     states = await queue.finish(
         *(Finish(each, Outcome.RETRY, keyed=each is not plain_job) for each in (other, lease, plain_job))
     )
-    assert states == {lease.job_id: State.QUEUED, duplicate: State.DONE, plain_job.job_id: State.QUEUED}
+    assert states == {lease.job_id: State.QUEUED, duplicate: State.QUEUED, plain_job.job_id: State.QUEUED}
+    await assert_ends_with(queue, duplicate, lease.job_id)
 
 
 async def test_key_in_another_scope_does_not_prevent_a_requeue(queue: Queue) -> None:

@@ -5,7 +5,8 @@ from uuid import UUID
 import pytest
 
 from rota.model.ids import BatchId, JobId
-from rota.queue.job import NewJob, Outcome, State, replace_key
+from rota.queue.job import NewJob, Outcome, replace_key
+from tests.conformance.endings import assert_ends_with
 from tests.conformance.queues import LEASE_S, Queue
 
 PARENT, BATCH = JobId(UUID(int=11)), BatchId(UUID(int=12))
@@ -30,8 +31,9 @@ async def test_a_job_keeps_its_parent_and_its_batch(queue: Queue, way: str) -> N
             case "release":
                 await queue.release_one(lease)
             case "twin":
-                await queue.add(dedupe=replace_key("k"))
-                assert await queue.release_one(lease, keyed=True) is State.DONE
+                duplicate = await queue.add(dedupe=replace_key("k"))
+                await queue.release_one(lease, keyed=True)
+                await assert_ends_with(queue, job_id, duplicate)
             case "swept" | "swept away":
                 queue.advance(LEASE_S + 1)
                 await queue.sweep()

@@ -4,6 +4,7 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.job import NewJob, Outcome, State, Swept, open_key, queued_key
+from tests.conformance.endings import assert_ends_with
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, Queue, claim_request
 
 GRACE_S = 30.0
@@ -83,14 +84,14 @@ async def test_unacknowledged_cancel_ends_after_the_grace_period(queue: Queue) -
     assert await queue.finish_one(lease) is None
 
 
-async def test_swept_job_with_a_queued_duplicate_ends_as_done(queue: Queue) -> None:
+async def test_swept_job_with_a_queued_duplicate_ends_with_it(queue: Queue) -> None:
     job_id = await queue.add(dedupe=queued_key("a"))
     await queue.claim_one(job_id)
     duplicate = await queue.add(dedupe=queued_key("a"))
     queue.advance(LEASE_S + 1)
     (swept,) = await queue.sweep()
-    assert (swept.lease.job_id, swept.state) == (job_id, State.DONE)
-    assert await queue.states([job_id, duplicate]) == [State.DONE, State.QUEUED]
+    assert (swept.lease.job_id, swept.state) == (job_id, State.QUEUED)
+    await assert_ends_with(queue, job_id, duplicate)
     assert ((await queue.row(job_id)).last_error or "").startswith("The lease ran out: here:1:aa wrote nothing")
 
 
@@ -109,14 +110,15 @@ async def test_cancel_takes_precedence_over_last_try_and_last_try_over_duplicate
     }
 
 
-async def test_of_two_expired_duplicates_only_the_older_is_requeued(queue: Queue) -> None:
+async def test_of_two_expired_duplicates_only_the_older_runs_again(queue: Queue) -> None:
     first = await queue.add(dedupe=queued_key("a"))
     await queue.claim_one(first)
     second = await queue.add(dedupe=queued_key("a"))
     await queue.claim_one(second)
     queue.advance(LEASE_S + 1)
     swept = await queue.sweep()
-    assert [(each.lease.job_id, each.state) for each in swept] == [(first, State.QUEUED), (second, State.DONE)]
+    assert [(each.lease.job_id, each.state) for each in swept] == [(first, State.QUEUED), (second, State.QUEUED)]
+    await assert_ends_with(queue, second, first)
 
 
 async def test_swept_job_keeps_its_open_key(queue: Queue) -> None:

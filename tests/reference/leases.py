@@ -231,7 +231,7 @@ class ReferenceLeases(MemoryLeases):
             row, ended=TryEnd.LOST, error=error, ended_at=min(row.lease_until, at), failure=failure
         )
         if state is State.QUEUED:
-            self._rows.requeue(
+            self._requeue(
                 row, at, last_error=error, tries=0 if _may_be_unstarted(row) else min(row.tries, max_tries - 1)
             )
         else:

@@ -29,7 +29,7 @@ class State(StrEnum):
     Attributes:
         QUEUED: Waiting for its due time or for a free slot.
         LEASED: Running.
-        DONE: Succeeded, or handed its work to a queued duplicate.
+        DONE: Succeeded, or the duplicate that took over its work has.
         FAILED: Failed and will not be retried automatically (a dead letter).
         CANCELLED: Cancelled.
         EXPIRED: Not started by its deadline, or a runner's session that timed out.
@@ -49,9 +49,9 @@ CANCEL_GRACE_S: Final = 30.0
 ENDED: Final = frozenset({State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED})
 
 NEXT_STATES: Final[Mapping[State, frozenset[State]]] = {
-    # By a claim, a cancellation or a deadline.
-    State.QUEUED: frozenset({State.LEASED, State.CANCELLED, State.EXPIRED}),
-    # By finish, release or sweep. A job that would be requeued beside a queued duplicate ends as done.
+    # By a claim, a cancellation, a deadline, or the end of the duplicate that does its work.
+    State.QUEUED: frozenset({State.LEASED, *ENDED}),
+    # By finish, release or sweep.
     State.LEASED: frozenset({State.QUEUED, State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED}),
     State.DONE: frozenset(),
     # By a manual retry.
@@ -165,7 +165,7 @@ def replace_key(key: str) -> Dedupe:
 def merge_key(key: str) -> Dedupe:
     """Like `queued_key`, but enqueueing a duplicate merges its payload into that of the queued job.
 
-    Arrays are concatenated, and other values are replaced.
+    Arrays are concatenated. Other values are replaced, including those of a fixed-length type like `tuple[int, int]`.
 
     Args:
         key: 1 to 500 characters.
@@ -241,6 +241,7 @@ class NewJob(Struct, frozen=True, gc=False):
     _tenant_from: JobId | None = None
     _execution_id: str | None = None
     _baggage: str | None = None
+    _merge_rules: str | None = None  # As JSON: see payloads/merging.py.
 
 
 if TYPE_CHECKING:

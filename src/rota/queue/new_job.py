@@ -20,8 +20,8 @@ from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.metadata import with_metadata
-from rota.queue.payloads.codec import check_text
-from rota.queue.payloads.round_trip import PayloadType, encode_for_unknown_handler
+from rota.queue.payloads.codec import check_text, encode
+from rota.queue.payloads.round_trip import UNTYPED, PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
 
@@ -133,10 +133,19 @@ def build_job(
     if metadata is not None:
         trace = with_metadata(trace, metadata)
     is_plain = queue is None and expires is None and order_key is None and key_limit is None
-    return NewJob(
+    job = NewJob(
         kind, text, priority, tenant, dedupe, start, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
         runs_anyway, None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
     )  # fmt: skip
+    return job if dedupe is None else with_merge_rules(job, payload_type, payload)
+
+
+def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any) -> NewJob:
+    """Returns the job with the rules that its payload needs if it has a merge key."""
+    if job.dedupe is None or job.dedupe.twin is not OnDuplicate.MERGE:
+        return job
+    rules = (payload_type or UNTYPED).merge_rules(payload)
+    return structs.replace(job, _merge_rules=encode(rules)) if rules else job
 
 
 def _unchanged(job: NewJob, given: dict[str, Any]) -> NewJob:
@@ -159,6 +168,8 @@ def values_of(job: NewJob) -> dict[str, Any]:
         values["if_failed"] = "run"
     if key := values.pop("dedupe", None):
         values.update(dedupe_key=key.key, dedupe_scope=key.word)
+        if job._merge_rules is not None:
+            values["needs"] = values.pop("merge_rules")
         if key.window_s is not None:
             values["dedupe_window_s"] = key.window_s
     if conditions := values.pop("conditions", None):

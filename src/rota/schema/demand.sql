@@ -330,7 +330,7 @@ CREATE FUNCTION :"schema".jobs_to_examine(clock timestamptz) RETURNS TABLE (kind
     UNION ALL
     SELECT parked.* FROM :"schema".key_holds AS h CROSS JOIN LATERAL (
         (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
-         WHERE h.type = 'order' AND o.order_key = h.key ORDER BY o.has_turn, o.id LIMIT 1)
+         WHERE h.type = 'order' AND o.order_key = h.key AND o.has_turn IS NOT FALSE ORDER BY o.has_turn, o.id LIMIT 1)
         UNION ALL
         (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
          WHERE h.type = 'limit' AND o.limit_key = h.key AND o.key_stage = 'limit' LIMIT 1)

@@ -1,4 +1,5 @@
--- Dependencies: a job waits for other jobs, in a join or because it was enqueued after them.
+-- Dependencies: a job waits for other jobs, in a join, because it was enqueued after them, or because a duplicate does
+-- its work.
 --
 -- The job that waits is the dependent, and the others are awaited. Triggers do the work, so it is done however a job
 -- ends and whichever release ends it. They only record what has changed, in dependency_changes. A transaction applies
@@ -16,7 +17,7 @@ CREATE TABLE :"schema".dependencies (
     -- Whether the join has returned this failure, so that a retry of the awaited job must not change it.
     final        boolean     NOT NULL DEFAULT false,
     type         text        NOT NULL,
-    -- The name of the spawn or join. It is empty for `after`.
+    -- The name of the spawn or join. It is empty for `after`, and for a duplicate, which has position 0.
     step         text COLLATE "C" NOT NULL DEFAULT '',
     kind         text        NOT NULL,
     -- Null while the awaited job is open. The result is not copied for `after`, where no handler reads it.
@@ -24,9 +25,11 @@ CREATE TABLE :"schema".dependencies (
     error        text,
     result       jsonb,
     other_tenant boolean     NOT NULL DEFAULT false,
-    CONSTRAINT dependencies_pkey PRIMARY KEY (job_id, step, position),
-    CONSTRAINT dependencies_type CHECK (type IN ('after', 'spawn', 'join'))
+    CONSTRAINT dependencies_pkey PRIMARY KEY (job_id, step, position)
 ) WITH (autovacuum_vacuum_scale_factor = 0.05, autovacuum_vacuum_threshold = 2000);
+-- NOT VALID matches an upgraded table.
+ALTER TABLE :"schema".dependencies
+    ADD CONSTRAINT dependencies_type CHECK (type IN ('after', 'spawn', 'join', 'duplicate')) NOT VALID;
 CREATE INDEX dependencies_open ON :"schema".dependencies (job_id, step, position)
     WHERE state IS NULL AND type <> 'spawn';
 CREATE INDEX dependencies_cancelling ON :"schema".dependencies (job_id, position) WHERE cancels AND state <> 'done';
@@ -205,7 +208,7 @@ BEGIN
     SELECT a.awaited_id, false, NULL FROM added AS a WHERE a.state IS NULL
     UNION
     SELECT a.job_id, true, (SELECT nullif(o.created_at, now()) FROM :"schema".open_jobs AS o WHERE o.id = a.job_id)
-    FROM added AS a WHERE a.type = 'after' AND a.state IS NOT NULL;
+    FROM added AS a WHERE a.type IN ('after', 'duplicate') AND a.state IS NOT NULL;
     RETURN NULL;
 END
 $function$;
@@ -286,6 +289,9 @@ BEGIN
     IF retried = '{}' THEN
         RETURN NULL;
     END IF;
+
+    -- A retried job does its own work.
+    DELETE FROM :"schema".dependencies AS d WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0;
 
     -- The next outcome of a retried job replaces the last one, unless a dependent has already acted on that.
     WITH reopened AS (
@@ -443,6 +449,7 @@ BEGIN
     IF held = '{}' THEN
         RETURN;
     END IF;
+    PERFORM :"schema".end_with_duplicates(held, at);
     WITH failed AS MATERIALIZED (
         SELECT given.id, format('It was to run after %s, which ended as %s',
                                 CASE WHEN d.other_tenant THEN 'a job of another tenant'
@@ -465,7 +472,8 @@ BEGIN
         UPDATE :"schema".open_jobs AS o
         SET run_after = greatest(o.own_run_after, clock), own_run_after = NULL,
             expires_at = :"schema".deadline(o.expires_at, o.expires_s, o.own_run_after, at)
-        WHERE o.id = ANY (ARRAY(
+        -- A job that waits for its duplicate never starts.
+        WHERE o.has_turn IS NOT FALSE AND o.id = ANY (ARRAY(
             SELECT ready.id FROM (SELECT unnest(held) EXCEPT SELECT failed.id FROM failed) AS ready(id)
             WHERE NOT :"schema".has_open_dependency(ready.id, '')))
         RETURNING o.kind, o.run_after
@@ -515,7 +523,7 @@ BEGIN
             FROM (SELECT DISTINCT e.job_id FROM :"schema".standby_enqueues AS e WHERE e.job_id = ANY (ended_ids) ORDER BY 1) AS e;
             PERFORM :"schema".wake_joins(ended_ids, clock);
             dependents := dependents || ARRAY(SELECT d.job_id FROM :"schema".dependencies AS d
-                                              WHERE d.awaited_id = ANY (ended_ids) AND d.type = 'after');
+                                              WHERE d.awaited_id = ANY (ended_ids) AND d.type IN ('after', 'duplicate'));
         END IF;
         IF dependents <> '{}' THEN
             PERFORM :"schema".start_or_cancel_dependents(dependents, clock, test_time);

@@ -34,11 +34,27 @@ BEGIN
             RETURN false;
         END IF;
     END IF;
-    RETURN CASE WHEN duplicate.dedupe_scope = 'merge' AND job.limit_key <> duplicate.limit_key THEN false
+    RETURN CASE WHEN duplicate.dedupe_scope <> 'queued' AND job.kind <> duplicate.kind THEN false
+                WHEN duplicate.dedupe_scope = 'merge' AND job.limit_key <> duplicate.limit_key THEN false
                 WHEN duplicate.order_key IS NULL THEN true
                 WHEN job.order_key IS DISTINCT FROM duplicate.order_key OR job.kind <> duplicate.kind
                   OR previous <> job.id THEN false
                 ELSE NOT :"schema".has_job_between(job.order_key, job.id, new_id) END;
+END
+$$;
+
+-- Like merged, with the exceptions that the payload's type needs. See queue/payloads/merging.py.
+CREATE FUNCTION :"schema".merged_by_rules(earlier jsonb, later jsonb, rules jsonb) RETURNS jsonb
+    LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF rules = '"replace"' THEN
+        RETURN later;
+    ELSIF rules IS NULL OR jsonb_typeof(later) <> 'object' THEN
+        RETURN :"schema".merged(earlier, later);
+    END IF;
+    RETURN :"schema".merged(earlier, later) || coalesce((
+        SELECT jsonb_object_agg(r.key, :"schema".merged_by_rules(earlier -> r.key, later -> r.key, r.value))
+        FROM jsonb_each(rules) AS r WHERE later -> r.key IS NOT NULL), '{}');
 END
 $$;
 
@@ -73,7 +89,8 @@ BEGIN
     IF changes THEN
         due := coalesce(duplicate.run_after, coalesce(at, now()) + make_interval(secs => coalesce(duplicate.delay_s, 0)));
         IF way = 'merge' THEN
-            new_payload := :"schema".merged(job.payload, new_payload);
+            new_payload := :"schema".merged_by_rules(job.payload, new_payload,
+                                                     CASE WHEN duplicate.needs ~ '^["{]' THEN duplicate.needs END::jsonb);
             IF pg_column_size(new_payload) > 33554432 THEN
                 PERFORM :"schema".refuse_job(number, duplicate.kind, new_payload, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
             END IF;
@@ -115,34 +132,112 @@ BEGIN
 END
 $$;
 
--- For a running job with a queued-scope key that is about to be requeued: whether a queued duplicate does its work, so
--- that it can end as done. If false, it is requeued without its key. Null means that there is no duplicate. `was_seen`
--- says that there was one, even if it has been claimed since.
-CREATE FUNCTION :"schema".duplicate_takes_over(job_id uuid, was_seen boolean) RETURNS boolean
+-- Whether one job depends on another, directly or through further dependencies and order keys.
+CREATE FUNCTION :"schema".depends_on(dependent uuid, of_job uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN dependent IN (
+        WITH RECURSIVE waiting(id) AS (
+            SELECT d.job_id FROM :"schema".dependencies AS d WHERE d.awaited_id = of_job
+            UNION
+            SELECT behind.job_id FROM waiting JOIN :"schema".open_jobs AS w ON w.id BETWEEN waiting.id AND waiting.id
+            CROSS JOIN LATERAL (
+                SELECT d.job_id FROM :"schema".dependencies AS d WHERE d.awaited_id = w.id
+                UNION ALL
+                (SELECT o.id FROM :"schema".open_jobs AS o
+                 WHERE w.has_turn IS NOT FALSE AND o.order_key = w.order_key AND o.has_turn IS NULL
+                   AND o.id > CASE WHEN w.has_turn THEN '00000000-0000-0000-0000-000000000000' ELSE w.id END
+                 ORDER BY o.has_turn, o.id LIMIT 1)) AS behind)
+        SELECT id FROM waiting);
+END
+$$;
+
+-- For a running job with a queued-scope key that is about to be requeued: the job that does its work from here on. That
+-- is its queued duplicate, or else itself. Null means that there is no duplicate. `was_seen` says that there was one,
+-- even if it has been claimed since. `repeats` says that the run has succeeded, and only asks for another.
+CREATE FUNCTION :"schema".continuing_job(of_job uuid, was_seen boolean, repeats boolean) RETURNS uuid
     LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
-    job  :"schema".open_jobs;
-    twin :"schema".open_jobs;
-    way  text;
+    job        :"schema".open_jobs;
+    twin       :"schema".open_jobs;
+    way        text;
+    takes_over boolean;
 BEGIN
-    SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id;
+    SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job;
     SELECT * INTO twin FROM :"schema".open_jobs AS o
     WHERE o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = job.dedupe_key;
     IF NOT FOUND AND NOT was_seen THEN
         RETURN NULL;
+    ELSIF NOT FOUND THEN
+        SELECT * INTO twin FROM :"schema".open_jobs AS o
+        WHERE o.state = 'leased' AND o.dedupe_scope = 'queued' AND o.dedupe_key = job.dedupe_key AND o.id > job.id;
     END IF;
     way := coalesce(twin.on_duplicate, job.on_duplicate);
-    RETURN CASE
-        WHEN 'merge' IN (way, job.on_duplicate) OR way IS NULL AND job.payload <> twin.payload THEN false
-        WHEN job.order_key IS NOT NULL AND twin.id IS NULL THEN false
-        WHEN job.order_key = twin.order_key
-             AND (job.kind <> twin.kind OR twin.id < job.id OR :"schema".has_job_between(job.order_key, job.id, twin.id))
+    takes_over := CASE
+        WHEN job.kind IS DISTINCT FROM twin.kind OR 'merge' IN (way, job.on_duplicate) THEN false
+        WHEN (twin.own_run_after IS NOT NULL OR twin.order_key IS NOT NULL) AND :"schema".depends_on(twin.id, job.id)
             THEN false
-        WHEN way IN ('replace', 'debounce')
-            THEN (coalesce(twin.replaced_as, twin.id) > coalesce(job.replaced_as, job.id)) IS NOT FALSE
+        WHEN repeats THEN true
+        WHEN way IS NULL AND job.payload <> twin.payload THEN false
+        WHEN job.order_key = twin.order_key
+             AND (twin.id < job.id OR :"schema".has_job_between(job.order_key, job.id, twin.id)) THEN false
+        WHEN way IN ('replace', 'debounce') THEN coalesce(twin.replaced_as, twin.id) > coalesce(job.replaced_as, job.id)
         WHEN job.order_key IS NOT NULL AND job.order_key IS DISTINCT FROM twin.order_key THEN false
-        -- The duplicate must be sure to run, and no other job may take the end of this one for finished work.
-        ELSE twin.expires_at IS NULL AND twin.own_run_after IS NULL AND job.batch_id IS NULL AND job.awaited IS NOT TRUE END;
+        -- The duplicate must be sure to run, and must not delay other jobs.
+        ELSE twin.expires_at IS NULL AND twin.own_run_after IS NULL AND job.batch_id IS NULL AND NOT EXISTS (
+            SELECT FROM :"schema".dependencies AS d WHERE d.awaited_id = job.id AND d.type <> 'duplicate') END;
+    RETURN CASE WHEN takes_over THEN twin.id ELSE job.id END;
+END
+$$;
+
+-- Makes a job that has just been requeued wait for the duplicate that does its work. It leaves the line of its order
+-- key, in which the duplicate may be next. start_or_cancel_dependents ends it.
+CREATE FUNCTION :"schema".wait_for_duplicate(job :"schema".open_jobs, twin_id uuid, clock timestamptz) RETURNS void
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
+BEGIN
+    UPDATE :"schema".open_jobs AS o
+    SET own_run_after = clock, run_after = '9999-01-01 00:00+00', expires_at = NULL, has_turn = false
+    WHERE o.id = job.id;
+    INSERT INTO :"schema".key_holds (until, type, key, job_id)
+    SELECT clock, 'order', job.order_key, job.id WHERE job.order_key IS NOT NULL;
+    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type) VALUES (job.id, twin_id, 0, 'duplicate');
+END
+$$;
+
+-- Ends those of these locked jobs whose duplicate has ended, with its outcome. They get their key back, and after a
+-- failure the payload that has replaced theirs, so that a manual retry does not restore outdated data.
+CREATE FUNCTION :"schema".end_with_duplicates(ids uuid[], at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    outcome :"schema".dependencies;
+    twin    :"schema".ended_jobs;
+    batch   uuid;
+BEGIN
+    FOR outcome IN
+        SELECT * FROM :"schema".dependencies AS d
+        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.state IS NOT NULL
+    LOOP
+        SELECT * INTO twin FROM :"schema".ended_jobs AS e WHERE e.id = outcome.awaited_id;
+        UPDATE :"schema".open_jobs AS o
+        SET tenant = CASE WHEN o.tenant = twin.tenant THEN o.tenant END,
+            started_at = coalesce(twin.started_at, o.started_at),
+            payload = CASE WHEN twin.state <> 'done' AND o.on_duplicate IS DISTINCT FROM 'queued' THEN twin.payload
+                           ELSE o.payload END
+        WHERE o.id = outcome.job_id;
+        WITH ended AS (DELETE FROM :"schema".open_jobs AS o WHERE o.id = outcome.job_id RETURNING o.*)
+        INSERT INTO :"schema".ended_jobs
+            (state, finished_at, run_after, tries, last_error, progress, result, :carried_columns)
+        SELECT outcome.state, coalesce(at, greatest(now(), own_run_after)), own_run_after, tries,
+               CASE WHEN outcome.state = 'done' THEN last_error
+                    WHEN outcome.other_tenant THEN 'Its duplicate, a job of another tenant, ended as ' || outcome.state
+                    ELSE outcome.error END,
+               progress, outcome.result, :carried_columns
+        FROM ended;
+        UPDATE :"schema".ended_jobs AS e SET dedupe_key = twin.dedupe_key, dedupe_scope = twin.dedupe_scope
+        WHERE e.id = outcome.job_id RETURNING e.batch_id INTO batch;
+        IF batch IS NOT NULL THEN
+            :close_batches(ARRAY[batch], 1, at);
+        END IF;
+    END LOOP;
 END
 $$;
 

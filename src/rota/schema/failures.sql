@@ -251,6 +251,10 @@ DECLARE
     omitted boolean;
     added   uuid;
 BEGIN
+    -- The failure of the duplicate that did its work has been reported.
+    IF EXISTS (SELECT FROM :"schema".dependencies AS d WHERE d.job_id = NEW.id AND d.step = '' AND d.position = 0) THEN
+        RETURN NULL;
+    END IF;
     SELECT t.error_class, t.fingerprint INTO cause FROM :"schema".tries AS t
     WHERE t.job_id = NEW.id AND t.epoch = NEW.lease_epoch AND t.fingerprint IS NOT NULL;
     IF NOT FOUND THEN

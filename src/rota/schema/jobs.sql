@@ -53,10 +53,10 @@ CREATE TABLE :"schema".open_jobs (
     expires_at            timestamptz,  -- the deadline for its first start
     key_stage             text,  -- the key that it is parked for (order, limit), or admitted; null: not examined yet
     parked_at             timestamptz,  -- its run_after before it was parked
-    has_turn              boolean,  -- it holds its order key until it ends; null: no
+    has_turn              boolean,  -- it holds its order key until it ends; null: not yet; false: a duplicate does its work
     released_as           text,  -- retrying, suspended or scheduled: why a run ended with the job queued again
     released_epoch        bigint,  -- the lease of that run. Sweeps and gateways set neither column.
-    needs                 text,  -- unused, but release 0.4.0 writes it, also in ended_jobs and new_job
+    needs                 text,  -- unused, but release 0.4.0 writes it, also in ended_jobs
     set_aside_for         integer,  -- always null, but the functions of release 0.4.0 read it
     set_aside_due         timestamptz,  -- its run_after before it was set aside for a pause
     tenant_from           uuid,  -- the job whose tenant it inherited, or the ancestor that has paused the tenant
@@ -269,6 +269,8 @@ CREATE TABLE :"schema".throttle_keys (
 CREATE INDEX throttle_keys_until ON :"schema".throttle_keys (until);
 
 -- A job to be added, without its payload. Programs send it as JSON, so a further attribute breaks no running program.
+-- `needs` has the rules of a merge as JSON, or else names of features from release 0.4.0, which are ignored. A further
+-- attribute would fail the calls of enqueue_many that are under way during an upgrade.
 CREATE TYPE :"schema".new_job AS (
     kind text, priority integer, tenant text, dedupe_key text, dedupe_scope text, dedupe_window_s double precision,
     run_after timestamptz, delay_s double precision, max_tries integer, trace text, place text, execution_id text,

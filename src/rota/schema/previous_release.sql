@@ -22,6 +22,14 @@ CREATE FUNCTION :"schema".unmet_needs(ids uuid[])
     RETURNS TABLE (kind text, feature text, program integer, too_old text[], is_served boolean, set_aside_due timestamptz)
     LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$ BEGIN END $$;
 
+-- Release 0.4.0 ends a requeued job as done at once if this is true, so no job or batch may be waiting for it.
+CREATE FUNCTION :"schema".duplicate_takes_over(job_id uuid, was_seen boolean) RETURNS boolean
+    LANGUAGE sql SET enable_seqscan = off AS $$
+    SELECT continuing <> o.id AND o.batch_id IS NULL AND o.awaited IS NOT TRUE
+    FROM :"schema".open_jobs AS o CROSS JOIN :"schema".continuing_job(job_id, was_seen, false) AS continuing
+    WHERE o.id = job_id AND continuing IS NOT NULL
+$$;
+
 -- The rest serves the calls of demand, stalled_labels, check_claim and unmet_needs that are under way during the upgrade
 -- from 0.4.0, and so have that release's bodies. The next release can drop it.
 CREATE FUNCTION :"schema".live_programs(kind text, queue text) RETURNS TABLE (holder text, program integer)

@@ -155,7 +155,7 @@ BEGIN
         INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
         VALUES (free_at, 'limit', OLD.limit_key, stopping, CASE WHEN OLD.state = 'leased' THEN OLD.id END);
     END IF;
-    IF blocks THEN
+    IF blocks AND OLD.has_turn IS NOT FALSE THEN
         INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
         VALUES ('infinity', 'order', OLD.order_key, 'failed', OLD.id);
     ELSIF OLD.order_key IS NOT NULL THEN

@@ -19,7 +19,7 @@ import msgspec
 from rota.errors import PayloadError, SettingsError
 from rota.queue.failures import JobFailure
 from rota.queue.job import BatchCounts
-from rota.queue.payloads import annotations
+from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.codec import (
     PAYLOAD_BYTES_MAX,
     CustomPayload,
@@ -159,6 +159,11 @@ class Arguments(PayloadType, CustomPayload):
             compact = msgspec.json.encode(msgspec.json.decode(text)).decode() if len(text) > PAYLOAD_BYTES_MAX else text
             check_size(compact, what=f"payload of task {self._kind!r}")
         return text
+
+    def merge_rules(self, value: Any) -> merging.Rules:
+        """Returns the rules by which a merge key combines these arguments with earlier ones."""
+        named = value if isinstance(value, Mapping) else {}
+        return merging.rules_for_fields({name: one.annotation for name in named if (one := self._find(name))}, named)
 
     def for_batch(self, text: str) -> str:
         """Checks that the counts, which a batch adds to its follow-up's payload, do not clash with an argument."""

@@ -104,3 +104,7 @@ class Callers:
             options.pop("if_failed", None)
         self.count += 1
         return Call(self.count, random.choice(self.kinds), options, now)
+
+    def repeat(self, call, now):
+        self.count += 1
+        return Call(self.count, call.kind, call.options, now)

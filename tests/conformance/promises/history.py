@@ -9,7 +9,7 @@ from msgspec import structs
 from rota.queue.admin.actions import Action, Actor
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.tenant_view import for_tenant
-from rota.queue.conditions import Served
+from rota.queue.conditions import Conditions, Served
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, ClaimRequest, NewJob, Outcome, Scope, State
@@ -18,9 +18,11 @@ from rota.queue.monitor.io.conditions import check_conditions
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import PauseScope
 from rota.queue.servers import Server
+from rota.queue.steps import Join
 from tests.conformance.promises.calls import KEY_LIMITS, KINDS, ORDER_KEYS, QUEUES, TENANTS, Callers
 from tests.conformance.promises.oracle import Oracle
 from tests.conformance.queues import HOLDER
+from tests.conformance.step_calls import write
 
 LEASE_S = 100
 SAME_CAUSE = {"retry": "not_due", "order_blocked": "order_key"}
@@ -32,6 +34,7 @@ class History:
         self.queue, self.seed, self.random = queue, seed, Random(seed)
         self.oracle, self.callers = Oracle(queue), Callers(self.random)
         self.running = {}
+        self.joins = {}
         self.log = []
         # Triggers read the real clock, and rate limits have slices.
         queue.now = queue.at(7200).replace(minute=0, second=0, microsecond=0)
@@ -39,6 +42,7 @@ class History:
     async def run(self, steps=50):
         usual = {self.enqueue: self.random.choice([4, 10]), self.work: 6, self.end_try: 7, self.wait: 3}
         rare = [self.cancel, self.retry, self.move, self.pause, self.deploy, self.hold_key, self.follow_doctor]
+        rare += [self.join, self.interrupt]
         weights = usual | {action: self.random.choice([0, 1]) for action in rare}
         if not self.queue.memory and self.random.random() < 0.3:
             weights[self.use_cursors] = 2
@@ -60,15 +64,34 @@ class History:
 
     async def observe(self):
         self.oracle.observe([row for row in await self.queue.rows() if row.kind in KINDS])
+        for job_id, answer in (await self.queue.results(*self.oracle.jobs)).items():
+            self.oracle.check_outcome(self.oracle.jobs[job_id], answer)
+        for parent, job in list(self.joins.items()):
+            (outcome,) = await self.awaited(parent, "join")
+            assert (outcome.state is not None) == (job.state in ENDED), f"a join sees {outcome} of {job}"
+            self.oracle.check_outcome(job, outcome)
+            if outcome.state:
+                del self.joins[parent]
+
+    async def awaited(self, job_id, step=None):
+        found = self.queue.inner.steps.dependencies(job_id, step)
+        return found if self.queue.memory else await found
+
+    async def requeued(self, job):
+        """Finds out whether the job has left its work to a duplicate."""
+        job.state = State.QUEUED
+        for one in await self.awaited(job.id):
+            if (other := self.oracle.jobs[one.id]) not in job.after + job.outranks:
+                self.oracle.handed_over(job, other)
 
     def pick(self, *states):
         return self.random.choice(self.oracle.in_state(*states) or [None])
 
     # Applications
 
-    async def enqueue(self):
+    async def enqueue(self, calls=None):
         self.queue.advance(0.01)
-        calls = [
+        calls = calls or [
             self.callers.draw(self.queue.now, list(self.oracle.jobs)) for _ in range(self.random.choice([1, 1, 3]))
         ]
         jobs = [call.job() for call in calls]
@@ -80,6 +103,14 @@ class History:
         for call, result in zip(calls, results, strict=True):
             self.note("enqueue", call.number, call.kind, call.options, result.id, result.created)
             self.oracle.enqueued(call, result)
+
+    async def join(self):
+        if (job := self.pick(*State)) and "default" not in {name for _, name in self.oracle.paused}:
+            self.note("join", job.id)
+            parent = await self.queue.add("parent", conditions=Conditions(queue="default"))
+            lease = await self.queue.claim_one(parent, kind="parent", lease_s=86_400, holder="parents:1:aa")
+            await write(self.queue, Join(lease, "join", 1, (job.id,)))
+            self.joins[parent] = job
 
     async def hold_key(self):
         key, seconds = self.random.choice(KEY_LIMITS).key, self.random.choice([5, 30])
@@ -158,31 +189,45 @@ class History:
             await self.observe()
         raise AssertionError(f"nothing forbids the start of {free[0]}")
 
-    async def end_try(self, way=None):
+    async def interrupt(self):
+        """Repeats the enqueue of a running job, whose try then does not succeed."""
+        if (job := self.pick(State.LEASED)) and job.id in self.running:
+            await self.enqueue([self.callers.repeat(job.calls[0], self.queue.at(0.01))])
+            await self.end_try(self.random.choice(["retry", "release", "crash"]), job.id)
+
+    async def end_try(self, way=None, job_id=None):
         if not self.running:
             return
         if way is None and self.random.random() < 0.3:
             await self.enqueue()
-        claimed = self.running.pop(self.random.choice(sorted(self.running)))
+        claimed = self.running.pop(job_id or self.random.choice(sorted(self.running)))
         job, keyed = self.oracle.jobs[claimed.id], claimed.dedupe_scope is Scope.QUEUED
         way = way or self.random.choice(["done", "done", "done", "retry", "retry", "failed", "release", "crash"])
         self.note(way, job.id)
         if way == "crash":
             return
+        result = str(len(self.log)) if way == "done" else None
         if way == "release":
             state = await self.queue.release_one(claimed.lease, keyed=keyed)
         else:
-            state = await self.queue.finish_one(claimed.lease, Outcome(way), wait_s=5, keyed=keyed, error="Broken")
+            state = await self.queue.finish_one(
+                claimed.lease, Outcome(way), wait_s=5, keyed=keyed, error="Broken", result=result
+            )
         assert (state is not None) == (job.state is State.LEASED), f"{job} is not fenced"
         if state is not None:
             job.stops_at, job.due = None, self.queue.at(5 if way == "retry" else 0)
             job.may_end_as.add(way)
+            job.result = result
+        if state is State.QUEUED:
+            await self.requeued(job)
 
     async def wait(self, seconds=None):
         self.queue.advance(seconds or self.random.choice([1, 3, 10, 40, 110]))
         await self.register()
         for swept in await self.queue.sweep():
             self.note("swept", swept.lease.job_id, swept.state)
+            if swept.state is State.QUEUED:
+                await self.requeued(self.oracle.jobs[swept.lease.job_id])
             if swept.state is State.FAILED:
                 assert swept.tries >= (await self.queue.row(swept.lease.job_id)).max_tries
                 self.oracle.jobs[swept.lease.job_id].may_end_as.add(State.FAILED)
@@ -203,6 +248,8 @@ class History:
         if outcome == "queued":
             job.was_reopened |= not job.holds_order
             job.may_end_as.clear()
+            if job.state in ENDED:
+                job.stand_in = None
             job.state, job.due, job.is_untouched, job.was_skipped = State.QUEUED, self.queue.now, False, False
             job.was_retried |= job.ended_at is not None
         return outcome == "queued"

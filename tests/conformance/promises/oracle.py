@@ -4,7 +4,7 @@ It knows nothing of parking, admission or holds, and does not predict which enqu
 """
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from rota.queue.job import ENDED, State
@@ -29,6 +29,8 @@ class Job:
     ended_at: datetime | None = None
     stops_at: datetime | None = None
     """Until when a worker may be running it."""
+    running_limit: object = None
+    """The key limit of that run, which a later duplicate does not change."""
     tenant: str | None = None
     outranks: list = field(default_factory=list)
     """The jobs whose payloads it was meant to replace, and which it may therefore wait for."""
@@ -39,6 +41,15 @@ class Job:
     was_reopened: bool = False
     """Whether it was retried after it had freed its order key."""
     was_skipped: bool = False
+    result: str | None = None
+    """What its successful run has returned."""
+    stand_in: "Job | None" = field(default=None, repr=False)
+    """The duplicate to which it has left its work."""
+
+    @property
+    def worker(self):
+        """The job that does its work."""
+        return self.stand_in.worker if self.stand_in else self
 
     @property
     def binding_calls(self):
@@ -47,6 +58,8 @@ class Job:
 
     @property
     def holds_order(self):
+        if self.stand_in:
+            return False
         return self.state not in ENDED or (self.state is State.FAILED and not self.was_skipped)
 
 
@@ -77,6 +90,7 @@ class Oracle:
         job.is_untouched = False
         call.dropped = call.key not in (*REPLACING, "merge")
         if not call.dropped:
+            assert call.kind == job.kind, f"{job} gets the arguments of another task: {call}"
             job.due = max(job.due, call.due)
             job.options |= {name: call.options[name] for name in ("queue", "key_limit") if name in call.options}
         if job.state is State.QUEUED:
@@ -88,6 +102,7 @@ class Oracle:
 
     def started(self, claimed, stops_at):
         job, now = self.jobs[claimed.id], self.queue.now
+        assert not job.stand_in, f"{job} runs although a duplicate does its work"
         owed = [call.number for call in job.calls if not call.dropped]
         assert json.loads(claimed.payload)["calls"] == owed, f"lost work: {job} runs with {claimed.payload}"
         assert not (broken := set(self.obstacles(job, strict=True))), f"{job} starts in spite of {broken}"
@@ -98,7 +113,8 @@ class Oracle:
             assert now < (self.deadline(job, job.calls[0]) or stops_at), f"{job} starts after its deadline"
             self.check_turn(job)
         job.state, job.stops_at, job.has_started, job.is_untouched = State.LEASED, stops_at, True, False
-        self.starts.append((now, job.kind, job.options.get("key_limit")))
+        job.running_limit = job.options.get("key_limit")
+        self.starts.append((now, job.kind, job.running_limit))
 
     def check_call(self, job, call):
         assert call.dropped or call.key_limit in (None, job.options.get("key_limit")), f"{call} runs without its limit"
@@ -108,6 +124,7 @@ class Oracle:
             if other.id in (call.after or ()) and not other.was_retried:
                 allowed = ENDED if call.if_failed else [State.DONE]
                 assert other.state in allowed, f"{call} starts before {other}"
+                assert call.if_failed or other.worker.result, f"{call} starts before the work of {other} is done"
             if call.order_key and other.holds_order:
                 earlier = [one for one in other.binding_calls if one.order_key == call.order_key]
                 assert all(one.number > call.number for one in earlier), f"broken order: {call} overtakes {other}"
@@ -140,14 +157,14 @@ class Oracle:
             "order_key": any(one in running for one in ordered),
         }
         if limit:
-            places = sum(one.options.get("key_limit") == limit for one in running)
+            places = sum(one.running_limit == limit for one in running)
             is_full = limit.concurrency and places >= limit.concurrency
             found["key_limit"] = (
                 is_full or self.is_used_up(limit.rate, limit) or self.held_keys.get(limit.key, now) > now
             )
         if not strict:
             found["not_due"] = job.due > now or job in running
-            found["after"] = any(one.state not in ENDED for one in job.after + job.outranks)
+            found["after"] = any(one.state not in ENDED for one in job.after + job.outranks) or job.stand_in
             found["order_key"] |= any(
                 one.holds_order and (one.id < job.id or job.was_reopened) for one in ordered if one is not job
             )
@@ -174,15 +191,38 @@ class Oracle:
                 ended.append(job)
             job.state, job.tenant = row.state, row.tenant
             job.is_untouched &= not job.outranks and not any(one.was_retried for one in job.after)
+            self.check_outcome(job, row)
             owners = {self.tenants[number] for number in json.loads(row.payload)["calls"]}
             assert row.tenant is None or owners == {row.tenant}, f"{row.tenant} can read the data of {owners}"
         for job in ended:
             if job.state not in job.may_end_as:
-                self.check_end(job, rows)
+                self.check_end(job, next(row for row in rows if row.id == job.id))
 
-    def check_end(self, job, rows):
+    def check_outcome(self, job, seen):
+        """A job's row, its result and a join report a success only after the work has succeeded."""
+        if seen.state is State.DONE:
+            assert job.worker.result, f"{job} is done, but its work is not"
+            assert seen.result == job.worker.result, f"{job} has the wrong result {seen.result}"
+
+    def handed_over(self, job, twin):
+        """A job that was requeued waits for a duplicate instead of running again."""
+        key = job.calls[0].key
+        assert key in (*REPLACING, "queued") and twin in self.twins(job), f"lost work: {job}"
+        assert twin.kind == job.kind, f"another task stands in for {job}"
+        job.stand_in = twin
+        for call in () if key in REPLACING else job.calls:
+            twin.calls.append(replace(call, dropped=True, options={**call.options, "expires": None, "after": None}))
+            twin.is_untouched = False
+
+    def check_end(self, job, row):
         """A job has ended although neither its worker nor an operator has ended it."""
-        if job.state is State.EXPIRED:
+        if job.stand_in:
+            assert job.state is job.stand_in.state, f"{job} does not end like its duplicate"
+            if job.state is not State.DONE and job.calls[0].key in REPLACING:
+                (newest,) = job.worker.calls
+                assert json.loads(row.payload)["calls"] == [newest.number], f"a retry of {job} would be outdated"
+                job.calls = [replace(job.calls[0], number=newest.number)]
+        elif job.state is State.EXPIRED:
             assert not job.has_started, f"{job} expires after its start"
             for call in job.calls:
                 deadline = self.deadline(job, call)
@@ -192,11 +232,4 @@ class Oracle:
             has_cause = any(one.state in ENDED and one.state is not State.DONE for one in job.after)
             assert has_cause and not job.options.get("if_failed"), f"{job} was cancelled without a cause"
         else:
-            key = job.calls[0].key
-            twins = [self.jobs[row.id] for row in rows if row.dedupe_key == key and row.state is State.QUEUED]
-            assert job.state is State.DONE and key in QUEUED_SCOPE and twins, f"lost work: {job}"
-            for call in () if key in REPLACING else job.calls:
-                call.dropped = key == "queued"
-                call.options = {**call.options, "expires": None, "after": None}
-                twins[0].calls.append(call)
-                twins[0].is_untouched = False
+            raise AssertionError(f"lost work: {job}")

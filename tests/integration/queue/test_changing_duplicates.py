@@ -32,9 +32,9 @@ class Contended(Store):
     async def _fetch(self, name, *args, conn=None):
         if name not in ("release.sql", "sweep.sql"):
             return await self._real_fetch(name, *args, conn=conn)
-        await self.claim([ClaimRequest("duplicate", 1, 1e6, 3)], holder=HOLDER, now=LATER)
+        await self.claim([ClaimRequest("work", 1, 1e6, 3)], holder=HOLDER, now=LATER)
         async with self.producer.transaction():
-            await self.enqueue(NewJob("duplicate", dedupe=self.key), conn=self.producer)
+            await self.enqueue(NewJob("work", dedupe=self.key), conn=self.producer)
             attempt = asyncio.create_task(self._real_fetch(name, *args, conn=conn))
 
             async def waits_or_ended() -> bool:
@@ -73,15 +73,16 @@ WAYS_BACK = {
 
 
 @pytest.mark.parametrize("way", WAYS_BACK)
-async def test_a_job_ends_done_when_each_attempt_meets_a_new_duplicate(store: Contended, way: str) -> None:
+async def test_a_job_waits_when_each_attempt_meets_a_new_duplicate(store: Contended, way: str) -> None:
     modes = ("queued", "replace", "merge", "debounce")
     for mode in modes:
         store.key = MODES[mode](mode)
-        await store.database.fetch("DELETE FROM rota.open_jobs WHERE kind = 'duplicate'")
+        await store.database.fetch("DELETE FROM rota.open_jobs WHERE kind = 'work'")
         await store.enqueue(NewJob("work", dedupe=rota.queued_key(mode)))
         (job,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=HOLDER)
         await WAYS_BACK[way](store, job.lease)
-        assert (await store.show(job.id))[0].state is State.DONE, mode
+        assert (await store.show(job.id))[0].state is State.QUEUED, mode
+        assert len(await store.steps.dependencies(job.id, None)) == (mode != "merge")
     follow_ups = await store.database.fetch("SELECT id FROM rota.open_jobs WHERE kind = 'next'")
     assert len(follow_ups) == (len(modes) if "follow-up" in way else 0)
 

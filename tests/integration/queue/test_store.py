@@ -392,9 +392,8 @@ async def test_uncommitted_duplicate_blocks_no_other_job(
         assert not ending.done()
         await (duplicate.commit() if duplicate_commits else duplicate.rollback())
         written = await ending
-    expected = State.DONE if duplicate_commits else State.QUEUED
-    assert written == {keyed.job_id: expected, **{lease.job_id: State.QUEUED for lease in plain}}
-    assert (await states(store.database))[keyed.job_id] is expected
+    assert written == {lease.job_id: State.QUEUED for lease in (keyed, *plain)}
+    assert len(await store.steps.dependencies(keyed.job_id, None)) == duplicate_commits
 
 
 # Concurrent completions

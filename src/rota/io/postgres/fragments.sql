@@ -193,3 +193,39 @@
 :schedule_row =
     CAST(to_jsonb(s) || jsonb_build_object('payload', CAST(s.payload AS text), 'metadata', CAST(s.metadata AS text))
          AS text) AS schedule
+
+-- The statement of close_batches.sql, without its result.
+:close_batches(ids, limit, now) =
+    WITH over AS MATERIALIZED (
+        SELECT b.* FROM :"schema".batches AS b
+        WHERE b.ended_at IS NULL AND ({ids}::uuid[] IS NULL OR b.id = ANY ({ids}))
+          AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.batch_id = b.id)
+        ORDER BY b.id LIMIT {limit}
+        FOR UPDATE SKIP LOCKED
+    ), counted AS MATERIALIZED (
+        SELECT over.id, ended.*
+        FROM over CROSS JOIN LATERAL (
+            SELECT count(*) FILTER (WHERE e.state = 'done')::integer AS done,
+                   count(*) FILTER (WHERE e.state = 'failed')::integer AS failed,
+                   count(*) FILTER (WHERE e.state = 'cancelled')::integer AS cancelled,
+                   count(*) FILTER (WHERE e.state = 'expired')::integer AS expired
+            FROM :"schema".ended_jobs AS e WHERE e.batch_id = over.id
+        ) AS ended
+    ), followed AS MATERIALIZED (
+        SELECT over.id, added.id AS then_id
+        FROM over JOIN counted ON counted.id = over.id CROSS JOIN LATERAL :"schema".add_job(
+            jsonb_build_object('kind', then_kind, 'priority', then_priority, 'tenant', then_tenant, 'trace', then_trace,
+                               'max_tries', then_max_tries, 'parent_id', then_parent_id, 'timeout_s', then_timeout_s)
+            || coalesce(then_conditions, jsonb_build_object()),
+            CASE jsonb_typeof(over.then_payload) WHEN 'object' THEN over.then_payload || jsonb_build_object(
+                'batch', jsonb_build_object('id', over.id, 'jobs', over.jobs, 'done', counted.done,
+                                            'failed', counted.failed, 'cancelled', counted.cancelled,
+                                            'expired', counted.expired))
+            ELSE over.then_payload END, {now}::timestamptz) AS added
+        WHERE over.then_kind IS NOT NULL
+    )
+    UPDATE :"schema".batches AS b
+    SET ended_at = coalesce({now}::timestamptz, now()), done = counted.done, failed = counted.failed,
+        cancelled = counted.cancelled, expired = counted.expired, then_id = followed.then_id
+    FROM counted LEFT JOIN followed ON followed.id = counted.id
+    WHERE b.id = counted.id

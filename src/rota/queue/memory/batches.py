@@ -89,14 +89,14 @@ class MemoryBatches:
         self.job_ended(row, at)
 
     def job_ended(self, row: JobRow, at: datetime) -> None:
-        """Does what follows the end of a job, and of each dependent that is cancelled because of it."""
+        """Does what follows the end of a job, and of each dependent that ends because of it."""
         ended = [row]
         while ended:
             row = ended.pop()
             self._steps.hand_over(row, at)
             for dependent in self._dependencies.copy_outcome(row):
                 self._steps.wake_joins(dependent, at)
-                cancelled = self._dependencies.settle(dependent, at)
-                ended += [] if cancelled is None else [cancelled]
+                settled = self._dependencies.settle(dependent, at)
+                ended += [] if settled is None else [settled]
             if row.batch_id is not None:
                 self.close_batches([row.batch_id], now=at)

@@ -71,7 +71,7 @@ class MemoryConditions:
         held = {row.order_key for row in self._rows.ended.values() if self._rows.blocks_key(row)}
         held |= {row.order_key for row in self._stopping(at)}
         kinds = []
-        for row in sorted(self._rows.open.values(), key=lambda row: (row.id not in self._rows.turns, row.id)):
+        for row in self._rows.in_order():
             if row.key_stage == "order" and row.order_key not in held:
                 self._rows.turns.add(row.id)
                 if row.limit_key:

@@ -6,12 +6,12 @@ the outcome away.
 
 from collections.abc import Iterable
 from datetime import datetime
-from itertools import compress
+from itertools import compress, pairwise
 
 from msgspec import structs
 
 from rota.model.ids import JobId
-from rota.queue.job import ENDED, JobRow, NewJob, State
+from rota.queue.job import ENDED, JobRow, NewJob, OnDuplicate, State
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.steps import NEVER, Dependency
 
@@ -68,13 +68,24 @@ class MemoryDependencies:
     # `after`
 
     def after(self, job_id: JobId) -> list[Dependency]:
-        """Returns the jobs of a job's `after`, in order."""
-        jobs = self._after.get(job_id, {})
+        """Returns the jobs of a job's `after` in order, or the duplicate that it waits for."""
+        jobs = [twin] if (twin := self._rows.stand_ins.get(job_id)) else list(self._after.get(job_id, ()))
         return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
     def is_awaited(self, job_id: JobId) -> bool:
-        """Returns whether another job receives the outcome of this one."""
-        return job_id in self._dependents
+        """Returns whether another job has spawned this one, joins it or runs after it."""
+        return any(job_id != self._rows.stand_ins.get(other) for other in self._dependents.get(job_id, ()))
+
+    def depends_on(self, dependent: JobId, job_id: JobId) -> bool:
+        """Returns whether one job depends on another, directly or through further dependencies and order keys."""
+        ordered = sorted(self._rows.in_order(), key=lambda row: row.order_key or "")
+        behind = {one.id: {other.id} for one, other in pairwise(ordered) if one.order_key == other.order_key}
+        seen: set[JobId] = set()
+        found = self._dependents.get(job_id, set())
+        while found := (found - seen) & self._rows.open.keys():
+            seen |= found
+            found = {other for one in found for edges in (self._dependents, behind) for other in edges.get(one, ())}
+        return dependent in seen
 
     def runs_after(self, job_id: JobId, job: NewJob) -> bool:
         """Returns whether a job starts only once the `after` of the new `job` allows it."""
@@ -101,10 +112,13 @@ class MemoryDependencies:
         self._rows.write(row, run_after=NEVER, expires_at=None if job_id in self._rows.expires_s else row.expires_at)
 
     def settle(self, job_id: JobId, at: datetime) -> JobRow | None:
-        """Lets a held job start if its `after` is complete. If one of those jobs failed, cancels and returns it."""
+        """Lets a held job start if its `after` is complete. Returns it if it ends instead."""
         row = self._rows.open.get(job_id)
         if row is None or job_id not in self.held:
             return None
+        if job_id in self._rows.stand_ins:
+            twin = self._rows.ended.get(self._rows.stand_ins[job_id])
+            return twin and self._end_with_duplicate(row, twin, at)
         outcomes = self.after(job_id)
         cancelling = compress(outcomes, self._after[job_id].values())
         failed = next((one for one in cancelling if one.state not in (None, State.DONE)), None)
@@ -117,9 +131,31 @@ class MemoryDependencies:
             self._rows.wake([row.kind], at)
         return None
 
+    def _end_with_duplicate(self, row: JobRow, twin: JobRow, at: datetime) -> JobRow:
+        error, payload = row.last_error, row.payload
+        if twin.state is not State.DONE:
+            way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
+            error, payload = twin.last_error, row.payload if way is OnDuplicate.KEEP else twin.payload
+            if twin.tenant not in (None, row.tenant):
+                error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
+        return self._rows.write(
+            row,
+            state=twin.state,
+            result=twin.result,
+            last_error=error,
+            payload=payload,
+            tenant=row.tenant if row.tenant == twin.tenant else None,
+            dedupe_key=twin.dedupe_key,
+            dedupe_scope=twin.dedupe_scope,
+            run_after=self.held.pop(row.id),
+            started_at=twin.started_at or row.started_at,
+            finished_at=at,
+        )
+
     def job_retried(self, row: JobRow) -> None:
         """Reopens the copies of a retried job's outcome. If it has never started, its `after` applies again."""
         self.copy_outcome(row)
+        self.held.pop(row.id, None)
         if row.id in self._after and row.lease_epoch == 0:
             self.hold(row.id)
 

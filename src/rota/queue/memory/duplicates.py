@@ -9,10 +9,11 @@ from typing import Any, Final
 
 from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
-from rota.queue.job import Dedupe, JobRow, NewJob, OnDuplicate, State
+from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.new_job import values_of
+from rota.queue.payloads.merging import merged
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
 
@@ -29,7 +30,7 @@ class MemoryDuplicates:
     def can_stand_in(self, row: JobRow, job: NewJob, way: OnDuplicate, new_id: JobId) -> bool:
         """Returns whether a queued job meets the conditions of a duplicate of the queued scope."""
         values = values_of(job)
-        if not self._dependencies.runs_after(row.id, job):
+        if not self._dependencies.runs_after(row.id, job) or (way is not OnDuplicate.KEEP and row.kind != job.kind):
             return False
         if way is OnDuplicate.MERGE and row.limit_key not in (None, values.get("limit_key", row.limit_key)):
             return False
@@ -50,14 +51,32 @@ class MemoryDuplicates:
         if has_deadline and row.started_at is None and row.dedupe_key != key_of(row.kind):
             self._extend(row, job, at)
 
-    def takes_over(self, row: JobRow, twin: JobRow) -> bool:
-        """Returns whether a queued duplicate does the work of a running job that is about to be requeued."""
+    def hand_over(self, row: JobRow, twin: JobRow, finish: Finish | None, at: datetime) -> None:
+        """Makes a job that has just been requeued wait for its queued duplicate, if that does its work."""
+        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
+        has_payload = finish is not None and finish.payload is not None
+        repeats = finish is not None and finish.outcome is Outcome.AGAIN and not has_payload
+        if (way in REPLACING or not has_payload) and self._takes_over(row, twin, repeats=repeats):
+            self._rows.stand_ins[row.id] = twin.id
+            self._rows.write(self._rows.open[row.id], run_after=at, expires_at=None)
+            self._dependencies.add(row.id, [twin.id])
+            self._dependencies.hold(row.id)
+
+    def _takes_over(self, row: JobRow, twin: JobRow, *, repeats: bool) -> bool:
         own_way, own_id = self._rows.last_enqueues.get(row.id, (None, row.id))
         way, twin_id = self._rows.last_enqueues.get(twin.id, (own_way, twin.id))
-        if OnDuplicate.MERGE in (way, own_way) or (way is None and row.payload != twin.payload):
+        if (
+            OnDuplicate.MERGE in (way, own_way)
+            or row.kind != twin.kind
+            or self._dependencies.depends_on(twin.id, row.id)
+        ):
+            return False
+        if repeats:
+            return True
+        if way is None and row.payload != twin.payload:
             return False
         shares_order = row.order_key is not None and row.order_key == twin.order_key
-        if shares_order and (row.kind != twin.kind or twin.id < row.id or self._has_job_between(row, twin.id)):
+        if shares_order and (twin.id < row.id or self._has_job_between(row, twin.id)):
             return False
         if way in REPLACING:
             return twin_id > own_id
@@ -65,15 +84,10 @@ class MemoryDuplicates:
         is_awaited = row.batch_id or self._dependencies.is_awaited(row.id)
         return (shares_order or row.order_key is None) and not (may_not_run or is_awaited)
 
-    def replaces(self, row: JobRow, twin: JobRow) -> bool:
-        """Returns whether a queued duplicate takes over, and would have replaced the payload of the running job."""
-        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
-        return way in REPLACING and self.takes_over(row, twin)
-
     def _has_job_between(self, first: JobRow, last: JobId) -> bool:
         return any(
             row.order_key == first.order_key and first.id < row.id < last and row.id not in self._rows.turns
-            for row in self._rows.open.values()
+            for row in self._rows.in_order()
         )
 
     def _change(self, row: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> JobRow:
@@ -92,7 +106,7 @@ class MemoryDuplicates:
         }
         return self._rows.write(
             row,
-            payload=_merged(row.payload or "{}", job.payload) if dedupe.twin is OnDuplicate.MERGE else job.payload,
+            payload=_merged(row.payload or "{}", job) if dedupe.twin is OnDuplicate.MERGE else job.payload,
             run_after=self._dependencies.reschedule(row.id, run_after),
             priority=max(row.priority, job.priority or 0),
             tenant=job.tenant if job.tenant == row.tenant else None,
@@ -114,19 +128,8 @@ class MemoryDuplicates:
         self._rows.write(row, expires_at=later)
 
 
-def _merged(old: str, new: str) -> str:
-    """Merges two payloads like the SQL function `merged`: arrays are concatenated, other values are replaced."""
-    earlier, later = json.loads(old), json.loads(new)
-    if isinstance(earlier, list) and isinstance(later, list):
-        return json.dumps(earlier + later)
-    if isinstance(earlier, dict) and isinstance(later, dict):
-        joined = {
-            key: earlier[key] + value
-            for key, value in later.items()
-            if isinstance(value, list) and isinstance(earlier.get(key), list)
-        }
-        return json.dumps(earlier | later | joined)
-    return new
+def _merged(old: str, job: NewJob) -> str:
+    return json.dumps(merged(json.loads(old), json.loads(job.payload), json.loads(job._merge_rules or "{}")))
 
 
 def deadline(values: dict[str, Any], due: datetime, at: datetime) -> datetime | None:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from math import inf
-from typing import Final
+from typing import Any, Final
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
@@ -181,7 +181,7 @@ class MemoryLeases:
                 written[row.id] = State.FAILED
                 continue
             again = finish.outcome is Outcome.AGAIN
-            state = self._state_after_requeue(row, finish) if requeues else State(finish.outcome)
+            state = self._state_after_requeue(row) if requeues else State(finish.outcome)
             next_runs = []
             if requested.follows is not None and not requeues:
                 next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
@@ -196,9 +196,9 @@ class MemoryLeases:
                 self._steps.clear_for_again(row.id)
                 self._rows.crashes.pop(row.id, None)
             if state is State.QUEUED:
-                self._rows.requeue(
-                    row, at, run_after=after(at, finish.wait_s), last_error=None if again else error, progress=progress,
-                    tries=0 if again else row.tries, again=again, queue=finish.queue or row.queue,
+                self._requeue(
+                    row, at, finish, run_after=after(at, finish.wait_s), last_error=None if again else error,
+                    progress=progress, tries=0 if again else row.tries, again=again, queue=finish.queue or row.queue,
                     payload=finish.payload or row.payload,
                 )  # fmt: skip
             else:
@@ -244,7 +244,7 @@ class MemoryLeases:
                 if release.waits_for:
                     due_at = self._steps.suspend(row.id, release.waits_for, at)
                     run_after = due_at if release.wait_s is None else min(due_at, run_after)
-                self._rows.requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
+                self._requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
             else:
                 self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)
             written[row.id] = state
@@ -343,17 +343,15 @@ class MemoryLeases:
         self.failures.job_failed(row, INTERRUPTED, error=NOT_REPEATED, at=at)
         return True
 
-    def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
-        """Returns the state for a leased job that is to be requeued. It is done if a queued duplicate does its work."""
-        if row.cancel_asked_at is not None:
-            return State.CANCELLED
+    def _state_after_requeue(self, row: JobRow) -> State:
+        return State.QUEUED if row.cancel_asked_at is None else State.CANCELLED
+
+    def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
+        """Requeues a leased job. If a queued duplicate does its work, it waits for that."""
         twin = self._rows.queued_duplicate(row)
-        if twin and finish and finish.payload is not None:
-            return State.DONE if self._enqueuer.duplicates.replaces(row, twin) else State.QUEUED
-        has_succeeded = finish is not None and finish.outcome is Outcome.AGAIN
-        if twin and (has_succeeded or self._enqueuer.duplicates.takes_over(row, twin)):
-            return State.DONE
-        return State.QUEUED
+        self._rows.requeue(row, at, **changes)
+        if twin:
+            self._enqueuer.duplicates.hand_over(row, twin, finish, at)
 
 
 def _claimed(row: JobRow, record: CrashRecord, pausing_job: JobId | None, *, has_steps: bool) -> ClaimedJob:

@@ -34,6 +34,7 @@ class MemoryRows:
         compensating: The jobs that compensate after a cancellation.
         compensation_requests: The cancellations of those that are open.
         turns: The jobs that hold their order key.
+        stand_ins: For each open job that has left its work to a duplicate, that duplicate.
         skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
@@ -55,6 +56,7 @@ class MemoryRows:
         self.compensating: set[JobId] = set()
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
         self.turns: set[JobId] = set()
+        self.stand_ins: dict[JobId, JobId] = {}
         self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
@@ -94,6 +96,8 @@ class MemoryRows:
             self.ended[row.id] = new = replace(new, compensation_asked_at=None, expires_at=None, key_stage=None)
             self.turns.discard(row.id)
             self.skipped.discard(row.id)
+            if self.stand_ins.pop(row.id, None):
+                self.skipped.add(row.id)
             self.parked_at.pop(row.id, None)
             self.expires_s.pop(row.id, None)
             self.last_enqueues.pop(row.id, None)
@@ -149,6 +153,11 @@ class MemoryRows:
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""
         return self.open.get(job_id) or self.ended.get(job_id)
+
+    def in_order(self) -> list[JobRow]:
+        """Returns the jobs that hold an order key or wait for one, in the order of their turns."""
+        rows = [row for row in self.open.values() if row.order_key and row.id not in self.stand_ins]
+        return sorted(rows, key=lambda row: (row.id not in self.turns, row.id))
 
     def blocks_key(self, row: JobRow) -> bool:
         """Returns whether a job has failed and blocks its order key."""

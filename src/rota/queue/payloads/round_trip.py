@@ -19,7 +19,7 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import PayloadError
-from rota.queue.payloads import annotations
+from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, needs_adapter, short_path
@@ -161,6 +161,10 @@ class PayloadType:
         if restorable is None:
             raise errors[0]
         return restorable
+
+    def merge_rules(self, value: Any) -> merging.Rules:
+        """Returns the rules by which a merge key combines this payload with an earlier one."""
+        return merging.rules_for(self._annotation, value)
 
     def for_batch(self, text: str) -> str:
         """Checks and returns the payload of a batch's follow-up. If it is an object, the database adds a field `batch`.

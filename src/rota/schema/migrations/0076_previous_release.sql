@@ -1,6 +1,6 @@
 -- The schema supports the workers of one previous release.
 -- oldest program: 74
--- routines: 55cd561728
+-- routines: ca0c793931
 
 -- Only the claims of older workers use this table. Once it is locked, no further job is set aside for them.
 DROP TABLE :"schema".refused_claims;
@@ -29,3 +29,7 @@ $put_back$;
 DROP FUNCTION :"schema".set_aside, :"schema".put_back, :"schema".complete_follow_up, :"schema".complete_scheduled_run,
     :"schema".admit_jobs, :"schema".admit_in_order, :"schema".admit_within_limits, :"schema".claim_turns,
     :"schema".may_start, :"schema".set_child_conditions, :"schema".write_spawn;
+
+-- A job can wait for the duplicate that does its work.
+ALTER TABLE :"schema".dependencies DROP CONSTRAINT dependencies_type,
+    ADD CONSTRAINT dependencies_type CHECK (type IN ('after', 'spawn', 'join', 'duplicate')) NOT VALID;

@@ -129,7 +129,7 @@ def test_check_rows_detects_a_job_in_both_tables() -> None:
 @pytest.mark.parametrize(
     ("state", "changes", "message"),
     [
-        (State.QUEUED, {"state": State.DONE}, "goes from queued to done"),
+        (State.FAILED, {"state": State.LEASED}, "goes from failed to leased"),
         (State.DONE, {"state": State.QUEUED}, "goes from done to queued"),
         (State.FAILED, {"state": State.DONE}, "goes from failed to done"),
         (State.DONE, {"last_error": "late"}, "has ended and is changed"),

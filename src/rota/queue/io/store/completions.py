@@ -495,7 +495,7 @@ class Completions(Enqueueing, Fleet):
         """Runs a statement that requeues one job with a queued-scope key.
 
         A duplicate that commits after the statement's snapshot causes a unique violation. The statement is repeated
-        with its last parameter set to true, so that the job ends or gives up its key. Searching for the duplicate again
+        with its last parameter set to true, so that the job gives up its key. Searching for the duplicate again
         would not be enough: it may have been claimed by then, with another one about to commit.
         """
         try:

@@ -1,5 +1,6 @@
 """The options of a job or a schedule that a user enters: their inputs, who may set them, and their errors."""
 
+import json
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any, Final, Literal, NamedTuple, get_args, get_origin
@@ -12,7 +13,7 @@ from rota.errors import EnqueueError, PayloadError
 from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.job import NewJob
-from rota.queue.new_job import build_job
+from rota.queue.new_job import build_job, with_merge_rules
 from rota.queue.option_fields import FIELDS, Field, as_options
 
 _CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
@@ -74,4 +75,6 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     if isinstance(built := build(), str):
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
+    if built.dedupe is not None:
+        built = with_merge_rules(built, rules.payload_type(), json.loads(payload))
     return structs.replace(built, payload=payload)

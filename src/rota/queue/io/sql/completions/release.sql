@@ -1,7 +1,7 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
--- ends as done if that does its work (duplicate_takes_over), and otherwise gives up the key.
--- A job with a new payload ends only for a duplicate that would have replaced that payload.
+-- gives up the key, and waits for that duplicate if it does its work (continuing_job).
+-- A job with a new payload waits only for a duplicate that would have replaced that payload.
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
@@ -37,7 +37,8 @@ WITH given AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
            given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
-           locked.progressed, locked.is_taken_over, given.redelivers,
+           locked.progressed, locked.continuing_job, given.redelivers,
+           locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AS is_taken_over,
            CASE WHEN given.waits_for IS NOT NULL
                 THEN CASE WHEN :"schema".retries_a_step(given.id, given.waits_for) THEN 'retrying' ELSE 'suspended' END
                 WHEN given.uncounted = 0 AND NOT given.afresh THEN 'retrying'
@@ -52,17 +53,15 @@ WITH given AS MATERIALIZED (
            locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN locked.fails THEN 'failed'
-                WHEN given.payload IS NOT NULL AND NOT coalesce(locked.is_taken_over AND locked.replaces, false)
-                    THEN 'queued'
-                WHEN locked.is_taken_over OR given.afresh AND locked.is_taken_over IS NOT NULL THEN 'done'
                 ELSE 'queued' END AS next_state,
            locked.compensation_epoch = given.epoch
                OR given.afresh AND locked.compensation_epoch > coalesce(locked.again_epoch, 0) AS compensates_now,
            CASE WHEN given.waits_for IS NOT NULL
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $19::boolean) END
-                   AS is_taken_over,
+        SELECT CASE WHEN o.dedupe_scope = 'queued'
+                    THEN :"schema".continuing_job(o.id, $19::boolean, given.afresh AND given.payload IS NULL)
+               END AS continuing_job,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AND NOT given.redelivers AS fails,
                CASE WHEN given.uncounted = 1 THEN :progress_resets(o) ELSE given.is_first END AS progressed,
@@ -85,8 +84,8 @@ WITH given AS MATERIALIZED (
     UPDATE :"schema".open_jobs AS j
     SET state = 'queued',
         lease_until = NULL,
-        dedupe_key = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_key END,
-        dedupe_scope = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_scope END,
+        dedupe_key = CASE WHEN held.continuing_job IS NULL THEN j.dedupe_key END,
+        dedupe_scope = CASE WHEN held.continuing_job IS NULL THEN j.dedupe_scope END,
         queue = coalesce(held.queue, j.queue),
         payload = coalesce(held.payload, j.payload),
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
@@ -107,6 +106,7 @@ WITH given AS MATERIALIZED (
         progress = coalesce(held.moved, j.progress)
     FROM held
     WHERE j.id BETWEEN held.id AND held.id AND held.next_state = 'queued'
+    RETURNING CASE WHEN held.is_taken_over THEN :"schema".wait_for_duplicate(j, held.continuing_job, held.now) END
 ), tried AS (
     INSERT INTO :"schema".tries
         (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, traceback, fingerprint)

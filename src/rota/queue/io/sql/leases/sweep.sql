@@ -42,7 +42,7 @@ WITH clock AS MATERIALIZED (
     WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.leased_by HAVING count(*) > 1
 ), judged AS MATERIALIZED (
     SELECT o.*, counted.*,
-           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $7::boolean) END AS is_taken_over,
+           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $7::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN counted.used < coalesce(o.max_tries, 1) THEN NULL
@@ -63,13 +63,12 @@ WITH clock AS MATERIALIZED (
     ) AS counted
 ), over AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.started_at, o.heartbeat_at, o.batch_id,
-           o.is_taken_over, clock.now, o.total, o.solo_total,
+           o.continuing_job, clock.now, o.total, o.solo_total,
            CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 + coalesce(o.redeliveries, 0) END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN o.failure IS NOT NULL THEN 'failed'
-                WHEN o.is_taken_over THEN 'done'
                 ELSE 'queued' END AS next_state,
            CASE WHEN o.cancel_asked_at IS NOT NULL THEN coalesce(o.last_error, 'Cancelled')
                 WHEN o.failure IS NOT NULL THEN o.failure
@@ -90,8 +89,8 @@ WITH clock AS MATERIALIZED (
 ), back AS (
     UPDATE :"schema".open_jobs AS j
     SET state = 'queued', lease_until = NULL, last_error = over.error,
-        dedupe_key = CASE WHEN over.is_taken_over IS NULL THEN j.dedupe_key END,
-        dedupe_scope = CASE WHEN over.is_taken_over IS NULL THEN j.dedupe_scope END,
+        dedupe_key = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_key END,
+        dedupe_scope = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_scope END,
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         crashes = over.total, solo_crashes = nullif(over.solo_total, 0),
         tries = CASE WHEN j.lease_epoch = 1 AND j.heartbeat_at = j.started_at - interval '1 microsecond' THEN 0
@@ -100,6 +99,7 @@ WITH clock AS MATERIALIZED (
                      ELSE least(over.tries, coalesce(j.max_tries, 1) - 1) END
     FROM over
     WHERE j.id BETWEEN over.id AND over.id AND over.next_state = 'queued'
+    RETURNING CASE WHEN over.continuing_job <> j.id THEN :"schema".wait_for_duplicate(j, over.continuing_job, over.now) END
 ), tried AS (
     INSERT INTO :"schema".tries
         (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, fingerprint)

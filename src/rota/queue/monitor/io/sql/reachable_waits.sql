@@ -59,6 +59,7 @@ WITH RECURSIVE handlers AS MATERIALIZED (
         CROSS JOIN LATERAL (SELECT handlers.waits -> o.id::text AS wait FROM handlers) AS handler
         LEFT JOIN LATERAL (
             SELECT nullif(k.id, o.id) AS id FROM :"schema".open_jobs AS k WHERE k.order_key = o.order_key
+              AND o.has_turn IS NOT FALSE AND k.has_turn IS NOT FALSE
             ORDER BY k.has_turn, k.id LIMIT 1
         ) AS head ON true
         CROSS JOIN LATERAL (

@@ -25,7 +25,8 @@ WHERE $1 = 'limit' AND (first.key_concurrency < coalesce($5::integer, 2147483647
                         OR first.key_rate_count < coalesce($3, 2147483647))
 UNION ALL
 (SELECT o.id, o.state, NULL, false FROM :"schema".open_jobs AS o
- WHERE $1 = 'order' AND o.order_key = $2 AND NOT EXISTS (SELECT FROM held) ORDER BY o.has_turn, o.id LIMIT 1)
+ WHERE $1 = 'order' AND o.order_key = $2 AND NOT EXISTS (SELECT FROM held) AND o.has_turn IS NOT FALSE
+ ORDER BY o.has_turn, o.id LIMIT 1)
 UNION ALL
 (SELECT o.id, o.state, NULL, false FROM :"schema".open_jobs AS o
  WHERE $1 = 'limit' AND o.limit_key = $2 AND o.key_stage = 'admitted' LIMIT 5)
