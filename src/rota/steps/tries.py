@@ -101,3 +101,11 @@ def _backoff(policy: RetryWaits, tries: int, random: Random) -> float:
 def _clamped(wait_s: float) -> float:
     # This argument order turns NaN into 0.
     return float(min(max(0.0, wait_s), WAIT_S_MAX))
+
+
+def risks_deadline(left_s: float, *, waited_s: float, waiting: int, returned: int) -> bool:
+    """Returns whether the tries that wait for threads would need over half of the time left, at the rate so far.
+
+    That rate is measured for at least a twentieth of the time.
+    """
+    return waited_s >= left_s / 20 and waiting * waited_s > returned * left_s / 2

@@ -187,3 +187,75 @@ def test_plain_steps_and_the_timeout_of_their_job(site):
     """)
     site.run("[app.sync.enqueue(kind) for kind in (releases_the_loser, 'async', 'process')]")
     assert results(site) == {"releases_the_loser": None, "async": None, "process": None}
+
+
+@pytest.mark.ci
+@as_on("0.3.0")
+def test_a_fallback_follows_a_step_that_hangs_for_longer_than_its_job_may_run(site):
+    site.write("""
+        import contextlib
+
+        async def awaits(ctx, how):
+            read = (asyncio.to_thread, time.sleep, 6) if how == "to_thread" else (time.sleep, 6)
+            with contextlib.suppress(rota.StepFailed):
+                if how == "race":
+                    await ctx.first(read=ctx.step("read", *read, timeout_s=60), late=asyncio.sleep(0.1))
+                else:
+                    await ctx.step("read", *read, timeout_s=0.1)
+            return await ctx.step("fallback", str, "cached", timeout_s=2)
+
+        def blocks(ctx, how):
+            with contextlib.suppress(rota.StepFailed):
+                if how == "race":
+                    read = lambda: ctx.step("read", time.sleep, 6, timeout_s=60)
+                    ctx.first(read=read, late=lambda: asyncio.sleep(0.1))
+                else:
+                    ctx.step("read", time.sleep, 6, timeout_s=0.1)
+            return ctx.step("fallback", str, "cached", timeout_s=2)
+
+        @app.task(max_tries=1, timeout_s=3)
+        def task(how):
+            return blocks(rota.current(), how)
+
+        app.job("async", max_tries=1)(awaits)
+        app.job("child", max_tries=1, timeout_s=3, isolation="process")(awaits)
+        app.job("async-lease", max_tries=1, lease_s=3)(awaits)
+        app.job("thread-lease", max_tries=1, lease_s=3)(blocks)
+    """)
+    site.run("""
+        app.sync.enqueue("async", "to_thread", timeout_s=3)
+        for how in "timeout", "race":
+            task.enqueue(how)
+            app.sync.enqueue("async", how, timeout_s=3)
+            for kind in "child", "async-lease", "thread-lease":
+                app.sync.enqueue(kind, how)
+    """)
+    site.worker(ROTA_TIMEOUT_GRACE_S="1")
+    assert site.outcomes() == [("done", "cached")] * 11
+
+
+@pytest.mark.ci
+@as_on("0.3.0")
+def test_many_plain_steps_meet_a_deadline_of_their_handler(site):
+    site.write("""
+        async def fans_out(ctx, how):
+            steps = asyncio.gather(*(ctx.step(str(number), time.sleep, 1.5) for number in range(200)))
+            if how == "race":
+                return len((await ctx.first(steps=steps, late=ctx.sleep("late", 9)))[1])
+            if how == "wait_for":
+                return len(await asyncio.wait_for(steps, 9))
+            async with asyncio.timeout(9):
+                return len(await steps)
+
+        app.job("async", max_tries=1, timeout_s=60)(fans_out)
+        app.job("child", max_tries=1, isolation="process")(fans_out)
+        app.job("thread", max_tries=1)(lambda ctx, how: asyncio.run(fans_out(ctx, how)))
+    """)
+    site.run("""
+        for kind in "async", "child", "thread":
+            app.sync.enqueue(kind, "timeout")
+        for how in "wait_for", "race":
+            app.sync.enqueue("async", how)
+    """)
+    site.worker()
+    assert site.outcomes() == [("done", 200)] * 5

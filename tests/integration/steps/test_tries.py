@@ -8,7 +8,10 @@ import psycopg
 import pytest
 
 import rota
-from rota.steps.io import threads
+from rota.steps.io import job_clock, threads
+from rota.steps.tries import risks_deadline
+from rota.testing import in_memory
+from rota.worker.io.execution import executor
 from tests.integration.steps import tries_program as program
 from tests.integration.steps.test_isolations import lines, result_of
 from tests.integration.worker.test_worker import bench, working
@@ -142,3 +145,82 @@ async def test_the_timeout_of_a_job_does_not_let_its_next_run_overtake_a_late_tr
     async with working(bench.app):
         await bench.ends((await bench.app.enqueue(flow)).id)
         assert trail == ["book", "undo"]
+
+
+async def test_nothing_waits_for_an_abandoned_try_of_a_read_only_step(bench):
+    app, freed, stops = bench.app, threading.Event(), []
+
+    def read(ctx):
+        freed.wait(600)
+        stops.append(ctx.should_stop)
+
+    @app.job(max_tries=1)
+    async def awaits(ctx):
+        for name, call in {"plain": (read, ctx), "delegated": (asyncio.to_thread, read, ctx)}.items():
+            with pytest.raises(rota.StepFailed, match="timeout_s"):
+                await ctx.step(name, *call, timeout_s=0.02, read_only=True)
+        await ctx.first(slow=ctx.step("slow", read, ctx, read_only=True), fast=ctx.step("fast", int))
+        return await ctx.step("fallback", len, stops, read_only=True)
+
+    @app.job(max_tries=1)
+    def blocks(ctx):
+        with pytest.raises(rota.StepFailed, match="timeout_s"):
+            ctx.step_sync("read", read, ctx, timeout_s=0.02, read_only=True)
+        with pytest.raises(rota.StepError, match="both conn and read_only"):
+            ctx.step("write", int, conn=bench.conn, read_only=True)
+        return ctx.step("fallback", len, stops)
+
+    try:
+        for flow in awaits, blocks:
+            async with working(app):
+                assert await result_of(bench, (await app.enqueue(flow)).id) == 0
+            with in_memory(app) as queue:
+                job = await app.enqueue(flow)
+                await queue.drain()
+                assert await app.result(job, timeout_s=0) == 0
+    finally:
+        freed.set()
+
+
+@pytest.mark.parametrize("returns", [True, False])
+async def test_the_timeout_of_a_job_applies_after_the_wait_for_a_late_try(bench, monkeypatch, returns):
+    monkeypatch.setattr(job_clock, "UNCOUNTED_S_MAX", 600 if returns else 0.05)
+    freed = threading.Event()
+
+    @bench.app.job(timeout_s=0.3, max_tries=1)
+    async def flow(ctx):
+        try:
+            await ctx.step("read", freed.wait, 0.1 if returns else 600, timeout_s=0.01)
+        except rota.StepFailed:
+            await asyncio.Event().wait()
+        finally:
+            freed.set()
+
+    async with working(bench.app):
+        assert "job exceeded its timeout" in (await bench.ends((await bench.app.enqueue(flow)).id)).last_error
+
+
+async def test_a_job_with_many_threads_leaves_some_for_other_jobs(bench, monkeypatch):
+    monkeypatch.setattr(executor, "THREADS_MAX", 40)
+    monkeypatch.setattr(threads, "BLOCKED_S", 0.001)
+    freed = threading.Event()
+
+    @bench.app.job(max_tries=1)
+    async def crowd(ctx):
+        steps = [ctx.step(f"s{n}", freed.wait, 20) for n in range(80)]
+        await bench.app.enqueue(other, delay_s=0.8)
+        return all(await asyncio.gather(*steps, ctx.step("last", freed.is_set, timeout_s=0.5)))
+
+    @bench.app.job
+    async def other(ctx):
+        await ctx.step("free", freed.set)
+
+    async with working(bench.app):
+        assert await result_of(bench, (await bench.app.enqueue(crowd)).id) is True
+
+
+@pytest.mark.parametrize(
+    ("left_s", "returned", "risks"), [(float("inf"), 0, False), (600, 0, False), (20, 64, False), (6, 32, True)]
+)
+def test_the_limit_on_threads_stays_unless_a_deadline_is_at_risk(left_s, returned, risks):
+    assert risks_deadline(left_s, waited_s=2, waiting=150, returned=returned) is risks

@@ -12,9 +12,8 @@ like that task's outcome to `asyncio.wait`, or to `asyncio.gather` with `return_
 import asyncio
 import inspect
 import math
-import time
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, Final
+from typing import Any
 
 from msgspec import structs
 
@@ -27,6 +26,7 @@ from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success
 from rota.steps.idle import Evict
 from rota.steps.io.call import Call
+from rota.steps.io.job_clock import PAUSE_S, JobClock
 from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.io.services import StepServices
@@ -34,8 +34,6 @@ from rota.steps.io.timeouts import SleepFor
 from rota.steps.io.transactions import Transactions
 from rota.steps.replay import Replay, check_type, recheck_in_s
 from rota.steps.suspension import Suspended, Suspension
-
-PAUSE_S: Final = 0.005
 
 log = get_logger("rota.worker")
 
@@ -46,6 +44,7 @@ class Branches:
     Attributes:
         unstarted: The calls of an async handler that have not been awaited yet, by name.
         threads: The futures of the step functions that are running in threads, and of their late records.
+        clock: Pauses the job's timeout while the run waits for threads.
         scheduler: The calls in progress.
         unstored: The abandonments and turns to store before the handler's next call continues, by name.
         transactions: The handler's transactions in which steps have written.
@@ -57,6 +56,7 @@ class Branches:
     def __init__(self, services: StepServices, sleep: SleepFor) -> None:
         self.unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self.threads: set[object] = set()
+        self.clock = JobClock(services)
         self.scheduler = Scheduler(
             services,
             self._suspend,
@@ -329,8 +329,10 @@ class Branches:
         try:
             if self.scheduler.calls:
                 await asyncio.sleep(0)
-            while self.scheduler.calls or self.threads:  # noqa: ASYNC110 - rare, and threads leave too
+            while self.scheduler.calls:  # noqa: ASYNC110 - rare, and threads leave too
                 await asyncio.sleep(PAUSE_S)
+            if self.threads:
+                await self._wait_for_threads()
         except asyncio.CancelledError:
             self._cancel_steps()
             await self._wait_for_threads()
@@ -344,14 +346,14 @@ class Branches:
         return self.conclude(returned, error, last=last)
 
     async def _wait_for_threads(self) -> None:
-        while self.threads:  # noqa: ASYNC110 - rare
-            await asyncio.sleep(PAUSE_S)
+        await self.clock.wait_until(lambda: not self.threads, blocking=False)
 
     async def end_in_thread(self, returned: Any, error: BaseException | None, *, last: bool = True) -> Any:
         """Like `end`, for a plain handler. It never suspends."""
         self._end_parked_calls()
-        while any(not asyncio.isfuture(one) for one in self.threads.copy()):
-            time.sleep(PAUSE_S)  # noqa: ASYNC251 - the handler's event loops have stopped
+        if self.threads:
+            # The handler's event loops have stopped, so their tasks never end.
+            await self.clock.wait_until(lambda: all(map(asyncio.isfuture, self.threads.copy())), blocking=True)
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=True)
         if last and self.transactions.written:

@@ -13,8 +13,9 @@ from types import FrameType
 from typing import Final
 
 from rota.queue.steps import Interrupt, Step, StepState, StepType
-from rota.steps.io.branches import PAUSE_S, Branches
+from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
+from rota.steps.io.job_clock import PAUSE_S
 from rota.steps.io.services import StepServices
 from rota.steps.replay import Replay
 

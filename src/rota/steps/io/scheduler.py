@@ -137,6 +137,12 @@ class Scheduler:
         with self.lock:
             return self.is_alone(call) and not self.turns.is_early(call.name)
 
+    def deadline_in_s(self, now: float) -> float:
+        """Returns the time until the handler's next `asyncio` timeout, or until a waiting call could win a race."""
+        with self.lock:
+            due = [call.due_at - now for call in self.calls.values() if call.type is not StepType.STEP]
+            return min(due + [timer.left_s for timer in self._activity(now).timers], default=math.inf)
+
     async def park(self, call: Call) -> None:
         """Waits until the call is released, and raises its interruption, if any."""
         released = call.released = threading.Event() if call.task is None else call.task.get_loop().create_future()
@@ -326,7 +332,7 @@ class Scheduler:
         return True
 
     def _activity(self, now: float) -> Activity:
-        services, calls = self._services, self.parked.values()
+        services, calls = self._services, self.calls.values()
         loops = {call.task.get_loop() for call in calls if call.task is not None}
         activity = Activity()
         if loops or self._task is not None:

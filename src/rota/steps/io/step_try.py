@@ -31,7 +31,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
-from rota.steps.io.threads import StepThreads, start_watched, wait_for_all
+from rota.steps.io.threads import StepThreads, start_watched
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
@@ -137,6 +137,7 @@ class StepCall(Struct):
     type: Any
     timeout_s: Any = None
     raises: Any = ()
+    read_only: bool = False
 
 
 class Tried(Struct):
@@ -209,10 +210,12 @@ class StepTry(Struct):
         call, in_thread = self.call, not (blocking or self.signature.is_async)
         outer = CURRENT_STEP.set(self.current)
         try:
-            if in_thread:
+            if in_thread and call.read_only:
+                value = _returned(await self._read_in_thread())
+            elif in_thread:
                 value = await self._in_thread(partial(call.function, *call.args), records=call.conn is None)
             elif call.timeout_s is not None and not self.signature.is_async:
-                value = self._in_own_thread()
+                value = _returned(await self._in_own_thread())
             else:
                 value = call.function(*call.args)
             if type(value) is CoroutineType or (type(value) not in _PLAIN_VALUES and inspect.isawaitable(value)):
@@ -246,7 +249,7 @@ class StepTry(Struct):
             raise
         finally:
             if timeout.expired():
-                await wait_for_all(self._stop_delegated(_TIMED_OUT), blocking=False)
+                await self.threads.wait_for_all(self._stop_delegated(_TIMED_OUT), blocking=False)
         if timeout.expired():
             # The function has caught its cancellation, so its value may be incomplete.
             raise self._timed_out()
@@ -255,7 +258,8 @@ class StepTry(Struct):
     def _stop_delegated(self, reason: str) -> list[Future[None]]:
         """Asks the threads that a cancelled coroutine was awaiting to stop, and returns them."""
         left = [ended for ended, awaited in self.current._delegated.copy().items() if awaited.cancelled()]
-        if not left or self.services.must_stop():
+        self.current._must_stop |= self.call.read_only
+        if not left or self.call.read_only or self.services.must_stop():
             return []
         for ended in left:
             self.threads.add(ended, self.place)
@@ -268,26 +272,40 @@ class StepTry(Struct):
         if not was_asked:
             self.threads.begin_wait(self.place, reason)
 
-    def _in_own_thread(self) -> Any:
-        """Calls a plain function with a timeout, for a caller that blocks."""
+    def _start_own_thread(self) -> Future[_Ended]:
+        """Calls the function in a thread that keeps neither the run nor the process from ending."""
         ended = Future[_Ended]()
         ended.set_running_or_notify_cancel()
         function = self.services.with_cleanup(partial(self.call.function, *self.call.args))
         threading.Thread(
             target=copy_context().run, args=(lambda: ended.set_result(_ended(function)),), name="rota-step", daemon=True
         ).start()
+        return ended
+
+    async def _read_in_thread(self) -> _Ended:
+        """Calls the plain function of a read-only step, and leaves it behind if the try is abandoned."""
+        limit = self.threads.limit()
+        await limit.acquire()
+        try:
+            self.services.progressed()
+            self.began = time.monotonic()
+            return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
+        finally:
+            limit.release()
+
+    async def _in_own_thread(self) -> _Ended:
+        """Calls a plain function with a timeout, for a caller that blocks."""
+        ended = self._start_own_thread()
         try:
             if not wait([ended], self.call.timeout_s).done:
-                self._ask_to_stop(_TIMED_OUT)
-                wait([ended])
+                if not self.call.read_only:
+                    self._ask_to_stop(_TIMED_OUT)
+                    await self.threads.wait_for_all([ended], blocking=True)
                 raise self._timed_out()
         except BaseException:
             self.current._must_stop = True
             raise
-        value, error = ended.result()
-        if error is not None:
-            raise error
-        return value
+        return ended.result()
 
     def _timed_out(self) -> TimeoutError:
         return TimeoutError(f"The step exceeded its timeout_s of {self.call.timeout_s:g} seconds")
@@ -321,11 +339,15 @@ class StepTry(Struct):
 
     async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
-        future = await self._start_thread(function)
+        future, ended = await self._start_thread(function)
         try:
-            if is_late := not (await asyncio.wait([future], timeout=self.call.timeout_s))[0]:
+            left_s = self.call.timeout_s
+            while not (await asyncio.wait([future], timeout=left_s))[0] and left_s > 0:
+                # Until it starts, other jobs are using all threads of the pool.
+                left_s = self.call.timeout_s - (time.monotonic() - self.began if ended.running() else 0)
+            if is_late := not future.done():
                 self._ask_to_stop(_TIMED_OUT)
-                await asyncio.wait([future])
+                await self.branches.clock.wait_until(future.done, blocking=False)
         except GeneratorExit:
             raise
         except BaseException:
@@ -339,19 +361,19 @@ class StepTry(Struct):
             if inspect.iscoroutine(value):
                 value.close()
             raise self._timed_out()
-        if isinstance(error, StopIteration):
-            raise RuntimeError("The step raised StopIteration") from error
-        if error is not None:
-            raise error
-        return value
+        return _returned((value, error))
 
-    async def _start_thread(self, function: Callable[[], Any]) -> asyncio.Future[_Ended]:
+    async def _start_thread(self, function: Callable[[], Any]) -> tuple[asyncio.Future[_Ended], Future[None]]:
+        def timed() -> _Ended:
+            self.began = time.monotonic()
+            return _ended(function)
+
         limit, services = self.threads.limit(), self.services
         await limit.acquire()
         try:
             if services.must_stop():
                 raise self.branches.must_stop(self.call.name)
-            future, ended = start_watched(services.call_in_thread, partial(_ended, function))
+            future, ended = start_watched(services.call_in_thread, timed)
         except BaseException:
             limit.release()
             raise
@@ -359,8 +381,7 @@ class StepTry(Struct):
         self.threads.started(ended, future.get_loop())
         self.threads.add(ended, self.place)
         services.progressed()
-        self.began = time.monotonic()
-        return future
+        return future, ended
 
     async def _after_cancellation(self, future: asyncio.Future[_Ended], *, records: bool) -> None:
         value, error = await future
@@ -373,6 +394,8 @@ class StepTry(Struct):
     async def _with_connection(self, *, blocking: bool) -> Step:
         """Calls the function and stores its result in one transaction."""
         name, conn = self.call.name, self.call.conn
+        if self.call.read_only:
+            raise StepError(f"Step {name!r} has both conn and read_only, but conn is for steps that write. Remove one.")
         if self.call.timeout_s is not None and (blocking or not self.signature.is_async):
             raise StepError(
                 f"Step {name!r} has both conn and timeout_s, but a plain function cannot be stopped while it uses the "
@@ -474,6 +497,15 @@ def _ended(function: Callable[[], Any]) -> _Ended:
         return function(), None
     except BaseException as error:
         return None, error
+
+
+def _returned(ended: _Ended) -> Any:
+    value, error = ended
+    if isinstance(error, StopIteration):
+        raise RuntimeError("The step raised StopIteration") from error
+    if error is not None:
+        raise error
+    return value
 
 
 def without_loop(work: Coroutine[Any, Any, T]) -> T:

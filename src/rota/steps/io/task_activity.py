@@ -17,6 +17,8 @@ from rota.steps.idle import Work
 
 RACES: Final = "rota.steps.io.first"
 """The one module of Rota that starts and awaits tasks on behalf of the handler."""
+_TRIES: Final = "rota.steps.io.step_try"
+"""The timeouts below `run` in this module belong to a step, and not to the handler."""
 _COMMANDS: Final = ("rota.slots.", "rota.runners.", "rota.io.run_command")
 
 private_api.require(asyncio.Task, "_fut_waiter", "_callbacks")
@@ -228,6 +230,8 @@ def _timers(task: Task, chain: list[Any]) -> list[Timer]:
     timers: dict[int, Timer] = {}
     for coroutine in chain:
         module = _frame(coroutine).f_globals.get("__name__", "")
+        if module == _TRIES and _frame(coroutine).f_code.co_name == "run":
+            break
         has_handle = module == "asyncio.tasks" and _frame(coroutine).f_code.co_name != "sleep"
         for value in () if is_internal(module) else _values([coroutine]):
             # uvloop has a `TimerHandle` of its own.

@@ -1,32 +1,34 @@
 """Limits the threads of a run's plain step functions, and waits for those that must stop.
 
 A thread cannot be interrupted. If its try times out or is cancelled, the run starts no step and does not end until the
-function has returned. That wait is not progress, so the job stalls if the function never returns. Only a cancelled
-try lets later steps start before that, because it may be waiting for one of them.
+function has returned. Only a cancelled try lets later steps start before that, because it may be waiting for one of
+them. Nothing waits for a read-only step.
 """
 
 import asyncio
 import math
-import time
 from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import Any, Final
 
 from rota.io.logs.log import get_logger
-from rota.steps.io.branches import PAUSE_S, Branches
+from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
 from rota.steps.io.scheduler import QUIET_ITERATIONS
 from rota.steps.io.services import StepServices
+from rota.steps.tries import risks_deadline
 
 AT_ONCE: Final = 32
 """How many plain functions of a run start without waiting, which is the most that asyncio's own pool allows."""
+AT_ONCE_NEAR_DEADLINE: Final = 1000
+"""The same if waiting could make the handler miss a deadline of its own."""
+FIRST_CHECK_S: Final = 0.02
+"""When that is first checked. The interval doubles, because a check reads all tasks of the handler."""
 BLOCKED_S: Final = 2.0
-"""If none of them returns for this long, as many more start, because they may be waiting for a later one."""
+"""If none of them returns for this long, `AT_ONCE` more start, because they may be waiting for a later one."""
 CANCELLED_WAIT_S: Final = 120.0
 """The longest time for which later steps wait for a cancelled try."""
-POLL_S_MAX: Final = 0.1
-"""The longest pause between two checks of a thread that must stop."""
 
 log = get_logger("rota.worker")
 
@@ -37,9 +39,11 @@ class ThreadLimit:
     The job's timeout is paused while any of them waits, so that the limit cannot make the job fail.
     """
 
-    def __init__(self, services: StepServices) -> None:
-        self._services = services
-        self._running = 0
+    def __init__(self, branches: Branches) -> None:
+        self._branches = branches
+        self._most = AT_ONCE
+        self._running = self._returned = 0
+        self._check: asyncio.TimerHandle | None = None
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._timer: asyncio.TimerHandle | None = None
 
@@ -50,7 +54,9 @@ class ThreadLimit:
             return
         self._waiting.append(admitted := asyncio.get_running_loop().create_future())
         if self._timer is None:
+            self._most, self._returned = AT_ONCE, 0
             self._admit(0)
+            self._check_later(admitted.get_loop().time(), FIRST_CHECK_S)
         try:
             await admitted
         except asyncio.CancelledError:
@@ -61,8 +67,25 @@ class ThreadLimit:
     def release(self, _ended: object = None) -> None:
         """Records that a function has returned."""
         self._running -= 1
+        self._returned += 1
         if self._waiting:
-            self._admit(AT_ONCE - self._running)
+            self._admit(self._most - self._running)
+
+    def _check_later(self, since: float, delay_s: float) -> None:
+        if self._check is not None:
+            self._check.cancel()
+        self._check = asyncio.get_running_loop().call_later(delay_s, self._check_deadline, since)
+
+    def _check_deadline(self, since: float) -> None:
+        if not self._waiting:
+            return
+        now = asyncio.get_running_loop().time()
+        left_s = self._branches.scheduler.deadline_in_s(now)
+        if risks_deadline(left_s, waited_s=now - since, waiting=len(self._waiting), returned=self._returned):
+            self._most = AT_ONCE_NEAR_DEADLINE
+            self._admit(self._most - self._running)
+        else:
+            self._check_later(since, now - since)
 
     def _admit(self, count: int) -> None:
         if self._timer is not None:
@@ -72,7 +95,7 @@ class ThreadLimit:
                 admitted.set_result(None)
                 self._running, count = self._running + 1, count - 1
         if bool(self._waiting) != (self._timer is not None):
-            self._services.hold_timeout(paused=bool(self._waiting))
+            self._branches.clock.hold(paused=bool(self._waiting))
         self._timer = self._waiting[0].get_loop().call_later(BLOCKED_S, self._admit, AT_ONCE) if self._waiting else None
 
 
@@ -98,7 +121,7 @@ class StepThreads:
     def limit(self) -> ThreadLimit:
         """Returns the limit of the running event loop."""
         loop = asyncio.get_running_loop()
-        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit(self._services))
+        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit(self._branches))
 
     def started(self, ended: Future[None], loop: asyncio.AbstractEventLoop) -> None:
         """Records that a step has passed a function to a thread."""
@@ -120,13 +143,12 @@ class StepThreads:
         self._branches.threads.discard(ended)
 
     def begin_wait(self, call: Call, reason: str) -> None:
-        """Logs that the job waits for the thread of a step, and gives that thread a whole lease to stop."""
+        """Logs that the job waits for the thread of a step, and keeps its next run from overtaking that thread."""
         if not self._services.must_stop():
             job = self._services.job
             log.warning(
                 "job waits for a step to stop", job_id=str(job.id), kind=job.kind, step=call.name, reason=reason
             )
-            self._services.progressed()
             for ended in [ended for ended, owner in self._busy.copy().items() if owner is call]:
                 self._services.hold_job_until(ended)
 
@@ -144,7 +166,7 @@ class StepThreads:
         ]:
             services = self._services
             most_s = min(CANCELLED_WAIT_S, services.lease_s() / 3, services.time_left_s() * 0.75)
-            await wait_for_all(cancelled, blocking=blocking, most_s=most_s)
+            await self.wait_for_all(cancelled, blocking=blocking, most_s=most_s)
             for ended in set(cancelled) - self._passed:
                 if (call := self._busy.get(ended)) is not None and not ended.done():
                     self._passed.add(ended)
@@ -153,16 +175,9 @@ class StepThreads:
                         "job goes on beside a cancelled step", job_id=str(job.id), kind=job.kind, step=call.name
                     )
 
-
-async def wait_for_all(ended: Collection[Future[None]], *, blocking: bool, most_s: float = math.inf) -> None:
-    """Waits until functions in other threads have returned, or for `most_s`."""
-    pause_s, until = PAUSE_S, time.monotonic() + most_s
-    while not all(one.done() for one in ended) and time.monotonic() < until:
-        if blocking:
-            time.sleep(pause_s)  # noqa: ASYNC251 - a blocking call has no event loop
-        else:
-            await asyncio.sleep(pause_s)
-        pause_s = min(2 * pause_s, POLL_S_MAX)
+    async def wait_for_all(self, ended: Collection[Future[Any]], *, blocking: bool, most_s: float = math.inf) -> None:
+        """Waits until the functions of abandoned tries have returned, or for `most_s`."""
+        await self._branches.clock.wait_until(lambda: all(map(Future.done, ended)), blocking=blocking, most_s=most_s)
 
 
 def start_watched(

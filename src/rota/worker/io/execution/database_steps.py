@@ -17,6 +17,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Uncommitted
 from rota.steps.idle import Evict, Idle, Reply, Resume
+from rota.steps.io.threads import AT_ONCE
 from rota.steps.io.writer import OnWritten, StepWriter
 from rota.worker.child_steps import (
     AwaitItems,
@@ -51,6 +52,7 @@ class SharedSteps:
     """What the steps of all runs in a worker share.
 
     Attributes:
+        extra_threads: For the functions of a run beyond `AT_ONCE`, which must not delay those of other runs.
         lose: Stops a run whose lease is lost.
         on_idle: Takes the request of an idle run.
         replays: Whether each job is suspended after each step that it records, for tests.
@@ -60,6 +62,7 @@ class SharedSteps:
     writer: StepWriter
     streams: StreamWriter
     threads: HandlerThreads
+    extra_threads: HandlerThreads
     leases: LockedLeaseTable
     random: Random
     lose: Callable[[Lease, Loss], None]
@@ -183,7 +186,8 @@ class WorkerSteps(HostedSteps):
             return super().call_in_thread(function)
         self.threads += 1
         self._shared.leases.mark_in_thread(self._held)
-        future = self._shared.threads.call(copy_context().run, self.with_cleanup(function))
+        pool = self._shared.threads if self.threads <= AT_ONCE else self._shared.extra_threads
+        future = pool.call(copy_context().run, self.with_cleanup(function))
         future.add_done_callback(self._thread_ended)
         return future
 

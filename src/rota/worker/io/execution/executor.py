@@ -78,7 +78,7 @@ to the next statement. With one iteration, the database would be idle for three 
 LOOP_BLOCKED_S: Final = 0.2
 """When a lease is about to expire, an event loop that has not responded for this long counts as blocked."""
 THREADS_MAX: Final = 1000
-"""The most threads for the plain steps of coroutines. They are created on demand."""
+"""The most threads in each pool for the plain steps of coroutines. They are created on demand."""
 _DONE: Final = Outcome.DONE
 """Looking up an enum member takes as long as creating a `Finish`."""
 
@@ -154,8 +154,9 @@ class Executor:
         self.idle_runs = IdleRuns(
             store, leases, random, suspects=self._admission.placements, lacks_connections=self._lacks_connections
         )
+        step_threads, extra_threads = HandlerThreads(THREADS_MAX), HandlerThreads(THREADS_MAX)
         self._steps = SharedSteps(
-            store, writer, self._streams, HandlerThreads(THREADS_MAX), leases, random, self.lose, self.idle_runs.request
+            store, writer, self._streams, step_threads, extra_threads, leases, random, self.lose, self.idle_runs.request
         )
         self._services = WorkerServices(
             leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks, self._steps
@@ -320,6 +321,7 @@ class Executor:
         await self._services.job_pools.stop()
         self._threads.close()
         self._steps.threads.close()
+        self._steps.extra_threads.close()
         await self._steps.writer.close()
         await self._streams.close()
 

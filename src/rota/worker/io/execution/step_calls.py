@@ -42,30 +42,30 @@ class StepCalls:
     def step(
         self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        raises: Exceptions = (), **unknown: Any,
+        raises: Exceptions = (), read_only: bool = False, **unknown: Any,
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
@@ -97,6 +97,8 @@ class StepCalls:
             raises: An exception class, or a tuple of them, that is an outcome like a result: it is stored and not
                 retried. Every run gets a copy with the same class, and with `args` and attributes as decoded from JSON,
                 by the annotations of the class. With `conn`, the function's changes are rolled back.
+            read_only: Declares that the function has no effect. If a try times out or is cancelled, the job continues
+                at once, without waiting for the function's thread. It cannot be combined with `conn`.
             **unknown: Refused with a `StepError`.
 
         Returns:
@@ -113,7 +115,7 @@ class StepCalls:
         for option in unknown:
             raise unknown_option(name, option)
         run = self._host.steps or self._start_steps()
-        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type, timeout_s, raises)
+        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type, timeout_s, raises, read_only)
         if not self._host.awaits_steps():
             return run_without_loop(run.step(call, blocking=True))
         work = run.branches.unstarted[call.name] = run.step(call, blocking=False)
@@ -325,30 +327,30 @@ class StepCalls:
     def step_sync(
         self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
-        raises: Exceptions = (),
+        raises: Exceptions = (), read_only: bool = False,
     ) -> Any: ...  # fmt: skip
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        raises: Exceptions = (), **unknown: Any,
+        raises: Exceptions = (), read_only: bool = False, **unknown: Any,
     ) -> Any:  # fmt: skip
         """`step` for a plain handler, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
@@ -362,6 +364,7 @@ class StepCalls:
             conn=conn,
             type=type,
             raises=raises,
+            read_only=read_only,
             **unknown,
         )
 
