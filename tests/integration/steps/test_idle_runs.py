@@ -1,6 +1,7 @@
 """A wait keeps no other job from starting and uses up no timeout, whatever code is around it."""
 
 import asyncio
+from contextlib import suppress
 from random import Random
 
 import pytest
@@ -100,6 +101,85 @@ async def test_runs_continue_within_the_limit(bench):
         await all_wait(bench, 8)
         await approve(bench, jobs)
     assert len(counts) == 8 and max(counts) <= 2
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("case", ["limit", "process", "thread", "fleet_limit", "tenant_limit", "key", "no slot"])
+async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch):
+    if case == "no slot":
+        monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
+    handler = program.works_on_its_own_loop if case == "thread" else program.works_after_waiting
+    limit = {} if case == "key" else {case if "limit" in case else "limit": 1}
+    jobs = []
+    for name in [shape.__name__ for shape in (*program.TIMED, program.against_a_timer)]:
+        bench.app.job(name, max_tries=1, isolation="process" if case == "process" else "auto", **limit)(handler)
+        (folder := tmp_path / name).mkdir()
+        key = None if limit else rota.KeyLimit(name, concurrency=1)
+        jobs += [await bench.app.enqueue(name, [name, str(folder)], tenant="acme", key_limit=key) for _ in range(3)]
+    async with working(bench.app):
+        assert [await bench.app.result(job, timeout_s=WAIT_S) for job in jobs] == [[None, 1]] * len(jobs)
+
+
+@pytest.mark.ci
+async def test_a_signal_that_comes_in_time_waits_for_a_slot_beyond_the_timeout(bench):
+    app, busy = bench.app, set()
+
+    async def flow(ctx):
+        kind = ctx.job.kind
+        if ctx.payload:
+            busy.add(kind)
+            await app.signal(ctx.payload, "go", "yes")
+            await asyncio.sleep(3.5)
+            return busy.remove(kind)
+        await ctx.step("block", app.enqueue, kind, str(ctx.job.id))
+        return await getattr(program, kind)(ctx, 3), kind in busy, ctx.job.lease.epoch
+
+    for shape in program.TIMED:
+        app.job(shape.__name__, limit=1, max_tries=1)(flow)
+    async with working(app):
+        for job in [await app.enqueue(shape.__name__) for shape in program.TIMED]:
+            assert await app.result(job, timeout_s=WAIT_S) == ["yes", False, 1]
+
+
+@pytest.mark.ci
+async def test_a_timeout_that_gets_no_slot_does_not_start_again(bench, monkeypatch):
+    monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
+    app, freed = bench.app, asyncio.Event()
+
+    async def flow(ctx):
+        if ctx.payload:
+            return await freed.wait()
+        await ctx.step("block", app.enqueue, ctx.job.kind, True)
+        with suppress(TimeoutError):
+            return await getattr(program, ctx.job.kind)(ctx, 3600 if freed.is_set() else 2)
+
+    for shape in program.TIMED[:5]:
+        app.job(shape.__name__, limit=1, max_tries=1)(flow)
+    async with working(app):
+        jobs = [await app.enqueue(shape.__name__) for shape in program.TIMED[:5]]
+        await count_is(bench, "open_jobs WHERE released_as = 'suspended'", len(jobs))
+        freed.set()
+        assert [await app.result(job, timeout_s=WAIT_S) for job in jobs] == [None] * len(jobs)
+
+
+@pytest.mark.soak
+async def test_a_timeout_still_fires_after_it_has_waited_for_a_slot(bench):
+    @bench.app.job(max_tries=1)
+    async def flow(ctx, suspends: bool):
+        async def talk():
+            await ctx.wait("go")
+            if suspends:
+                await ctx.sleep("nap", 0.1)
+            await ctx.wait("never")
+
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(talk(), 3)
+        return "yes"
+
+    async with working(bench.app):
+        jobs = [await bench.app.enqueue(flow, suspends) for suspends in (False, True)]
+        await count_is(bench, "steps WHERE watched_epoch = 1", 2)
+        await approve(bench, jobs)
 
 
 @pytest.mark.matrix

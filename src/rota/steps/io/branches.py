@@ -209,7 +209,7 @@ class Branches:
     async def wait_for_turn(self, call: Call, *, is_ready: bool = True) -> None:
         """Waits until the handler may receive the outcome of a call. Without `is_ready`, it waits to be cancelled."""
         if self.scheduler.idler is not None and not call.is_next:
-            await self.wait_for_slot(call, to_run=False)
+            await self.wait_for_slot(call)
         if call.is_next or (is_ready and self.scheduler.is_unrivalled(call)):
             return
         call.is_ready, call.due_at, call.recheck_at = is_ready, math.inf, math.inf
@@ -252,17 +252,14 @@ class Branches:
         if self.on_wait is not None:
             await self.on_wait(call, self._replay, True)
 
-    async def wait_for_slot(self, call: Call, *, to_run: bool) -> None:
+    async def wait_for_slot(self, call: Call) -> None:
         """Waits until a run that has been idle has a slot again, to run a step or to receive an outcome."""
         scheduler = self.scheduler
         with scheduler.lock:
             if (idler := scheduler.idler) is None or (report := idler.report) is None:
                 return
             reply = idler.resume(after_event=call.name in report.names)
-        # An outcome that has come in time must not lose against the handler's timeout.
-        if reply is None or (report.has_timers and not to_run):
-            return
-        if await self._services.reply(reply, blocking=call.blocking) is not None:
+        if reply is not None and await self._services.reply(reply, blocking=call.blocking) is not None:
             # The job returns to the queue. The state keeps the call's turn, if it has one.
             await self.wait_for_event(call, Step(call.name, call.type, StepState.DONE), ends_run=True)
 
@@ -331,8 +328,7 @@ class Branches:
                 await asyncio.sleep(0)
             while self.scheduler.calls:  # noqa: ASYNC110 - rare, and threads leave too
                 await asyncio.sleep(PAUSE_S)
-            if self.threads:
-                await self._wait_for_threads()
+            await self._wait_for_threads()
         except asyncio.CancelledError:
             self._cancel_steps()
             await self._wait_for_threads()
@@ -346,7 +342,8 @@ class Branches:
         return self.conclude(returned, error, last=last)
 
     async def _wait_for_threads(self) -> None:
-        await self.clock.wait_until(lambda: not self.threads, blocking=False)
+        if self.threads:
+            await self.clock.wait_until(lambda: not self.threads, blocking=False)
 
     async def end_in_thread(self, returned: Any, error: BaseException | None, *, last: bool = True) -> Any:
         """Like `end`, for a plain handler. It never suspends."""

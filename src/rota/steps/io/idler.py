@@ -4,16 +4,17 @@ import math
 import threading
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Future
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
 from rota.queue.steps import StepType
 from rota.steps import idle
-from rota.steps.idle import Evict, Idle, Resume
+from rota.steps.idle import Evict, Idle, Resume, Work
 from rota.steps.io.call import Call
 from rota.steps.io.services import StepServices
-from rota.steps.io.task_activity import Activity
+from rota.steps.io.slot_timers import SlotTimers
+from rota.steps.io.task_activity import Activity, Timer
 
 POLL_S: Final = 0.05
 """How often a run with parked calls checks what nothing notifies it of."""
@@ -32,6 +33,8 @@ class Idler:
         replays: How many runs in a row, up to this one, have stored no step.
         report: The last report, until the run has a slot again.
         eviction: Set when the run must be suspended.
+        timers: The handler's `asyncio` timeouts.
+        is_timing_out: Whether one of them is due, and waits for a slot. No call may continue before it.
     """
 
     services: StepServices
@@ -45,6 +48,8 @@ class Idler:
     report: Idle | None = None
     _lingers_until: float = math.inf
     eviction: Evict | None = None
+    timers: SlotTimers = field(default_factory=SlotTimers)
+    is_timing_out: bool = False
     _watch: Future[Evict | None] | None = None
     _slot: Future[Evict | None] | None = None
 
@@ -93,6 +98,8 @@ class Idler:
         self._watch = services.ask_worker(report)
         if self._watch is not None:
             self._watch.add_done_callback(self._watch_ended)
+            if activity.work is not Work.BUSY:
+                self.timers.set_alarms(calls, self._before_timeout)
             return None
         services.progressed()
         patience_s = idle.patience_in_test_s(report) if services.runs_alone else patience_s
@@ -113,8 +120,15 @@ class Idler:
             if self._slot is None:
                 self._resumed(None, after_event=after_event)
             else:
+                self.timers.pause_until(self._slot)
                 self._slot.add_done_callback(partial(self._resumed, after_event=after_event))
         return self._slot
+
+    def _before_timeout(self, timer: Timer) -> None:
+        with self.lock:
+            if timer.is_active() and self.report is not None and self.eviction is None and self._slot is None:
+                self.is_timing_out = True
+                self.resume(after_event=True)
 
     def _watch_ended(self, reply: Future[Evict | None]) -> None:
         with self.lock:
@@ -128,3 +142,7 @@ class Idler:
                 self.services.resume_timeout(restart=after_event)
                 if reply is None or reply.result() is None:
                     self.report = self._slot = None
+                    self.is_timing_out = False
+                elif self.is_timing_out:
+                    self.eviction = reply.result()
+                    self.on_reply()

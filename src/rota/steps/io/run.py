@@ -168,7 +168,7 @@ class StepRun:
                 await branches.wait_for_event(call, step)
             while step is None or step.state is WAITING:
                 if branches.scheduler.idler is not None:
-                    await branches.wait_for_slot(call, to_run=True)
+                    await branches.wait_for_slot(call)
                 current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
                 call.tries = current.tries
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)

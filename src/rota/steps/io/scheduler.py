@@ -228,6 +228,13 @@ class Scheduler:
         return now - self._seen[1]
 
     def _decide(self, now: float) -> None:
+        if self.idler is not None and self.idler.is_timing_out:
+            if self.idler.eviction is not None and len(self.parked) == len(self.calls):
+                # Without its sleep, the timeout would start again, and might never fire in a busy worker.
+                activity = Activity(timers=[timer for timer in self._activity(now).timers if timer.is_active()])
+                if not self._update_timeouts(activity, suspends=True):
+                    self._suspend(self.idler.eviction)
+            return
         name = self.turns.next()
         first = None if name is None else self.parked.get(name)
         if first is not None and first.is_ready and not self.turns.is_early(first.name):
@@ -251,6 +258,7 @@ class Scheduler:
         idler = self.idler = self.idler or Idler(
             self._services, self.lock, self.parked, self._step_threads, self._is_in_transaction, self._on_reply
         )
+        idler.timers.unstored = self.timeouts.without_sleep(activity.timers) if self.timeouts else activity.timers
         if self.ending:
             # A run that is still idle here was refused a slot.
             self._suspend(None if idler.report is None else Evict(0.0))
@@ -273,7 +281,7 @@ class Scheduler:
     def _end_run(self, idler: Idler, activity: Activity, now: float) -> bool:
         """Suspends a run that seems to have nothing to do, unless it is likely to continue soon."""
         calls = self.parked.values()
-        if self.timeouts is not None and (timers := self.timeouts.without_sleep(activity.timers)):
+        if timers := idler.timers.unstored:
             timer_s = min(timer.left_s for timer in timers)
             hold_s = self._services.hold_s(at_join=any(call.type is StepType.JOIN for call in calls))
             if timer_s <= hold_s and timer_s < min(call.due_at for call in calls) - now:
@@ -342,6 +350,8 @@ class Scheduler:
                 parked={call.task for call in calls if call.task is not None},
                 has_parked_threads=any(call.blocking for call in calls),
             )  # fmt: skip
+        if self.idler is not None:
+            activity.timers = [self.idler.timers.after_pauses(timer) for timer in activity.timers]
         threads = {} if self._thread is None else started_threads(self._thread) | {self._thread: Work.BUSY}
         threads |= {thread.ident or 0: Work.BUSY for thread in self._threads if thread.is_alive()}
         parked_threads = {call.thread for call in calls}

@@ -40,6 +40,8 @@ class Timer(NamedTuple):
         handle: The `asyncio.Timeout` or the event loop's timer.
         cancels: Whether it cancels what the task awaits, which that of `wait` does not.
         when: Its deadline on the event loop's clock.
+        key: Identifies it while it exists. A timeout that the handler reschedules counts as another one.
+        waiter: The future that the event loop's timer resolves, or None once `wait_for` is cancelling its task.
     """
 
     left_s: float
@@ -47,11 +49,8 @@ class Timer(NamedTuple):
     handle: Any
     cancels: bool
     when: float
-
-    @property
-    def key(self) -> tuple[int, float]:
-        """Identifies it while it exists. A timeout that is rescheduled counts as another one."""
-        return id(self.handle), self.when
+    key: tuple[int, float]
+    waiter: Any
 
     def is_active(self) -> bool:
         """Returns whether its task is still inside it."""
@@ -239,5 +238,7 @@ def _timers(task: Task, chain: list[Any]) -> list[Timer]:
             is_timer = is_handle or (type(value) is asyncio.Timeout and "[active]" in repr(value))
             if is_timer and (when := value.when()) is not None:
                 cancels = _frame(coroutine).f_code.co_name != "_wait" or not is_handle
-                timers[id(value)] = Timer(when - task.get_loop().time(), task, value, cancels, when)
+                left_s = when - task.get_loop().time()
+                waiter = cast(Any, task)._fut_waiter if is_handle and coroutine is chain[-1] else None
+                timers[id(value)] = Timer(left_s, task, value, cancels, when, (id(value), when), waiter)
     return list(timers.values())
