@@ -87,6 +87,11 @@ def test_pools_that_were_opened_at_start_move_to_the_test_database(real: str) ->
     manage_test(real, "suites.early", SHOP_MORE_APPS='["shop.early.EarlyConfig"]')
 
 
+def test_a_subprocess_inherits_a_sqlite_test_database_whose_name_is_a_path(real: str, tmp_path: Path) -> None:
+    manage_test(real, "suites.archive", SHOP_ARCHIVE=str(tmp_path / "archive.db"))
+    assert not (tmp_path / "archive.db").exists()
+
+
 def test_without_a_test_database_the_queue_is_refused(real: str) -> None:
     manage_test(real, "suites.no_database.Refused", ROTA_DSN=real)
 

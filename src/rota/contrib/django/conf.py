@@ -99,6 +99,6 @@ def connection(name: str | None = None) -> Any:
     if found.vendor != "postgresql":
         raise SettingsError(
             f"The database {found.alias!r} is {found.vendor}, but Rota's jobs need PostgreSQL: "
-            "set ROTA_DATABASE to the alias of a PostgreSQL database."
+            "set ROTA_DATABASE to the alias of a PostgreSQL database. Tests can use rota.testing.in_memory(app)."
         )
     return found

@@ -38,9 +38,9 @@ class TestDatabases:
         """Records the database names before Django creates test databases. In a child of a test, uses that test's."""
         if self._real_names:
             return
-        self._real_names = {alias: database["NAME"] for alias, database in connections.settings.items()}
+        self._real_names = {alias: _name_of(alias) for alias in connections}
         for alias, (real_name, test_name) in (self._inherited or {}).items():
-            if self._real_names.get(alias) == real_name:
+            if self._real_names.get(alias) == real_name != test_name:
                 connections[alias].close()
                 connections.settings[alias]["NAME"] = test_name
 
@@ -59,13 +59,16 @@ class TestDatabases:
         """Whether tests are running, and the project has not opted out."""
         return self.is_testing() and bool(getattr(settings, "ROTA_USE_TEST_DATABASE", True))
 
+    def lacks_postgres(self, alias: str | None = None) -> bool:
+        """Whether tests are running on another database system, where only the in-memory queue can hold jobs."""
+        return self.is_redirected() and connections[alias or conf.alias()].vendor != "postgresql"
+
     def exists(self, alias: str | None = None) -> bool:
         """Whether Django's connection to Rota's database, or to one of several, goes to a test database."""
         alias = alias or conf.alias()
         if self._inherited is not None:
             self.record_real_names()
-        database = connections.settings[alias]
-        name: str | None = database["NAME"]
+        database, name = connections.settings[alias], _name_of(alias)
         return name != self._real_names.get(alias) or bool(name and name == database["TEST"]["NAME"])
 
     def address(self, alias: str | None = None) -> str:
@@ -90,7 +93,7 @@ class TestDatabases:
         if connections[conf.alias()].vendor == "postgresql":
             for name in (None, *conf.several()):
                 os.environ[redirect.variable(name)] = self.address(name)
-        names = {alias: [real, connections.settings[alias]["NAME"]] for alias, real in self._real_names.items()}
+        names = {alias: [real, _name_of(alias)] for alias, real in self._real_names.items()}
         os.environ[VARIABLE] = json.dumps(names)
 
     def dsn(self, name: str | None) -> str | None:
@@ -112,6 +115,11 @@ class TestDatabases:
                 f"{conf.alias()!r} (with pytest-django: the django_db mark), or use rota.testing.in_memory(app)."
             )
         return True
+
+
+def _name_of(alias: str) -> str:
+    """Returns the current NAME of a database as text. That of SQLite is often a `Path`."""
+    return str(connections.settings[alias]["NAME"] or "")
 
 
 DATABASES: Final = TestDatabases()

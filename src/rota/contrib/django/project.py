@@ -97,7 +97,8 @@ class DjangoApp(App):
                 f"Set ROTA_SCHEMA = {found.schema!r} in the Django settings."
             )
         is_overridden = found.databases or (found.dsn and not conf.several())
-        return replace(found, schema=conf.schema(), **({} if is_overridden else project_databases()))
+        in_memory = isolation.DATABASES.lacks_postgres()
+        return replace(found, schema=conf.schema(), **({} if is_overridden or in_memory else project_databases()))
 
     def _declared(self, function: Callable[..., Any]) -> None:
         super()._declared(function)

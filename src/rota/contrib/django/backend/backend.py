@@ -23,6 +23,7 @@ from rota.contrib.django.backend.interface import (
 )
 from rota.contrib.django.backend.kinds import DEFAULT, Arguments, Route
 from rota.contrib.django.backend.registry import REGISTRY
+from rota.contrib.django.isolation import DATABASES
 from rota.errors import EnqueueError, SettingsError
 from rota.io import waiting
 from rota.model.ids import JobId
@@ -194,8 +195,11 @@ def _job_ids(jobs: Any) -> Any:
 def _connection(app: App) -> Any:
     """Returns Django's connection to the database of the running job or this process, or else to ROTA_DATABASE.
 
-    It is None for a named database that Django does not know, which the app then reaches by itself.
+    It is None for a named database that Django does not know, which the app then reaches by itself, and in tests
+    without PostgreSQL.
     """
+    if DATABASES.lacks_postgres():
+        return None
     name = app._router.default()
     return conf.connection(name) if name is None or name in conf.aliases() else None
 

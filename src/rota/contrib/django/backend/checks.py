@@ -26,7 +26,8 @@ def _about_project() -> Iterator[Any]:
         yield Error('RotaBackend needs "rota.contrib.django" in INSTALLED_APPS, for its tables.', id="rota.E001")
         return
     try:
-        conf.connection()
+        if not DATABASES.lacks_postgres():
+            conf.connection()
     except RotaError as error:
         yield Error(str(error), id="rota.E002")
         return

@@ -2,6 +2,7 @@
 
 import json
 import os
+from pathlib import Path
 
 _database = json.loads(os.environ["SHOP_DATABASE"])
 
@@ -49,6 +50,8 @@ if "SHOP_APART" in os.environ:
         "jobs": DATABASES["default"],
     }
     ROTA_DATABASE = "jobs"
+if "SHOP_ARCHIVE" in os.environ:
+    DATABASES["archive"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": Path(os.environ["SHOP_ARCHIVE"])}
 INSTALLED_APPS += json.loads(os.environ.get("SHOP_MORE_APPS", "[]"))
 DATABASE_ROUTERS = json.loads(os.environ.get("SHOP_ROUTERS", "[]"))
 ROTA_SCHEMA = os.environ.get("SHOP_SCHEMA", "work" if "SHOP_APART" in os.environ else "rota")
