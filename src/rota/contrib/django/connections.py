@@ -18,6 +18,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, reset_queries
 from django.db.backends.signals import connection_created
 
+from rota.contrib.django import queries
 from rota.contrib.django.pool import let_jobs_wait
 from rota.io import sync_bridge
 from rota.io.postgres import shortage
@@ -33,10 +34,11 @@ def with_connection_cleanup(function: Callable[..., Any], *, is_async: bool) -> 
         _manage_new_connections()
         if _runs_inline():
             SyncToAsync.single_thread_executor.submit(_close_broken_connections)
-            return await function(*args)
+            with queries.watching():
+                return await function(*args)
         _SHARED_THREAD.enter()
         try:
-            with _recording_use():
+            with _recording_use(), queries.watching():
                 return await function(*args)
         finally:
             _SHARED_THREAD.leave()
@@ -44,11 +46,11 @@ def with_connection_cleanup(function: Callable[..., Any], *, is_async: bool) -> 
     def call(*args: Any) -> Any:
         _manage_new_connections()
         if _runs_inline():
-            with _keeping_open_connections():
+            with _keeping_open_connections(), queries.watching():
                 return function(*args)
         _close_old_connections()
         try:
-            with _recording_use():
+            with _recording_use(), queries.watching():
                 return function(*args)
         finally:
             if shortage.is_acute():
@@ -169,6 +171,8 @@ _USED: Final[dict[int, set[Any]]] = {}
 def _manage_new_connections() -> None:
     """Wraps two methods of the backend, for which Django has no hook. Outside a job, nothing changes."""
     connection_created.connect(_on_connected)
+    connection_created.connect(queries.end_with_process)
+    queries.install()
     sync_bridge.WHILE_BLOCKED.append(_while_blocked)
     try:
         from django.db.backends.postgresql.base import DatabaseWrapper  # noqa: PLC0415 - it needs a driver

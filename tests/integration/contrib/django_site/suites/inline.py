@@ -25,6 +25,11 @@ def disconnect_once():
     return Video.objects.count()
 
 
+@app.task(timeout_s=0.2, max_tries=1)
+def slow_query():
+    connection.cursor().execute("SELECT pg_sleep(600)")
+
+
 class Inline(TransactionTestCase):
     def setUp(self):
         Video.objects.bulk_create(Video(path=name) for name in "abc")
@@ -66,3 +71,7 @@ class Inline(TransactionTestCase):
     def test_a_broken_connection_is_replaced(self):
         disconnect_once.enqueue()
         self.assertEqual(self.results(), [None, 3])
+
+    def test_a_timeout_cancels_the_query(self):
+        slow_query.enqueue()
+        self.assertEqual(([run.state for run in self.queue.ran], Video.objects.count()), (["failed"], 3))

@@ -1,0 +1,171 @@
+"""Cancels the PostgreSQL queries of a job that has timed out or must stop, so that they release their locks.
+
+Async jobs share a connection, so each query is tracked by itself. A thread polls them, because a timeout's signal
+handler cannot run while psycopg2 waits for the server.
+"""
+
+import asyncio
+import functools
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from math import inf
+from typing import Any, Final
+
+from django.db import Error, OperationalError
+from django.db.backends.utils import CursorWrapper
+
+from rota.steps.io.step_try import CURRENT_STEP, step_should_stop
+from rota.worker.io.execution.current import CURRENT
+
+CHECK_S: Final = 0.1
+"""How often this process checks its running queries, and the server checks that their process is alive."""
+STOP_GRACE_S: Final = 2.0
+"""How long a query may continue after a request to stop. Its job may be about to succeed."""
+_ACTIVE: Final = 1
+"""The status of a psycopg connection whose query is running."""
+
+
+class _Run:
+    """A handler's call. Its `host` is None after its end, because a child process uses the host for its next job."""
+
+    def __init__(self, host: Any) -> None:
+        self.host = host
+        self.final_grace_s = inf
+
+    def grace_s(self) -> float:
+        """Returns how long its queries may continue."""
+        if (host := self.host) is None:
+            return self.final_grace_s
+        if host.timeout is not None and host.timeout.expired:
+            return 0.0
+        return STOP_GRACE_S if host.must_stop() else inf
+
+
+class _Query:
+    """A running query. Its lock keeps the connection from starting the next one while a cancellation is under way."""
+
+    def __init__(self, run: _Run, host: Any) -> None:
+        self.lock = threading.Lock()
+        self.is_cancelled = False
+        self._run, self._step, self._asked_at = run, CURRENT_STEP.get(), inf
+        self._is_cleanup = (
+            host.stop_seen
+            or (host.timeout is not None and host.timeout.exceeded)
+            or (host.handler.is_async and host.must_stop())
+            or (self._step is not None and self._step._stop_seen)
+        )
+
+    def is_overdue(self, now: float) -> bool:
+        grace_s = min(self._run.grace_s(), STOP_GRACE_S if self._step and self._step._must_stop else inf)
+        if grace_s == inf or (self._is_cleanup and self._run.host is not None):
+            return False
+        self._asked_at = min(self._asked_at, now)
+        return now - self._asked_at >= grace_s
+
+
+_RUNS: Final[dict[int, _Run]] = {}
+"""By the identity of the job's context."""
+_QUERIES: Final[dict[Any, _Query]] = {}
+"""By the driver's connection."""
+
+
+@contextmanager
+def watching() -> Iterator[None]:
+    """Tracks the queries that the current job starts during this block. A step shares the run of its handler."""
+    context = CURRENT.get()
+    # A direct call has neither a worker nor a timeout to stop it.
+    if context is None or id(context) in _RUNS or (context._host.holder is None and context._host.timeout is None):
+        yield
+        return
+    run = _RUNS[id(context)] = _Run(context._host)
+    try:
+        yield
+    except TimeoutError:  # As from the handler's own `asyncio.timeout`.
+        run.final_grace_s = 0.0
+        raise
+    finally:
+        run.final_grace_s, run.host = min(run.final_grace_s, run.grace_s()), None
+        _RUNS.pop(id(context), None)
+
+
+def install() -> None:
+    """Wraps the methods of Django's cursors. An `execute_wrapper` would miss the fetches of `QuerySet.iterator`."""
+    CursorWrapper.fetchmany = lambda cursor, *args, **kwargs: cursor.__getattr__("fetchmany")(*args, **kwargs)
+    for name in ("execute", "executemany", "callproc", "fetchmany"):
+        setattr(CursorWrapper, name, _cancellable(getattr(CursorWrapper, name)))
+    if hasattr(os, "register_at_fork"):
+        for forget in (_RUNS.clear, _QUERIES.clear, _watcher.cache_clear):
+            os.register_at_fork(after_in_child=forget)
+
+
+def end_with_process(connection: Any, **_signal: Any) -> None:
+    """Makes the server end the query of a job's new connection if this process is killed."""
+    in_worker = (context := CURRENT.get()) is not None and context._host.holder is not None
+    if in_worker and connection.vendor == "postgresql" and connection.autocommit:
+        # A server on Windows refuses the setting.
+        with suppress(connection.Database.Error), connection.connection.cursor() as cursor:
+            cursor.execute(
+                "SELECT set_config(%(name)s, %(value)s, false) WHERE current_setting(%(name)s, true) = '0'",
+                {"name": "client_connection_check_interval", "value": f"{CHECK_S}s"},
+            )
+
+
+def _cancellable(method: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(method)
+    def call(cursor: Any, *args: Any, **kwargs: Any) -> Any:
+        run = _RUNS.get(id(CURRENT.get()))
+        driver = cursor.db.connection if run is not None and cursor.db.vendor == "postgresql" else None
+        # An `execute_wrapper` may run a query inside another one.
+        if run is None or (host := run.host) is None or driver is None or driver in _QUERIES:
+            return method(cursor, *args, **kwargs)
+        query = _Query(run, host)
+        try:
+            _QUERIES[driver] = query
+            _watcher().set()
+            return method(cursor, *args, **kwargs)
+        except BaseException as error:
+            if query.is_cancelled and isinstance(error, OperationalError):
+                # These record that the caller knows, so what it returns afterwards is not a result.
+                step_should_stop()
+                if run.host is not None:
+                    host.should_stop()
+                raise asyncio.CancelledError("The query was cancelled, because its job or step must stop") from error
+            is_active = hasattr(driver, "pgconn") and driver.pgconn.transaction_status == _ACTIVE
+            if is_active and not isinstance(error, Error):
+                # A timeout's signal has interrupted psycopg 3. The handler's cleanup needs the connection.
+                _cancel(driver)
+                while driver.pgconn.get_result() is not None:
+                    pass
+            raise
+        finally:
+            with query.lock:
+                _QUERIES.pop(driver, None)
+
+    return call
+
+
+@functools.cache
+def _watcher() -> threading.Event:
+    """Starts the thread, and returns the event that wakes it."""
+    wake_up = threading.Event()
+    threading.Thread(target=_watch, args=(wake_up,), name="rota-orm-queries", daemon=True).start()
+    return wake_up
+
+
+def _watch(wake_up: threading.Event) -> None:
+    while _QUERIES or wake_up.wait():
+        time.sleep(CHECK_S)
+        wake_up.clear()
+        for driver, query in _QUERIES.copy().items():
+            with query.lock:
+                if _QUERIES.get(driver) is query and query.is_overdue(time.monotonic()):
+                    query.is_cancelled = True
+                    _cancel(driver)
+
+
+def _cancel(driver: Any) -> None:
+    with suppress(Exception):  # The connection is closed, or the server is unreachable.
+        getattr(driver, "cancel_safe", driver.cancel)()
