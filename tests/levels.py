@@ -56,6 +56,7 @@ FILES: Final = {
     "ci": (
         "budgets/*",
         "compat/behaviour/test_busy_children.py",
+        "compat/behaviour/test_django_commands.py",
         "compat/behaviour/test_django_pool.py",
         "compat/behaviour/test_listings.py",
         "compat/behaviour/test_process_pool.py",
@@ -124,6 +125,8 @@ FILES: Final = {
         "integration/contrib/test_django_app_setting.py",
         "integration/contrib/test_django_data_commands.py",
         "integration/contrib/test_django_databases.py",
+        "integration/contrib/test_django_queries.py",
+        "integration/contrib/test_django_sqlite.py",
         "integration/contrib/test_django_test_database.py",
         "integration/contrib/test_gevent.py",
         "integration/contrib/test_testing.py",

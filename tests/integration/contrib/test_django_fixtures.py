@@ -128,7 +128,7 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
     output = await manage(shop, f"loaddata {file}")
     for kind, reason in {
         "taken": "another job holds its key", "dependent": f"it needs the missing job {taken.id}",
-        "sibling": "a job of its batch", "rest": "a job of its batch", "old": "it has started or waits",
+        "sibling": "a job of its batch", "rest": "a job of its batch", "old": "it may be waiting",
         "newer": "this database has no place for its open_jobs.novel",
     }.items():  # fmt: skip
         assert f"Left out the job {kind} {jobs[kind]['pk']}: {reason}" in output

@@ -5,7 +5,8 @@ from django.db import router
 from django.db.backends.signals import connection_created
 from django.db.models.signals import post_migrate
 
-from rota.contrib.django import cleanup, conf, isolation
+from rota.contrib.django import cleanup, conf, isolation, queries
+from rota.contrib.django.management import overrides
 from rota.contrib.django.router import JobRouter
 
 
@@ -18,9 +19,11 @@ class RotaConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Installs the router, and the hooks that keep tests away from the real database."""
+        """Installs the router, and the hooks for dumps, for the connections of jobs and for tests."""
         if not any(isinstance(installed, JobRouter) for installed in router.routers):
             router.routers.insert(0, JobRouter())
+        overrides.keep_jobs_whole()
+        connection_created.connect(queries.end_with_process)
         isolation.DATABASES.record_real_names()
         isolation.install()
         connection_created.connect(cleanup.prepare)

@@ -39,7 +39,8 @@ def restore(jobs: Iterable[Any], connection: Any) -> list[str]:
     if partial := sum(not loader.jobs[job_id].dump for job_id in restored):
         messages.append(
             f"The fixture lacks the metadata, steps and batches of {partial:,} of its jobs, and may lack their "
-            "timeouts. To keep those, write it with the dumpdata of this release of Rota."
+            "timeouts. To keep those, write it with the dumpdata of this release of Rota. A job that was running or "
+            "awaiting a retry repeats any steps that it had finished."
         )
     return messages
 
@@ -120,9 +121,8 @@ class _Loader:
             return None
         if job.place != "worker" or is_built_in(job.kind):
             return "a dump has no runner sessions or webhook deliveries"
-        waits = job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit")
-        if not job.dump and job._may_have_steps and (job.started_at or waits):
-            return "it has started or waits for other jobs, and the fixture has no steps or dependencies"
+        if not job.dump and job._may_have_steps and _may_be_waiting(job):
+            return "it may be waiting at a step or for other jobs, and the fixture has no steps or dependencies"
         return None if self._take_keys(job, dump) else "another job holds its key"
 
     def _take_keys(self, job: Any, dump: Dump) -> bool:
@@ -147,6 +147,13 @@ class _Loader:
     def _run(self, statement: str, *values: Any) -> Any:
         self._cursor.execute(statement.format(self._schema), values)
         return self._cursor.fetchone()[0] if self._cursor.description else None
+
+
+def _may_be_waiting(job: Any) -> bool:
+    """Returns whether an open job's fields suggest a wait at a step or for other jobs. A suspension counts no try."""
+    if job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit"):
+        return True
+    return job.started_at is not None and (not job.tries or (job.last_error or "").startswith(("Step '", 'Step "')))
 
 
 def _table_of(job: Any) -> str:

@@ -1,19 +1,9 @@
 """`manage.py dumpdata`."""
 
-from typing import Any
-
 from django.core.management.commands import dumpdata
 
-from rota.contrib.django.dumps import DUMPING
+from rota.contrib.django.management.overrides import Override
 
 
-class Command(dumpdata.Command):
-    """Also writes the parts of each job that its model lacks."""
-
-    def handle(self, *labels: str, **options: Any) -> None:
-        """Runs Django's command, with the field `dump` of jobs filled in."""
-        token = DUMPING.set(True)
-        try:
-            super().handle(*labels, **options)
-        finally:
-            DUMPING.reset(token)
+class Command(Override, dumpdata.Command):
+    """Exists for projects that subclass it. `keep_jobs_whole` adds Rota's part to Django's own command."""

@@ -6,12 +6,13 @@ from django.core.management.commands import sqlflush
 from django.db import connections
 
 from rota.contrib.django import tables
+from rota.contrib.django.management.overrides import Override
 
 
-class Command(sqlflush.Command):
+class Command(Override, sqlflush.Command):
     """Prints what `manage.py flush` runs, including the statements for Rota's tables."""
 
-    def handle(self, **options: Any) -> str:
+    def handle(self, *args: str, **options: Any) -> str:
         """Returns the statements, one on each line."""
-        statements = [super().handle(**options), *tables.flush_sql(connections[options["database"]])]
+        statements = [super().handle(*args, **options), *tables.flush_sql(connections[options["database"]])]
         return "\n".join(filter(None, statements))
