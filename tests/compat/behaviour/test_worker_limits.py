@@ -1,10 +1,11 @@
 """The limits of a worker that programs rely on: its concurrency, its stall limit and the time to clean up."""
 
+import json
 import signal
 
 import pytest
 
-from tests.compat.releases import as_on
+from tests.compat.releases import CURRENT, as_on
 from tests.integration.programs import until
 
 LONG_JOBS = """
@@ -71,6 +72,19 @@ def test_a_worker_and_the_doctor_warn_if_it_can_need_too_many_connections(site, 
     assert ("a worker can need 151 connections, but the database allows 90" in report) == warns
     assert ("can need" in report) == warns
     until(lambda: ("can need more connections" in worker.err) == warns, "the warning")
+
+
+@as_on("0.3.0")
+def test_a_high_limit_does_not_fail_the_doctor(site, release):
+    ((name,),) = site.sql("SELECT current_database()")
+    site.sql(f'ALTER DATABASE "{name}" CONNECTION LIMIT 90')
+    site.write("@app.task(limit=100)\ndef fetch(): pass")
+    site.worker()
+    site.wait_until("count(*) = 1 FROM rota.servers")
+    checks = json.loads(site.rota("doctor", "--json").out)["checks"]
+    # The exit status is 1 for any other level. The test server has such findings of its own, such as `fsync`.
+    assert {check["level"] for check in checks if check["about"] == "servers"} <= {"ok", "note"}
+    assert any("can need" in check["words"] for check in checks) == (release == CURRENT)
 
 
 @as_on("0.2.0")

@@ -91,7 +91,7 @@ async def test_a_concurrency_is_a_cycle_only_when_all_its_jobs_wait(jobs):
     assert not await cycles(jobs)
 
 
-@pytest.mark.parametrize(("other", "levels"), [("timer", ["warning"]), ("healthy", [])])
+@pytest.mark.parametrize(("other", "levels"), [("timer", ["note"]), ("healthy", [])])
 async def test_another_wait_may_end_a_cycle(jobs, other, levels):
     run = await start(jobs, ORDERED)
     await run.join("behind", [await jobs.add(conditions=ORDERED)])
@@ -132,7 +132,7 @@ async def test_a_worker_reports_results_streams_and_polled_batches(jobs):
             task.using(**key).enqueue()
         await eventually(three_cycles)
         found = await cycles(jobs)
-        assert [level for level, _ in found] == ["problem", "problem", "warning"]
+        assert [level for level, _ in found] == ["problem", "problem", "note"]
         for _, words in found:
             await cancel_as_advised(jobs, words)
         for key in keys.values():

@@ -81,7 +81,8 @@ def _connections(fleet: FleetHealth) -> Iterator[Check]:
     needs = {one.holder: one.facts.connections for one in fleet.servers if one.live and one.facts.connections > allowed}
     if needs:
         finding = f"a worker can need {max(needs.values()):,} connections, but the database allows {allowed:,}"
-        yield Check("servers", Level.WARNING, f"{finding}: {_some(sorted(needs))}", FEWER_CONNECTIONS)
+        # Only a note, because the tasks may use no database at all.
+        yield Check("servers", Level.NOTE, f"{finding}: {_some(sorted(needs))}", FEWER_CONNECTIONS)
 
 
 def _servers(fleet: FleetHealth) -> Iterator[Check]:

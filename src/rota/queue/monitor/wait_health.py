@@ -129,7 +129,7 @@ def _missed(health: WaitHealth) -> Iterator[Check]:
 def _cycles(health: WaitHealth) -> Iterator[Check]:
     for cycle in health.cycles:
         words = "; ".join([f"jobs wait for each other, and {cycle.outlook}: {describe_cycle(cycle.jobs)}", *cycle.keys])
-        yield Check(ABOUT, Level.WARNING if cycle.may_end else Level.PROBLEM, words, cycle.advice)
+        yield Check(ABOUT, Level.NOTE if cycle.may_end else Level.PROBLEM, words, cycle.advice)
 
 
 def _unserved(health: WaitHealth) -> Iterator[Check]:
