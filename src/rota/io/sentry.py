@@ -8,8 +8,8 @@ import importlib
 import logging
 import sys
 from collections import deque
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from contextvars import Context as Variables
 from contextvars import ContextVar, copy_context
 from typing import Any, Final
@@ -20,6 +20,7 @@ CAPTURED_MAX: Final = 8
 """How many captured exceptions a run remembers. Each keeps its frames alive."""
 
 _CAPTURED: Final[ContextVar[deque[BaseException]]] = ContextVar("rota_sentry_captured")
+_MUTED: Final = ContextVar("rota_sentry_muted", default=False)
 
 
 def new_scope(tags: Mapping[str, Any]) -> Variables | None:
@@ -27,6 +28,8 @@ def new_scope(tags: Mapping[str, Any]) -> Variables | None:
     captured = deque[BaseException](maxlen=CAPTURED_MAX)
 
     def remember(event: Any, exc_info: Any) -> Any:
+        if _MUTED.get():
+            return None
         captured.append(exc_info[1])
         return event
 
@@ -42,6 +45,16 @@ def new_scope(tags: Mapping[str, Any]) -> Variables | None:
             variables.run(_CAPTURED.set, captured)
             return variables
     return None
+
+
+@contextmanager
+def muted() -> Iterator[None]:
+    """Drops the errors that the block sends or logs in a job's scope."""
+    token = _MUTED.set(True)
+    try:
+        yield
+    finally:
+        _MUTED.reset(token)
 
 
 def has_captured(error: BaseException | None, variables: Variables) -> bool:

@@ -48,7 +48,7 @@ from rota.worker.io.execution.context import (
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.job_logger import log_failure
+from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.try_timeout import TryTimeout
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 from rota.worker.progress import with_first_try_wait
@@ -334,6 +334,8 @@ async def run_handler(
             raise
         if returned is None and postponement(error) is None and not host.must_stop():
             (host.failure_variables or copy_context()).run(log_failure, job, error)
+        else:
+            (host.failure_variables or copy_context()).run(log_final_outcome, job, error)
     finally:
         CURRENT.reset(outer)
         host.reclaim_connections()

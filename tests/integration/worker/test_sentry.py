@@ -18,7 +18,13 @@ from sentry_sdk.integrations.logging import LoggingIntegration
 
 app = rota.App()
 
+class Mail(logging.Handler):
+    def emit(self, record):
+        with open("mail", "a") as file:
+            file.write(f"{record.job_id} {'ConnectionError: down' in self.format(record)}\\n")
+
 def init(**options):
+    logging.root.addHandler(Mail(logging.ERROR))
     sentry_sdk.init(auto_enabling_integrations=False, **options)
 
 def begin(user):
@@ -35,6 +41,8 @@ def end(how):
             case "recover" if rota.current().job.tries == 1: raise rota.Retry(0) from error
             case "retry": raise rota.Retry(0) from error
             case "fail": raise rota.Fail("no stock") from error
+            case "implicit": raise rota.Retry(0)
+            case "deliberate": raise rota.Fail("no stock") from None
             case "fail_on": raise PermissionError from error
             case "return": return rota.Fail("no stock")
             case "cancel": raise rota.Cancelled("not needed") from error
@@ -72,7 +80,9 @@ CHAINS = {
     "succeed": None, "recover": None, "cancel": None,
     "raise": ["ConnectionError"], "retry": ["ConnectionError", "Retry"], "fail": ["ConnectionError", "Fail"],
     "fail_on": ["ConnectionError", "PermissionError"], "return": ["Fail"], "captured": ["ConnectionError"],
+    "implicit": ["ConnectionError", "Retry"], "deliberate": ["Fail"],
 }  # fmt: skip
+MAILS = {"raise": 2, "retry": 1, "implicit": 1, "fail": 1, "fail_on": 1, "captured": 1}
 
 
 @pytest.fixture
@@ -103,13 +113,14 @@ def chain(event):
 
 
 @pytest.mark.parametrize("setup", SETUPS)
-def test_each_failed_job_is_one_event_with_its_cause_and_its_own_scope(work, enqueue, setup):
-    random, expected = Random(setup), {}
+def test_each_failed_job_is_one_event_with_its_cause_and_its_own_scope(work, enqueue, setup, tmp_path):
+    random, expected, mails = Random(setup), {}, []
     cases = list(itertools.product(("coroutine", "thread", "child"), CHAINS))
     logs_tries = "logging" in setup or sentry_sdk.VERSION.startswith("2.")
     for kind, how in random.sample(cases, len(cases)):
         user = random.choice(["", f"user {random.random()}"])
         job = enqueue(kind, how, user)
+        mails += [f"{job} True"] * MAILS.get(how, 0)
         if CHAINS[how]:
             expected[job] = [(kind, CHAINS[how], user, [job])] * (2 if how == "raise" and logs_tries else 1)
     found = {}
@@ -118,6 +129,13 @@ def test_each_failed_job_is_one_event_with_its_cause_and_its_own_scope(work, enq
         facts = event["tags"]["kind"], chain(event), event.get("user", {}).get("id", ""), crumbs
         found.setdefault(event["tags"]["job_id"], []).append(facts)
     assert found == expected
+    assert sorted((tmp_path / "mail").read_text().splitlines()) == sorted(mails)
+
+
+def test_a_log_handler_gets_the_cause_of_the_last_retry_without_sentry(work, enqueue, tmp_path):
+    mails = [f"{enqueue(kind, 'retry')} True" for kind in ("coroutine", "thread", "child")]
+    assert work("logging.root.addHandler(Mail(logging.ERROR))") == []
+    assert sorted((tmp_path / "mail").read_text().splitlines()) == sorted(mails)
 
 
 def test_a_job_that_fails_without_an_exception_of_its_own_is_reported(work, enqueue, migrated_dsn, psql):
@@ -137,7 +155,7 @@ def test_a_job_that_fails_without_an_exception_of_its_own_is_reported(work, enqu
 
 
 def test_a_child_without_a_client_is_reported_once_by_its_worker(work, enqueue):
-    expected = {enqueue("child", "fail_on"): "PermissionError", enqueue("child", "fail"): "rota.Fail"}
+    expected = {enqueue("child", "fail_on"): "PermissionError", enqueue("child", "fail"): "Fail"}
     in_worker = "threading.current_thread() is not threading.main_thread()"
     events = work(f"@app.lifespan\ndef start():\n    if {in_worker}: {LOGGING}    yield")
     assert sorted((event["tags"]["job_id"], chain(event)[-1]) for event in events) == sorted(expected.items())

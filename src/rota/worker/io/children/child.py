@@ -38,7 +38,7 @@ from rota.worker.io.children.child_loader import HooksFailed, get_handler, not_s
 from rota.worker.io.children.child_times import ChildTimes
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.job_logger import log_failure
+from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.job_run import FORKED_EXIT
 from rota.worker.io.execution.try_timeout import TryTimeout
 from rota.worker.io.failure_reports import FailureReport, report_for
@@ -123,6 +123,8 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
         ended = transitions.report_of(error)
         if ended.error is not None:
             ended = structs.replace(_failed(request, host, error), final=ended.final, ancestries=ended.ancestries)
+        else:
+            (host.failure_variables or variables).run(log_final_outcome, job, error)
         return _reported(request, host, ended, report, error)
     outcome = transitions.handler_outcome(returned)
     if isinstance(outcome, Fail) and outcome is not returned:  # The result cannot be stored.

@@ -36,6 +36,8 @@ MESSAGE_CHARS_MAX: Final = 1 << 20
 """A longer message is cut, so that its record fits into a frame."""
 _HOOK: Final = "hook"
 _STRUCTLOG: Final = "structlog"
+_SENTRY_DEBUG: Final = "sentry_sdk.errors"
+"""Only this logger's filter keeps the SDK's harmless internal errors from a handler that a lifespan hook adds."""
 
 
 def describe() -> LogSetup:
@@ -116,6 +118,8 @@ class ChildLogs:
     def _forward_everything(self) -> None:
         # The worker has these handlers and filters too, and applies its own `propagate` and `disabled`.
         for logger in all_loggers():
+            if logger.name == _SENTRY_DEBUG:
+                continue
             logger.handlers, logger.filters, logger.propagate, logger.disabled = [], [], True, False
         self._forwarder = _Forwarder(self._record)
         logging.root.addHandler(self._forwarder)

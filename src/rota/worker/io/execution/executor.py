@@ -52,7 +52,7 @@ from rota.worker.io.execution.database_steps import SharedSteps
 from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Written
 from rota.worker.io.execution.idle_runs import IdleRuns
-from rota.worker.io.execution.job_logger import log_codec_failure, log_failure
+from rota.worker.io.execution.job_logger import log_codec_failure, log_failure, log_final_outcome
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.run_spans import begin_span, end_span
@@ -600,8 +600,8 @@ class Executor:
     def _on_error(self, run: JobRun, error: BaseException) -> Write | None:
         job = run.job
         if isinstance(error, Suspended) or raised_outcome(error) is not None:
-            if run.report is not None and isinstance(raised_outcome(error), Fail | Retry):
-                run.report.error = error
+            if isinstance(raised_outcome(error), Fail | Retry):
+                self._note_error(run, error, is_outcome=True).run(log_final_outcome, job, error)
             return transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
         if run.must_stop():
             return self._on_stopped(run, traceback=_stopped_at(error))
@@ -614,14 +614,15 @@ class Executor:
     def _log_failure(self, run: JobRun, error: BaseException, *, text: str | None = None) -> None:
         self._note_error(run, error).run(log_failure, run.job, error, text=text)
 
-    def _note_error(self, run: JobRun, error: BaseException) -> Variables:
+    def _note_error(self, run: JobRun, error: BaseException, *, is_outcome: bool = False) -> Variables:
         """Records the exception that ended a try. Returns the variables in which to log it, with its span and scope."""
         variables = run.failure_variables or (copy_context() if run.report is None else run.report.variables)
         if run.report is not None:
             run.report.error = error
         if run.span is not None:
             run.span.make_current(variables)
-            run.span.error_type = class_name(error)
+            if not is_outcome:
+                run.span.error_type = class_name(error)
         return variables
 
     async def _after_finish_with(self, run: JobRun, written: Written, write: Write | None) -> Write | None:

@@ -8,11 +8,14 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from rota.io import sentry
 from rota.io.logs.log import Events, get_logger, redacted
 from rota.io.logs.records import CURRENT_JOB, exc_info_of, traceback_text
 from rota.queue.job import ClaimedJob
+from rota.queue.outcomes import Fail, Retry
 from rota.queue.payloads.codec import cut_text
 from rota.steps.io.run import StepRun
+from rota.worker.raised import raised_outcome
 from rota.worker.tracebacks import handler_frames
 from rota.worker.transitions import describe_error
 
@@ -95,6 +98,16 @@ def log_failure(job: ClaimedJob, error: BaseException, *, text: str | None = Non
         "try failed", job_id=str(job.id), kind=job.kind, tries=job.tries, max_tries=job.max_tries,
         error=text or describe_error(error), exc_info=(type(error), error, entry),
     )  # fmt: skip
+
+
+def log_final_outcome(job: ClaimedJob, error: BaseException) -> None:
+    """Logs a raised `Fail`, or a `Retry` of the last try, if it hides another exception."""
+    outcome = raised_outcome(error)
+    if isinstance(outcome, Fail) or (isinstance(outcome, Retry) and job.tries >= job.max_tries):
+        cause = outcome.__cause__ if outcome.__suppress_context__ else outcome.__context__
+        if cause is not None:
+            with sentry.muted():  # It gets the job's `FailureReport`.
+                log_failure(job, error, text=describe_error(cause))
 
 
 def log_codec_failure(job: ClaimedJob) -> None:
