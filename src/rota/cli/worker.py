@@ -3,11 +3,12 @@
 import asyncio
 import contextlib
 import importlib
+import json
 import os
 import re
 import signal
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -27,10 +28,10 @@ from rota.cli.worker_restart import restart
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
-from rota.io.process import exit_guard, exit_hooks, flush, import_watch, signals
+from rota.io.process import exit_guard, exit_hooks, flush, import_watch, ports, signals
 from rota.io.process.fork_safety import why_unsafe
 from rota.io.process.prctl import has_prctl
-from rota.io.process.supervisor import READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
+from rota.io.process.supervisor import PORTS_OPTION, READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.role import WEBHOOK_ROLE, roles_of
 from rota.settings import Settings
@@ -144,6 +145,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     meters: Annotated[Path | None, typer.Option("--meters", hidden=True)] = None,
     ready_to: Annotated[int | None, typer.Option(READY_OPTION, hidden=True)] = None,
     health_socket: Annotated[int | None, typer.Option(SOCKET_OPTION, hidden=True)] = None,
+    decided_ports: Annotated[str, typer.Option(PORTS_OPTION, hidden=True)] = "{}",
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
@@ -164,7 +166,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     # The application may change the working folder when it is imported.
     started_in = Path.cwd()
     limits = (max_jobs_per_worker, max_memory_per_worker, max_jobs_per_child, max_memory_per_child)
-    with contextlib.nullcontext() if supervised else service.opening(inherited=health_socket):
+    with _sharing_ports(health, decided_ports) if supervised else service.opening(inherited=health_socket):
         observed = import_watch.watch()
         program = require_program(program)
         if supervised or recycled:
@@ -206,6 +208,7 @@ def worker(  # noqa: PLR0917 - the options of a command
 
         def in_fork(pipe: int) -> None:
             with exiting_on_error():
+                ports.configure({})
                 reports = WorkerHealth(ServiceHealth(), ready_to=pipe)
                 _run_worker(app, program, reports, supervised=True, meters=folder, started_in=started_in)
 
@@ -215,6 +218,27 @@ def worker(  # noqa: PLR0917 - the options of a command
         commands = with_forks(commands, in_fork, unsafe=unsafe)
         status = run(supervise(app, commands, meters=folder, health=service))
     exit_hooks.exit_with(status, ran_jobs=False)
+
+
+@contextlib.contextmanager
+def _sharing_ports(health: WorkerHealth, decided: str) -> Iterator[None]:
+    """Lets the supervisor start this process again if the import in the block fails because a port is in use."""
+    ports.configure({int(port): redirected for port, redirected in json.loads(decided).items()})
+    try:
+        yield
+    except Exception as error:
+        if ports.in_use(error) is None:
+            raise
+        exit_guard.protect_parent()
+        exit_hooks.exit_with(_start_failed(error, health), ran_jobs=False)
+
+
+def _start_failed(error: Exception, health: WorkerHealth) -> int:
+    """Reports why the program could not start, and returns the exit status."""
+    if not health.report_port(error):
+        with contextlib.suppress(SystemExit):
+            terminal.fail(str(error), status=START_FAILED)
+    return START_FAILED
 
 
 def _export_flags(**flags: str | None) -> None:
@@ -245,7 +269,7 @@ def _run_worker(
             lambda: [*argv, "--recycled", *health.hand_over()], folder=started_in, stop_requested=stop_requested
         )
 
-    run(_exit_after(work(app, health, supervised=supervised, metering=metering, on_recycled=on_recycled)))
+    run(_exit_after(work(app, health, supervised=supervised, metering=metering, on_recycled=on_recycled), health))
 
 
 def _checked_limits(limits: dict[str, int | str | None]) -> dict[str, int]:
@@ -261,7 +285,7 @@ def setup_logging(app: App, program: str | None) -> None:
     log.setup_for_program(app.settings.log_format, app.settings.log_level, packages=packages)
 
 
-async def _exit_after(working: Awaitable[int]) -> int:
+async def _exit_after(working: Awaitable[int], health: WorkerHealth) -> int:
     """Awaits an exit status, and exits while the event loop is still running.
 
     Closing the loop would wait indefinitely for threads that handlers started with `asyncio.to_thread`.
@@ -269,9 +293,7 @@ async def _exit_after(working: Awaitable[int]) -> int:
     try:
         status = await working
     except LifespanError as error:
-        with contextlib.suppress(SystemExit):
-            terminal.fail(str(error), status=START_FAILED)
-        status = START_FAILED
+        status = _start_failed(error, health)
     await exit_hooks.outside_task(lambda: exit_hooks.exit_with(status))
     return status
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import time
 from collections.abc import Callable
@@ -13,7 +14,17 @@ from rota.cli.health import ServiceHealth
 from rota.io.health.database import DatabaseHealth
 from rota.io.health.state import DRAINING, READY, STARTING, Unready
 from rota.io.postgres import migrate
-from rota.io.process.supervisor import READY_OPTION, RECYCLING, RESTARTING, RETIRING, Command, ProcessTree
+from rota.io.process import ports
+from rota.io.process.supervisor import (
+    PORT_IN_USE,
+    PORTS_OPTION,
+    READY_OPTION,
+    RECYCLING,
+    RESTARTING,
+    RETIRING,
+    Command,
+    ProcessTree,
+)
 from rota.settings.databases import EMBEDDED
 from rota.worker.io.worker import Worker
 
@@ -52,7 +63,13 @@ class WorkerHealth:
         self.service.unready = self._unless_restarting(lambda: worker.unready)
         worker.on_readiness_change = lambda: self._report(worker.unready or READY)
         if self._pipe is not None:
-            worker._ask_for_replacement = lambda recycled: self._report(RECYCLING if recycled else RETIRING)
+            worker._ask_for_replacement = self._ask_for_replacement
+
+    def report_port(self, error: BaseException) -> bool:
+        """Asks the supervisor for another start if a port in use has caused this error. Returns whether it did."""
+        if port := ports.to_report(error):
+            self._report(f"{PORT_IN_USE}{port}")
+        return bool(port)
 
     def hand_over(self) -> list[str]:
         """Prepares for a restart of this process, and returns the options that the new one needs."""
@@ -64,7 +81,13 @@ class WorkerHealth:
             options.append((SOCKET_OPTION, descriptor))
         for _, descriptor in options:
             os.set_inheritable(descriptor, True)
-        return [f"{option}={descriptor}" for option, descriptor in options]
+        decided = [PORTS_OPTION, json.dumps(ports.redirected)] if ports.redirected else []
+        return [f"{option}={descriptor}" for option, descriptor in options] + decided
+
+    def _ask_for_replacement(self, recycled: bool) -> None:
+        for port in ports.redirected:
+            ports.release(port)
+        self._report(RECYCLING if recycled else RETIRING)
 
     def _unless_restarting(self, source: Unready) -> Unready:
         def unready() -> str | None:

@@ -109,6 +109,7 @@ class Begin(Struct, frozen=True, tag=True):
     hooks: HookSetup = HookSetup()
     environ: dict[bytes, bytes] = {}
     folder: bytes = b"."
+    redirected_ports: tuple[int, ...] = ()
 
 
 class Run(Struct, frozen=True, tag=True):
@@ -251,6 +252,8 @@ class RunEnded(Struct, frozen=True, tag=True):
     reported: bool = False
     """The handler has raised `Reported`, whose text is in `result`."""
     sent_to_sentry: bool = False
+    port_in_use: int | None = None
+    """The port that has kept the child from loading the program (`rota.io.process.ports`)."""
 
 
 Message = (

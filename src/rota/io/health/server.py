@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import errno
 import os
+import selectors
 import socket
 import threading
 from http import HTTPStatus
@@ -17,6 +18,7 @@ import h11
 
 from rota.errors import SettingsError
 from rota.io.health.state import LIVE_PATH, READY_PATH, Health
+from rota.io.process import ports
 
 REQUEST_S: Final = 10.0
 """The time limit of a connection. Without it, a silent client would hold a file descriptor."""
@@ -58,10 +60,12 @@ class HealthServer:
         self._listener = listener
         self._connections: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
         self._stopping = asyncio.Event()
-        self._loop = asyncio.SelectorEventLoop()
+        # A fork would inherit an epoll descriptor, and take it for an event loop of the program.
+        self._loop = asyncio.SelectorEventLoop(selectors.PollSelector())
+        ports.reserved.add(self.port)
         # A process that the application starts must not keep the port open after this one has exited.
         listener.set_inheritable(False)
-        os.register_at_fork(after_in_child=listener.close)
+        os.register_at_fork(after_in_child=self._close_in_fork)
         self._thread = threading.Thread(target=self._run, name="rota-health", daemon=True)
         self._thread.start()
 
@@ -71,6 +75,14 @@ class HealthServer:
         self._loop.call_soon_threadsafe(self._stopping.set)
         self._thread.join()
         return descriptor
+
+    def _close_in_fork(self) -> None:
+        if self._listener.fileno() >= 0:
+            self._listener.close()
+            # The descriptors of open probes stay valid, because their objects may still close them.
+            with socket.socket() as unconnected:
+                for probe in ports.sockets_on(self.port):
+                    os.dup2(unconnected.fileno(), probe.fileno(), inheritable=False)
 
     def _run(self) -> None:
         with contextlib.closing(self._loop):

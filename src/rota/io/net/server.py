@@ -26,7 +26,7 @@ from rota.errors import SettingsError
 from rota.formats.textfiles import TextFileError
 from rota.io import private_api, timeouts
 from rota.io.net.pem import pem_file
-from rota.io.process import open_files
+from rota.io.process import open_files, ports
 
 BACKLOG: Final = 2048
 HEAD_S_MAX: Final = 10.0
@@ -178,6 +178,7 @@ class HttpServer:
         # Accepted sockets inherit this too. asyncio sets it only on sockets created with an explicit protocol number.
         # Without it, a small frame waits up to 40 ms for the acknowledgement of the previous one.
         bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        ports.reserved.add(port)
         return bound
 
 

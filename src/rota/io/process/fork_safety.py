@@ -22,8 +22,7 @@ from rota.io.process.tree import children_of
 from rota.settings.fields import ForkMode
 
 TURNED_OFF: Final = "the setting fork is off"
-HEALTH_THREAD: Final = "rota-health"
-SAFE_THREADS: Final = (HEALTH_THREAD, "sentry.monitor", "sentry.profiler", "OtelBatch", "OtelPeriodic", "jemalloc_bg")
+SAFE_THREADS: Final = ("rota-health", "sentry.monitor", "sentry.profiler", "OtelBatch", "OtelPeriodic", "jemalloc_bg")
 """How the names of threads begin that a fork does not need, or that their library starts again there."""
 THREAD_EXIT_S: Final = 0.1
 """How long the kernel may still list a thread that has been joined."""
@@ -100,8 +99,7 @@ def _thread_name(thread: int) -> str | None:
 
 def _shared_descriptor() -> str | None:
     descriptors = open_descriptors()
-    own_loops = sum(thread.name == HEALTH_THREAD for thread in threading.enumerate())
-    if sum("eventpoll" in target for target in descriptors.values()) > own_loops:
+    if any("eventpoll" in target for target in descriptors.values()):
         return "created an event loop"
     for child in children_of(os.getpid()):
         with contextlib.suppress(OSError):

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import cache, partial
 from typing import Any
 
-from rota.io.process import buffered_files, exit_guard
+from rota.io.process import buffered_files, exit_guard, ports
 from rota.io.process.import_watch import watch
 from rota.io.process.tree import children_of
 
@@ -60,11 +60,7 @@ def connections() -> dict[int, str]:
     """Returns the peer of each outgoing connection. Datagrams, as to syslog, and health probes do not count."""
     listening, peers = set(), []
     for fd in [fd for fd, target in open_descriptors().items() if target.startswith("socket:")]:
-        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
-            # With a default timeout, the socket object would make the descriptor non-blocking.
-            stack.callback(os.set_blocking, fd, os.get_blocking(fd))
-            sock = socket.socket(fileno=fd)
-            stack.callback(sock.detach)
+        with contextlib.suppress(OSError), ports.borrowed(fd) as sock:
             local = name[1] if isinstance(name := sock.getsockname(), tuple) else name
             if sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                 listening.add(local)

@@ -8,6 +8,7 @@ watch its parent.
 import asyncio
 import contextlib
 import functools
+import json
 import os
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -25,6 +26,7 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.health.state import DRAINING, READY
 from rota.io.logs.log import get_logger
+from rota.io.process import ports
 from rota.io.process.forked_child import ForkedChild
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
 from rota.io.process.readiness import Readiness
@@ -32,6 +34,9 @@ from rota.io.process.reaping import reap_adopted
 from rota.io.process.tree import child_processes, kill_orphans, kill_tree, signal_group
 
 READY_OPTION: Final = "--ready-to"
+PORTS_OPTION: Final = "--ports"
+PORT_IN_USE: Final = "port in use: "
+"""With a number, the report of a child that cannot start. Its replacements get `ports.redirected` in `PORTS_OPTION`."""
 RESTARTING: Final = "restarting"
 """The report of a child that is about to execute itself again. It has `ready_s` for its next report."""
 RETIRING: Final = "retiring"
@@ -139,6 +144,7 @@ class ProcessTree:
         """All children, including those that have been replaced."""
         self._unstarted = {command.name: command.first for command in commands if command.first is not None}
         self._statuses: dict[str, str] = {}
+        self._ports: dict[str, dict[int, bool]] = {command.name: {} for command in commands}
         self.before_start: Callable[[Command, asyncio.Event], Awaitable[bool]] | None = None
         self._was_ready = False
         self._adopts = False
@@ -219,7 +225,7 @@ class ProcessTree:
         while True:
             if self.before_start is not None and not await self.before_start(command, self._stopping):
                 return 0
-            started = lease_clock()
+            started, known_ports = lease_clock(), len(self._ports[command.name])
             child, readiness = await self._start(command)
             retiring: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
             run = asyncio.create_task(self._follow(command, child, readiness, retiring))
@@ -239,13 +245,13 @@ class ProcessTree:
                 log.warning("a process is draining; its replacement starts", name=command.name, pid=child.pid)
                 continue
             status = await run
+            if len(self._ports[command.name]) > known_ports and not self._stopping.is_set():
+                continue
             if self._stopping.is_set() and status == -signal.SIGTERM:
                 # The signal arrived before the child had installed its handler.
                 return 0
             if status == START_FAILED and not self._was_ready and not self._stopping.is_set():
-                self._failed_to_start.add(command.name)
-                if len(self._failed_to_start) == len(self._commands):
-                    self.stop()
+                self._note_failed_start(command)
             if self._stopping.is_set() or not self._restart or (status in NO_RESTART_STATUSES and not was_working):
                 return status if status >= 0 else 128 - status
             if lease_clock() - started > STEADY_S:
@@ -253,6 +259,11 @@ class ProcessTree:
             log.warning("a process ended; it starts again", name=command.name, status=status)
             if await timeouts.is_set_within(self._stopping, backoff.next_s()):
                 return 0
+
+    def _note_failed_start(self, command: Command) -> None:
+        self._failed_to_start.add(command.name)
+        if len(self._failed_to_start) == len(self._commands):
+            self.stop()
 
     async def _follow(
         self, command: Command, child: Child, readiness: Readiness | None, retiring: asyncio.Future[bool]
@@ -325,6 +336,9 @@ class ProcessTree:
                 return
             if not reports:
                 return
+            if reports[-1].startswith(PORT_IN_USE):
+                self._assign_port(command.name, int(reports[-1].removeprefix(PORT_IN_USE)))
+                continue
             self._was_ready = True
             if {DRAINING, RETIRING, RECYCLING}.intersection(reports):
                 self._draining.add(child)
@@ -333,6 +347,13 @@ class ProcessTree:
                 return
             self._statuses.update((command.name, report) for report in reports if report != RESTARTING)
             timeout_s = command.ready_s if reports[-1] == RESTARTING else None
+
+    def _assign_port(self, name: str, port: int) -> None:
+        """Redirects a port in a command's children, unless no other command is left to serve it."""
+        ports.release(port)  # This process has imported the program too, but has no data of its jobs.
+        redirected = any(not decided.get(port) for other, decided in self._ports.items() if other != name)
+        self._ports[name][port] = redirected
+        log.info("a process starts again because of a port", name=name, port=port, redirected=redirected)
 
     async def _start(self, command: Command) -> tuple[Child, Readiness | None]:
         child: Child
@@ -359,6 +380,8 @@ class ProcessTree:
         argv, passed = list(command.argv), [] if readiness is None else [readiness.child_end]
         if readiness is not None:
             argv += [READY_OPTION, str(readiness.child_end)]
+        if decided := self._ports[command.name]:
+            argv += [PORTS_OPTION, json.dumps(decided)]
         die_with_parent = functools.partial(set_parent_death_signal, signal.SIGTERM, parent=os.getpid(), exit_status=1)
         with contextlib.ExitStack() as stack:
             output = None if command.log is None else stack.enter_context(command.log.open("ab"))

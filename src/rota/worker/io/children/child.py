@@ -19,7 +19,7 @@ from msgspec import structs
 from rota.errors import PayloadError
 from rota.io import sentry, tracing, waiting
 from rota.io.logs.records import enter_job
-from rota.io.process import buffered_files, exit_hooks, flush, own_files, signals
+from rota.io.process import buffered_files, exit_hooks, flush, own_files, ports, signals
 from rota.io.process.prctl import set_name
 from rota.queue.failures import from_message
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield, Yielded
@@ -90,12 +90,8 @@ def _socket(fd: int) -> socket.socket:
 def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
     try:
         handler = host.handler = get_handler(request, host)
-    except HooksFailed as error:
-        return not_started(str(error))
     except BaseException as error:
-        prefix = f"The handler of kind {request.job.kind!r} cannot be loaded in a child process: "
-        report = _new_report(request, host)
-        return _reported(request, host, _failed(request, host, error, prefix), report, error)
+        return _not_loaded(request, host, error)
     report = _new_report(request, host) if sentry.SDK in sys.modules else None
     try:
         payload = handler.decode(request.job.payload)
@@ -133,6 +129,16 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
     if isinstance(outcome, HandlerOutcome):
         return _reported(request, host, outcome_message(outcome), report, outcome)
     return RunEnded(result=outcome)
+
+
+def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded:
+    if port := ports.to_report(error):
+        return RunEnded(port_in_use=port, last=True)
+    if isinstance(error, HooksFailed):
+        return not_started(str(error))
+    prefix = f"The handler of kind {request.job.kind!r} cannot be loaded in a child process: "
+    report = _new_report(request, host)
+    return _reported(request, host, _failed(request, host, error, prefix), report, error)
 
 
 def _new_report(request: Run, host: ChildHost) -> FailureReport | None:

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from rota.io.postgres import served
+from rota.io.process import ports
 from rota.io.process.tree import kill_own_tree
 from rota.worker.child_messages import (
     READ_BYTES,
@@ -59,6 +60,7 @@ class Inbox:
                     os.environb.update(begin.environ)
                     with suppress(OSError):
                         os.chdir(begin.folder)
+                    ports.configure(dict.fromkeys(begin.redirected_ports, True))
                     host.logs.worker = begin.logs
                     host.database = begin.database
                     served.by_process = None if begin.database is None else begin.database.name

@@ -19,7 +19,7 @@ from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
-from rota.io.process import buffered_files, exit_guard, flush
+from rota.io.process import buffered_files, exit_guard, flush, ports
 from rota.queue.kind import Kind
 from rota.queue.outcomes import GiveBack
 from rota.queue.registry import registry_of
@@ -96,7 +96,8 @@ def _import_hooks(host: ChildHost) -> None:
     except BaseException as error:
         message = f"The hooks cannot be loaded in a child process: {transitions.describe_error(error)}"
         host.logs.program_imported()
-        log.exception("a hook failed", error=message)
+        if not ports.to_report(error):
+            log.exception("a hook failed", error=message)
         raise HooksFailed(message) from None
 
 

@@ -23,6 +23,7 @@ from rota.worker.io.children.process_pool import ChildDied, ChildLost, ChildProc
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.timeout_timers import ChildTimeout
 from rota.worker.io.hooks.registry import module_path
+from rota.worker.transitions import unstarted_outcome
 
 NO_CHILD_WAIT_S: Final = 2.0
 """How long a job that got no child process stays in the queue, so that a machine out of memory can recover."""
@@ -40,6 +41,14 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
     Raises:
         ChildDied: The child process ended during the job.
     """
+    while (ended := await _run_once(run, pool, replays_steps=replays_steps)).port_in_use is not None:
+        pool.redirected_ports.add(ended.port_in_use)
+    if ended.last and (requeue := unstarted_outcome(ended)) is not None:
+        _log_requeue(run.job, requeue.reason)
+    return ended
+
+
+async def _run_once(run: JobRun, pool: ProcessPool, *, replays_steps: bool) -> RunEnded:
     target = handler_path(run.handler.function, app_at=run.handler.app_at)
     try:
         child = await pool.take(
@@ -75,7 +84,9 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
         run.held.guarded = not run.killed and lease_clock() >= run.held.deadline - run.held.stop_margin_s
         run.killed = run.killed or run.held.guarded
         if isinstance(error, ChildLost) and not run.killed and may_repeat(run.job, run.handler.kind):
-            return _given_back(run, error)
+            requeued = _given_back(run, error)
+            _log_requeue(run.job, str(error))
+            return requeued
         raise
     except asyncio.CancelledError:
         # This task is ending, so nothing would supervise the child any more.
@@ -110,8 +121,11 @@ def _in_span(job: ClaimedJob, span: Span) -> ClaimedJob:
 def _given_back(run: JobRun, error: ChildDied) -> RunEnded:
     if run.must_stop():
         raise error
-    log.warning("job goes back: it has no child process", job_id=str(run.job.id), kind=run.job.kind, error=str(error))
     return outcome_message(GiveBack(str(error), NO_CHILD_WAIT_S))
+
+
+def _log_requeue(job: ClaimedJob, error: str | None) -> None:
+    log.warning("job goes back: it has no child process", job_id=str(job.id), kind=job.kind, error=error)
 
 
 def handler_path(function: Callable[..., Any], *, app_at: tuple[str, str] | None = None) -> HandlerPath:

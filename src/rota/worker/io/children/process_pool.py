@@ -19,7 +19,7 @@ from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
-from rota.io.process import exit_hooks
+from rota.io.process import exit_hooks, ports
 from rota.io.process.tree import signal_group
 from rota.model.lease import HeldLease
 from rota.settings.fields import ForkMode
@@ -221,6 +221,9 @@ class ProcessPool:
 
     Args:
         handlers: A new fork server imports those that always run in a child process.
+
+    Attributes:
+        redirected_ports: The program's ports that new children must not bind.
     """
 
     def __init__(
@@ -240,6 +243,7 @@ class ProcessPool:
         self._idle: list[ChildProcess] = []
         self._all: set[ChildProcess] = set()
         self._cpus = cpu_count()
+        self.redirected_ports = set(ports.redirected)
 
     def jobs_per_cpu(self) -> float:
         """Returns how many busy children there are for each CPU."""
@@ -329,7 +333,7 @@ class ProcessPool:
         await child.close()
 
     async def _start(self) -> ChildProcess:
-        begin = _begin(self._database, self._options.hooks)
+        begin = _begin(self._database, self._options.hooks, tuple(self.redirected_ports))
         database_name = None if self._database is None else self._database.name
         program = Program(begin.sys_path, tuple(self._modules), begin.hooks, database_name)
         with contextlib.ExitStack() as ours, contextlib.ExitStack() as theirs:
@@ -372,10 +376,12 @@ def kill_all(children: Iterable[ChildProcess]) -> None:
         child.kill()
 
 
-def _begin(database: JobDatabase | None, hooks: HookSetup) -> Begin:
+def _begin(database: JobDatabase | None, hooks: HookSetup, redirected_ports: tuple[int, ...]) -> Begin:
     """Returns a child's first message."""
     folder = "."
     with contextlib.suppress(OSError):  # A job may have deleted it.
         folder = os.getcwd()
     paths = [str(path) or folder for path in sys.path]
-    return Begin(paths, child_logs.describe(), database, hooks, dict(os.environb), os.fsencode(folder))
+    return Begin(
+        paths, child_logs.describe(), database, hooks, dict(os.environb), os.fsencode(folder), redirected_ports
+    )
