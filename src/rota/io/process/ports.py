@@ -14,6 +14,8 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, Final
 
+from rota.io import gevent_support
+
 redirected: Final[dict[int, bool]] = {}
 """For each reported port, whether it is redirected in this process."""
 reserved: Final[set[int]] = set()
@@ -46,10 +48,12 @@ def to_report(error: BaseException) -> int | None:
 def release(port: int) -> None:
     """Frees a port for another process. The program's server in this one is redirected."""
     for sock in sockets_on(port) if port not in reserved else ():
+        with contextlib.suppress(OSError):
+            sock.getpeername()
+            continue  # A request is being served.
+        is_blocking = os.get_blocking(sock.fileno())
         with contextlib.suppress(OSError), sock.dup() as old, socket.socket(sock.family, sock.type) as new:
-            with contextlib.suppress(OSError):
-                old.getpeername()
-                continue  # A request is being served.
+            os.set_blocking(new.fileno(), is_blocking)
             _bind_free_port(new)
             if new.type == socket.SOCK_STREAM:
                 new.listen()
@@ -69,8 +73,9 @@ def sockets_on(port: int) -> Iterator[socket.socket]:
 def borrowed(fd: int) -> Iterator[socket.socket]:
     """Wraps a descriptor in a socket object, and leaves it open."""
     with contextlib.ExitStack() as stack:
-        # With a default timeout, the socket object would make the descriptor non-blocking.
-        stack.callback(os.set_blocking, fd, os.get_blocking(fd))
+        # In these cases the object makes the descriptor non-blocking. Otherwise a fork leaves that flag to its parent.
+        if socket.getdefaulttimeout() is not None or gevent_support.is_patched():
+            stack.callback(os.set_blocking, fd, os.get_blocking(fd))
         sock = socket.socket(fileno=fd)
         stack.callback(sock.detach)
         yield sock
