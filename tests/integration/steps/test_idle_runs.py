@@ -121,6 +121,29 @@ async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_pat
 
 
 @pytest.mark.ci
+async def test_work_after_a_suspension_inside_a_timeout_keeps_the_limit(bench):
+    working_now, counts = [], []
+
+    async def flow(ctx):
+        answer = await getattr(program, ctx.job.kind)(ctx, 3600)
+        working_now.append(ctx.job.kind)
+        counts.append(working_now.count(ctx.job.kind))
+        await asyncio.sleep(0.6)
+        working_now.remove(ctx.job.kind)
+        await ctx.sleep("replay", 0.1)
+        return answer
+
+    kinds = [shape.__name__ for shape in program.TIMED[:6]]
+    for kind in kinds:
+        bench.app.job(kind, limit=1, max_tries=1)(flow)
+    async with working(bench.app):
+        jobs = [await bench.app.enqueue(kind) for kind in 2 * kinds]
+        await count_is(bench, "open_jobs WHERE released_as = 'suspended'", len(jobs))
+        await approve(bench, jobs)
+    assert max(counts) == 1
+
+
+@pytest.mark.ci
 async def test_a_signal_that_comes_in_time_waits_for_a_slot_beyond_the_timeout(bench):
     app, busy = bench.app, set()
 

@@ -70,6 +70,9 @@ class Idler:
         if self.threads or activity.runs_command:
             self.resume(after_event=False)
             return None
+        if self.report is None and all(call.is_timeout for call in self.parked.values()):
+            # The handler itself waits for nothing.
+            return None
         if self.report is None and now - self.since < idle.IDLE_AFTER_S < self.services.time_left_s() / 4:
             return None
         has_short_timer = any(timer.left_s <= idle.HOLD_S for timer in activity.timers)
