@@ -122,50 +122,61 @@ TASKS = """
     @app.task(lease_s=2, **TWICE)
     def stalled():
         return update()
+
+    @app.task
+    def cancelled():
+        app.sync.cancel(rota.current().job.id)
+        note(4)
+
+    @app.task
+    async def race():
+        ctx = rota.current()
+        await ctx.first(slow=ctx.step("slow", note, 4), fast=asyncio.sleep(0.5))
 """
 SLEEPING = "FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
 
 
 @pytest.fixture(params=["psycopg", *(pytest.param(name, marks=pytest.mark.soak) for name in ("psycopg2", "pool"))])
 def site(request, migrated_dsn, tmp_path):
-    environ = {"DJANGO_SETTINGS_MODULE": "config", "DRIVER": request.param, "ROTA_STOP_GRACE_S": "0.1"}
+    environ = {"DJANGO_SETTINGS_MODULE": "config", "DRIVER": request.param}
     with Site(tmp_path / "site", migrated_dsn, environ) as site:
         site.write(SETTINGS, name="config.py", header="")
         site.write(TASKS, header="")
         site.sql("CREATE TABLE counts (kind text, n integer); CREATE TABLE notes (kind text)")
-        site.process = site.worker()
         yield site
 
 
-def enqueue(site, *kinds):
+def start(site, *kinds, **environ):
+    """Enqueues the jobs, and returns a new worker."""
     for kind in kinds:
         site.sql("INSERT INTO counts VALUES (%s, 0)", kind)
         site.sql("SELECT rota.enqueue(%s)", kind)
+    return site.worker(**environ)
 
 
 def test_the_retry_after_a_timeout_gets_the_lock_and_cleanup_can_query(site):
-    enqueue(site, "plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "autocommit")
+    start(site, "plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "autocommit")
     assert site.outcomes() == [*[("done", 1)] * 6, ("failed", None)]
     assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("autocommit",), ("awaiting",), ("plain",)]
     assert site.sql(f"SELECT query {SLEEPING}") == []
 
 
-@pytest.mark.parametrize("state", ["queued", pytest.param("cancelled", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("state", ["cancelled", pytest.param("queued", marks=pytest.mark.soak)])
 def test_a_stopped_job_neither_succeeds_nor_fails_by_its_cancelled_query(site, state):
-    enqueue(site, "in_thread", "in_child", "on_loop")
+    worker = start(site, "in_thread", "in_child", "on_loop", ROTA_STOP_GRACE_S="0.1", ROTA_CANCEL_GRACE_S="1")
     site.wait_until(f"count(*) = 3 {SLEEPING}")
     if state == "queued":
-        os.kill(site.process.pid, signal.SIGTERM)
+        os.kill(worker.pid, signal.SIGTERM)
     else:
         site.rota("jobs", "cancel", *(job_id for (job_id,) in site.sql("SELECT id::text FROM rota.jobs")))
     site.wait_until(f"count(*) = 0 {SLEEPING}")
     site.wait_until("bool_and(state <> 'leased') FROM rota.jobs")
     assert site.sql("SELECT state, n FROM rota.jobs JOIN counts USING (kind)") == [(state, 0)] * 3
-    assert site.sql("SELECT kind FROM notes") == [("in_thread",)]
+    assert site.sql("SELECT kind FROM notes") == ([("in_thread",)] if state == "cancelled" else [])
 
 
 def test_the_query_of_a_killed_child_ends(site):
-    enqueue(site, "in_child")
+    start(site, "in_child")
     site.wait_until(f"count(*) = 1 {SLEEPING}")
     [(query,)] = site.sql(f"SELECT query {SLEEPING}")
     os.kill(int(query.split()[-1]), signal.SIGKILL)
@@ -173,12 +184,18 @@ def test_the_query_of_a_killed_child_ends(site):
 
 
 def test_the_queries_of_other_jobs_and_of_finished_ones_continue(site):
-    enqueue(site, "impatient", "detached")
+    start(site, "impatient", "detached")
     assert site.outcomes() == [("failed", None), ("done", None), ("done", 7)]
     site.wait_until("count(*) = 1 FROM notes")
 
 
+def test_a_thread_in_its_grace_period_and_the_loser_of_a_race_finish_their_queries(site):
+    start(site, "cancelled", "race", ROTA_CANCEL_GRACE_S="60")
+    assert site.outcomes() == [("done", None)] * 2
+    assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("cancelled",), ("race",)]
+
+
 @pytest.mark.soak
 def test_the_retry_of_a_stalled_thread_gets_the_lock(site):
-    enqueue(site, "stalled")
+    start(site, "stalled")
     assert site.outcomes() == [("done", 1)]

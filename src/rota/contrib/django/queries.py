@@ -1,4 +1,6 @@
-"""Cancels the PostgreSQL queries of a job that has timed out or must stop, so that they release their locks.
+"""Cancels the PostgreSQL queries of a try that cannot succeed any more, so that they release their locks.
+
+A request to stop is not enough: a thread that finishes after a stall, a cancellation or a shutdown has done its job.
 
 Async jobs share a connection, so each query is tracked by itself. A thread polls them, because a timeout's signal
 handler cannot run while psycopg2 waits for the server.
@@ -17,13 +19,14 @@ from typing import Any, Final
 from django.db import Error, OperationalError
 from django.db.backends.utils import CursorWrapper
 
+from rota.model.lease import Loss
 from rota.steps.io.step_try import CURRENT_STEP, step_should_stop
 from rota.worker.io.execution.current import CURRENT
 
 CHECK_S: Final = 0.1
 """How often this process checks its running queries, and the server checks that their process is alive."""
 STOP_GRACE_S: Final = 2.0
-"""How long a query may continue after a request to stop. Its job may be about to succeed."""
+"""How long a query may continue after its step has timed out or its coroutine was stopped. It may be shielded."""
 _ACTIVE: Final = 1
 """The status of a psycopg connection whose query is running."""
 
@@ -33,15 +36,14 @@ class _Run:
 
     def __init__(self, host: Any) -> None:
         self.host = host
-        self.final_grace_s = inf
+        self.was_lost = self.was_stopped = False
 
-    def grace_s(self) -> float:
-        """Returns how long its queries may continue."""
+    def is_lost(self) -> bool:
+        """Returns whether the worker would discard its result."""
         if (host := self.host) is None:
-            return self.final_grace_s
-        if host.timeout is not None and host.timeout.expired:
-            return 0.0
-        return STOP_GRACE_S if host.must_stop() else inf
+            return self.was_lost
+        timed_out = host.timeout is not None and host.timeout.expired
+        return timed_out or getattr(host, "loss", None) in (Loss.CANCELLED, Loss.TAKEN)
 
 
 class _Query:
@@ -54,16 +56,17 @@ class _Query:
         self._is_cleanup = (
             host.stop_seen
             or (host.timeout is not None and host.timeout.exceeded)
-            or (host.handler.is_async and host.must_stop())
             or (self._step is not None and self._step._stop_seen)
         )
 
     def is_overdue(self, now: float) -> bool:
-        grace_s = min(self._run.grace_s(), STOP_GRACE_S if self._step and self._step._must_stop else inf)
-        if grace_s == inf or (self._is_cleanup and self._run.host is not None):
+        run, step = self._run, self._step
+        if self._is_cleanup and run.host is not None:
             return False
-        self._asked_at = min(self._asked_at, now)
-        return now - self._asked_at >= grace_s
+        # The result of a plain step is stored even after its handler was stopped.
+        if (step and step._timed_out) or (run.was_stopped and (step is None or step._delegated)):
+            self._asked_at = min(self._asked_at, now)
+        return run.is_lost() or now - self._asked_at >= STOP_GRACE_S
 
 
 _RUNS: Final[dict[int, _Run]] = {}
@@ -84,10 +87,11 @@ def watching() -> Iterator[None]:
     try:
         yield
     except TimeoutError:  # As from the handler's own `asyncio.timeout`.
-        run.final_grace_s = 0.0
+        run.was_lost = True
         raise
     finally:
-        run.final_grace_s, run.host = min(run.final_grace_s, run.grace_s()), None
+        run.was_lost |= run.is_lost()
+        run.was_stopped, run.host = run.host.must_stop(), None
         _RUNS.pop(id(context), None)
 
 

@@ -61,7 +61,7 @@ class CurrentStep:
 
     __slots__ = (
         "_before_record", "_delegated", "_generation", "_must_stop", "_services", "_state", "_stop_seen", "_threads",
-        "name", "tries",
+        "_timed_out", "name", "tries",
     )  # fmt: skip
 
     _threads: StepThreads
@@ -72,7 +72,7 @@ class CurrentStep:
         self.tries = tries
         self._services = services
         self._generation = generation
-        self._must_stop = self._stop_seen = False
+        self._must_stop = self._stop_seen = self._timed_out = False
         self._state = TryState.RUNNING
         self._before_record: dict[str, Callable[[], Awaitable[object]]] | None = None
         """What must be done between the function's return and the record of its result."""
@@ -267,6 +267,7 @@ class StepTry(Struct):
         return left
 
     def _ask_to_stop(self, reason: str) -> None:
+        self.current._timed_out |= reason == _TIMED_OUT
         with self.branches.scheduler.lock:
             was_asked, self.current._must_stop = self.current._must_stop, True
         if not was_asked:
@@ -308,6 +309,7 @@ class StepTry(Struct):
         return ended.result()
 
     def _timed_out(self) -> TimeoutError:
+        self.current._timed_out = True
         return TimeoutError(f"The step exceeded its timeout_s of {self.call.timeout_s:g} seconds")
 
     def _in_turn(self, write: W) -> W:

@@ -75,3 +75,5 @@ class Inline(TransactionTestCase):
     def test_a_timeout_cancels_the_query(self):
         slow_query.enqueue()
         self.assertEqual(([run.state for run in self.queue.ran], Video.objects.count()), (["failed"], 3))
+        sleeping = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+        self.assertEqual(connection.cursor().execute(sleeping).fetchall(), [])
