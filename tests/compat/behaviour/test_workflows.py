@@ -171,10 +171,12 @@ def test_a_database_error_has_the_class_of_each_release(site, release):
 @as_on("0.3.0")
 def test_plain_steps_and_the_timeout_of_their_job(site):
     site.write("""
-        import threading, time
+        import sys, threading, time
 
-        @app.job(max_tries=1, timeout_s=16)
+        @app.job(max_tries=1, timeout_s=8)
         async def releases_the_loser(ctx):
+            if threads := sys.modules.get("rota.steps.io.threads"):
+                threads.CANCELLED_WAIT_S = 10  # Instead of 2 minutes, and still beyond the timeout.
             stop = threading.Event()
             await ctx.first(slow=ctx.step("slow", stop.wait), late=ctx.sleep("late", 0.2))
             await ctx.step("stop", stop.set)

@@ -147,6 +147,26 @@ async def test_the_timeout_of_a_job_does_not_let_its_next_run_overtake_a_late_tr
         assert trail == ["book", "undo"]
 
 
+@pytest.mark.ci
+async def test_an_undo_follows_a_cancelled_try_that_outlasts_the_timeout_of_its_job(bench):
+    trail = []
+
+    def book():
+        threading.Event().wait(2.5)
+        trail.append("book")
+
+    @bench.app.job(timeout_s=2, max_tries=1)
+    async def flow(ctx):
+        try:
+            await asyncio.wait_for(ctx.step("book", book), 0.1)
+        except TimeoutError:
+            await ctx.step("undo", trail.append, "undo")
+        return trail
+
+    async with working(bench.app):
+        assert await result_of(bench, (await bench.app.enqueue(flow)).id) == ["book", "undo"]
+
+
 async def test_nothing_waits_for_an_abandoned_try_of_a_read_only_step(bench):
     app, freed, stops = bench.app, threading.Event(), []
 

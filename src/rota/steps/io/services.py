@@ -121,10 +121,6 @@ class StepServices(Protocol):
         """Stops that clock or lets it continue, in a run that is not idle."""
         ...
 
-    def lease_s(self) -> float:
-        """Returns how long the job may run without progress."""
-        ...
-
     def time_left_s(self) -> float:
         """Returns the rest of the job's timeout, or infinity."""
         ...

@@ -164,13 +164,11 @@ class StepThreads:
             and not ended.done()
             and ended not in self._passed
         ]:
-            services = self._services
-            most_s = min(CANCELLED_WAIT_S, services.lease_s() / 3, services.time_left_s() * 0.75)
-            await self.wait_for_all(cancelled, blocking=blocking, most_s=most_s)
+            await self.wait_for_all(cancelled, blocking=blocking, most_s=CANCELLED_WAIT_S)
             for ended in set(cancelled) - self._passed:
                 if (call := self._busy.get(ended)) is not None and not ended.done():
                     self._passed.add(ended)
-                    job = services.job
+                    job = self._services.job
                     log.warning(
                         "job goes on beside a cancelled step", job_id=str(job.id), kind=job.kind, step=call.name
                     )

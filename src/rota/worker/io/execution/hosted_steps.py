@@ -117,11 +117,6 @@ class HostedSteps:
         else:
             self.resume_timeout(restart=False)
 
-    def lease_s(self) -> float:
-        """Returns how long the job may run without progress."""
-        kind = self.host.handler.kind
-        return max(kind.lease_s, kind.quiet_s)
-
     def time_left_s(self) -> float:
         """Returns the rest of the job's timeout, or infinity."""
         return inf if self.host.timeout is None else self.host.timeout.left_s
