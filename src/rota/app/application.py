@@ -35,6 +35,7 @@ from rota.queue.new_job import (
     key_of,
 )
 from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.noted import noted
 from rota.queue.signals import encode_message, encode_signal, no_holder
 from rota.queue.streams import StreamItem, checked_offset
 from rota.queue.validation import checked_option
@@ -907,7 +908,9 @@ class App(Declarations):
             raise not_found(job_id)
         (row,) = rows
         waiting.polled(job_id, ended=row.state in ENDED)
-        result = None if row.result is None else self._registry.decode_result(row.kind, row.result)
+        result = (
+            None if row.result is None else self._registry.decode_result(row.kind, noted(row.result, row._result_notes))
+        )
         return status_of(row, result=result, waits=await self._backend.waits(job_id) if is_deferred(row) else ())
 
     async def steps(self, job: UUID | str | Enqueued) -> "list[StepStatus]":

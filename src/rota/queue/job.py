@@ -237,11 +237,11 @@ class NewJob(Struct, frozen=True, gc=False):
     runs_after_failure: bool = False
     conditions: Conditions | None = None
     _needs: str | None = None  # Unused. It keeps the positions of the released arguments.
-    # The columns tenant_from, execution_id and baggage, which schema/jobs.sql describes.
+    # The columns tenant_from, execution_id, baggage and payload_notes, which schema/jobs.sql describes.
     _tenant_from: JobId | None = None
     _execution_id: str | None = None
     _baggage: str | None = None
-    _merge_rules: str | None = None  # As JSON: see payloads/merging.py.
+    _payload_notes: str | None = None
 
 
 if TYPE_CHECKING:
@@ -347,6 +347,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     _pausing_job: JobId | None = None
     _queue: str | None = None
     _baggage: str | None = None
+    _payload_notes: str | None = None
 
     @property
     def id(self) -> JobId:
@@ -398,7 +399,7 @@ class Finish(Struct, frozen=True, gc=False):
     """A completion: the outcome of a try, ready to be written.
 
     Attributes:
-        result: JSON text.
+        result: JSON text, which may have notes.
         wait_s: For `RETRY` and `AGAIN`, the delay before the job is due again.
         keyed: Write it separately from others, because the job has a queued-scope key or is a run of a pass.
         progress: JSON text. None keeps the stored progress.
@@ -572,6 +573,8 @@ class JobRow:
     key_rate_count: int | None = None
     key_rate_s: float | None = None
     key_stage: str | None = None
+    _payload_notes: str | None = None
+    _result_notes: str | None = None
 
 
 class BatchStatus(Record, frozen=True, gc=False):

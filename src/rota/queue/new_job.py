@@ -20,7 +20,9 @@ from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.metadata import with_metadata
-from rota.queue.payloads.codec import check_text, encode
+from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.note import parse_notes
+from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
@@ -137,15 +139,28 @@ def build_job(
         kind, text, priority, tenant, dedupe, start, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
         runs_anyway, None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
     )  # fmt: skip
+    if type(text) is not str:
+        job = with_payload(job, text)
     return job if dedupe is None else with_merge_rules(job, payload_type, payload)
+
+
+def with_payload(job: NewJob, text: str) -> NewJob:
+    """Returns the job with this JSON text and its notes."""
+    return structs.replace(job, payload=str(text), _payload_notes=notes_of(text))
+
+
+def payload_of(job: NewJob | ClaimedJob) -> str:
+    """Returns the JSON text of a job's payload with its notes."""
+    return noted(job.payload, job._payload_notes)
 
 
 def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any) -> NewJob:
     """Returns the job with the rules that its payload needs if it has a merge key."""
     if job.dedupe is None or job.dedupe.twin is not OnDuplicate.MERGE:
         return job
-    rules = (payload_type or UNTYPED).merge_rules(payload)
-    return structs.replace(job, _merge_rules=encode(rules)) if rules else job
+    if not (rules := (payload_type or UNTYPED).merge_rules(payload)):
+        return job
+    return with_payload(job, noted(job.payload, structs.replace(parse_notes(job._payload_notes), merge_rules=rules)))
 
 
 def _unchanged(job: NewJob, given: dict[str, Any]) -> NewJob:
@@ -162,14 +177,14 @@ def values_of(job: NewJob) -> dict[str, Any]:
     """Returns what a job sets besides its payload, by the names of the SQL type `new_job` and of the columns."""
     values = {name: value for name, value in zip(_FIELDS, structs.astuple(job), strict=False) if value is not None}
     del values["payload"]
+    if job._payload_notes is not None:
+        values["needs"] = values.pop("payload_notes")
     if not job.after:
         values.pop("after", None)
     if values.pop("runs_after_failure", None):
         values["if_failed"] = "run"
     if key := values.pop("dedupe", None):
         values.update(dedupe_key=key.key, dedupe_scope=key.word)
-        if job._merge_rules is not None:
-            values["needs"] = values.pop("merge_rules")
         if key.window_s is not None:
             values["dedupe_window_s"] = key.window_s
     if conditions := values.pop("conditions", None):

@@ -7,11 +7,10 @@ from contextlib import suppress
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
-import msgspec
-
 from rota.errors import EnqueueError
 from rota.queue.job import NewJob
 from rota.queue.new_job import KindRules
+from rota.queue.payloads.noted import json_values
 from rota.queue.payloads.round_trip import PayloadType
 
 _REGISTRATIONS: Final = "__rota_registrations__"
@@ -98,7 +97,7 @@ class Registry:
 
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes a stored result: for a task as its return type, and otherwise as JSON values."""
-        return self.result_decoders.get(kind, msgspec.json.decode)(text)
+        return self.result_decoders.get(kind, json_values)(text)
 
 
 class _Registration(NamedTuple):

@@ -99,6 +99,7 @@ class Definition(Struct, frozen=True, kw_only=True):
     priority: int
     expires_s: float | None
     metadata: str
+    payload_notes: str | None = None
 
     @property
     def key(self) -> str:
@@ -227,7 +228,7 @@ def define(
     options: dict[str, Any] = {field: values.get(field) for field in SCHEDULE_FIELDS}
     options.update(tenant=str(job.tenant or ""), priority=job.priority or 0, expires_s=expires_s, metadata=metadata)
     return SetSchedule(
-        name=name, kind=job.kind, payload=job.payload, cron=to_builtin(cron),
+        name=name, kind=job.kind, payload=job.payload, payload_notes=job._payload_notes, cron=to_builtin(cron),
         tz=to_builtin(timing.tz) if isinstance(timing, Cron) else None,
         every_s=timing.interval_s if isinstance(timing, Every) else None,
         paused=paused, **options,
@@ -308,7 +309,7 @@ def run_of(row: ScheduleRow, due_at: datetime) -> NewJob:
         tenant=row.tenant or None, dedupe=open_key(row.key), expires=periodic.deadline(due_at, row.expires_s),
         metadata={**msgspec.json.decode(row.metadata), "schedule": {"name": row.name, "due_at": due_at.isoformat()}},
     )  # fmt: skip
-    return structs.replace(build_job(row.kind, **options), payload=row.payload)
+    return structs.replace(build_job(row.kind, **options), payload=row.payload, _payload_notes=row.payload_notes)
 
 
 def _timing(name: str, cron: Any, tz: Any, every_s: Any) -> Every | Cron:

@@ -83,7 +83,7 @@ class Step(Struct, frozen=True, gc=False):
         turn: The place of its outcome, or of its abandonment, in the order in which the handler receives them.
         after_turn: The last turn that the handler had received when it made the call. None if release 0.2.0 stored it.
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
-        notes: What JSON has changed in the result; see `rota.steps.result_notes`.
+        notes: The notes on the result, or on those of a join; see `rota.queue.payloads.note`.
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
     """
 
@@ -251,6 +251,7 @@ class Dependency(Struct, frozen=True, gc=False):
     result: str | None = None
     error: str | None = None
     other_tenant: bool = False
+    notes: str | None = None
 
     @property
     def label(self) -> str:

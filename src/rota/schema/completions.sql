@@ -1,11 +1,12 @@
 -- The successes that have committed, but whose jobs are still leased. At REPEATABLE READ or SERIALIZABLE, a transaction
 -- cannot delete a row that has changed since its snapshot, so a worker moves the job afterwards.
 CREATE TABLE :"schema".pending_successes (
-    job_id     uuid PRIMARY KEY,
-    epoch      bigint NOT NULL,
-    result     jsonb,
-    follow_ups jsonb[],  -- as new_job: those that must wait until the job has freed its key
-    payloads   jsonb[]
+    job_id       uuid PRIMARY KEY,
+    epoch        bigint NOT NULL,
+    result       jsonb,
+    follow_ups   jsonb[],  -- as new_job: those that must wait until the job has freed its key
+    payloads     jsonb[],
+    result_notes text
 );
 
 -- Ends jobs that went well under their first lease and have nothing to say: no try, no result, no progress. These need
@@ -110,8 +111,8 @@ $$;
 -- Until the commit, the fence is the lock: it ignores heartbeats, but fails after a statement that has locked the row
 -- FOR UPDATE and changed it, as a sweep, a release and a cancellation do. From then on, the fence is the row in tries:
 -- every release of Rota inserts the same key when it ends the lease with another outcome.
-CREATE FUNCTION :"schema".defer_success(of_job uuid, of_epoch bigint, held_by text, result jsonb, jobs :"schema".new_job[],
-                                        payloads jsonb[])
+CREATE FUNCTION :"schema".add_pending_success(of_job uuid, of_epoch bigint, held_by text, result jsonb, notes text,
+                                              jobs :"schema".new_job[], payloads jsonb[])
     RETURNS TABLE (batch_id uuid) LANGUAGE plpgsql SET enable_seqscan TO 'off' AS $$
 DECLARE
     job   record;
@@ -139,7 +140,7 @@ BEGIN
                          ORDER BY f.ordinality) IS TRUE AS waits
         FROM unnest(jobs) WITH ORDINALITY AS f
     ) AS given;
-    INSERT INTO :"schema".pending_successes VALUES (of_job, of_epoch, result, split.later_jobs, split.later_payloads);
+    INSERT INTO :"schema".pending_successes VALUES (of_job, of_epoch, result, split.later_jobs, split.later_payloads, notes);
     IF split.payloads IS NOT NULL THEN
         PERFORM FROM :"schema".add_jobs(split.jobs, split.payloads, NULL);
     END IF;
@@ -170,7 +171,8 @@ BEGIN
                 RETURNING j
             )
             INSERT INTO :"schema".ended_jobs
-            SELECT kept.* FROM ended CROSS JOIN LATERAL :"schema".as_done(ended.j, success.result) AS kept;
+            SELECT kept.* FROM ended CROSS JOIN LATERAL jsonb_populate_record(
+                :"schema".as_done(ended.j, success.result), jsonb_build_object('result_notes', success.result_notes)) AS kept;
             IF FOUND AND success.payloads IS NOT NULL THEN
                 PERFORM FROM :"schema".add_jobs(
                     ARRAY(SELECT jsonb_populate_record(NULL:: :"schema".new_job, f) FROM unnest(success.follow_ups) AS f),

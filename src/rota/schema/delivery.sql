@@ -168,14 +168,15 @@ END
 $$;
 
 -- Stores a signal and wakes its job. Returns false if the job's step of that name cannot take it.
-CREATE FUNCTION :"schema".store_signal(of_job uuid, of_name text, value text, clock timestamptz) RETURNS boolean
+CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, clock timestamptz) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
     suspended bigint;
 BEGIN
-    INSERT INTO :"schema".steps AS s (job_id, name, type, state, result, ended_at)
-    VALUES (of_job, of_name, 'wait', 'done', value, clock)
-    ON CONFLICT (job_id, name) DO UPDATE SET state = 'done', result = excluded.result, ended_at = excluded.ended_at
+    INSERT INTO :"schema".steps AS s (job_id, name, type, state, result, result_notes, ended_at)
+    VALUES (of_job, of_name, 'wait', 'done', value, notes, clock)
+    ON CONFLICT (job_id, name) DO UPDATE
+    SET state = 'done', result = excluded.result, result_notes = excluded.result_notes, ended_at = excluded.ended_at
     WHERE s.type = 'wait' AND s.state = 'waiting'
     RETURNING s.suspended_epoch INTO suspended;
     IF NOT FOUND THEN
@@ -274,17 +275,17 @@ BEGIN
         INSERT INTO :"schema".messages (job_id, number, sent_at, name, key)
         SELECT of_job, t.number, t.sent_at, t.name, t.key FROM taken AS t WHERE t.key IS NOT NULL
     ), given AS (
-        INSERT INTO :"schema".messages (job_id, number, sent_at, name, key, value)
-        SELECT successor, t.number + shift, t.sent_at, t.name, t.key, t.value FROM taken AS t ON CONFLICT DO NOTHING
+        INSERT INTO :"schema".messages (job_id, number, sent_at, name, key, value, notes)
+        SELECT successor, t.number + shift, t.sent_at, t.name, t.key, t.value, t.notes FROM taken AS t ON CONFLICT DO NOTHING
     )
     SELECT array_agg(DISTINCT t.name) INTO topics FROM taken AS t;
     PERFORM :"schema".wake_recipient(successor, :"schema".wake_receives(successor, topics, clock), clock);
     FOR signal IN
-        SELECT s.name, s.result FROM :"schema".steps AS s
+        SELECT s.name, s.result, s.result_notes FROM :"schema".steps AS s
         WHERE s.job_id = of_job
           AND s.name = ANY (ARRAY(SELECT unnest(e.signals) FROM :"schema".standby_enqueues AS e WHERE e.job_id = of_job))
     LOOP
-        IF :"schema".store_signal(successor, signal.name, signal.result, clock) THEN
+        IF :"schema".put_signal(successor, signal.name, signal.result, signal.result_notes, clock) THEN
             moved := moved || signal.name;
         END IF;
     END LOOP;
@@ -357,7 +358,8 @@ BEGIN
     -- Any role can change a setting, so one that may not enqueue only gets a copy of the job.
     IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), ':"schema".open_jobs', 'INSERT')
     THEN
-        note := note || jsonb_build_object('options', to_jsonb(job) - '{payload,run_after,expires_at}'::text[],
+        note := note || jsonb_build_object('options', to_jsonb(job) - '{payload,run_after,expires_at}'::text[]
+                                                      || jsonb_build_object('needs', job.payload_notes),
                                            'payload', job.payload);
     END IF;
     INSERT INTO :"schema".standby_enqueues AS e

@@ -25,6 +25,7 @@ CREATE TABLE :"schema".dependencies (
     error        text,
     result       jsonb,
     other_tenant boolean     NOT NULL DEFAULT false,
+    result_notes text,
     CONSTRAINT dependencies_pkey PRIMARY KEY (job_id, step, position)
 ) WITH (autovacuum_vacuum_scale_factor = 0.05, autovacuum_vacuum_threshold = 2000);
 -- NOT VALID matches an upgraded table.
@@ -105,7 +106,7 @@ BEGIN
     VALUES (of_job, of_name, of_number, of_type, 'waiting', of_epoch, clock)
     ON CONFLICT (job_id, name) DO UPDATE
     SET number = of_number, type = of_type, state = 'waiting', epoch = of_epoch, started_at = clock, ended_at = NULL,
-        result = NULL
+        result = NULL, result_notes = NULL
     WHERE s.number IS NULL;
     RETURN FOUND;
 END
@@ -171,11 +172,11 @@ DECLARE
     awaited record;
 BEGIN
     SELECT j.kind, CASE WHEN j.finished_at IS NOT NULL THEN j.state END AS state, j.last_error AS error, j.result,
-           j.tenant IS NOT NULL AND j.tenant IS DISTINCT FROM
+           j.result_notes, j.tenant IS NOT NULL AND j.tenant IS DISTINCT FROM
                (SELECT o.tenant FROM :"schema".open_jobs AS o WHERE o.id = NEW.job_id) AS other_tenant
     INTO awaited FROM :"schema".jobs AS j WHERE j.id = NEW.awaited_id;
     IF NOT FOUND THEN
-        SELECT d.kind, d.state, d.error, d.result, d.other_tenant INTO awaited FROM :"schema".dependencies AS d
+        SELECT d.kind, d.state, d.error, d.result, d.result_notes, d.other_tenant INTO awaited FROM :"schema".dependencies AS d
         WHERE d.awaited_id = NEW.awaited_id AND uuid_send(d.job_id) = uuid_send(NEW.job_id) AND d.type <> 'after'
         ORDER BY d.final LIMIT 1;
     END IF;
@@ -194,6 +195,7 @@ BEGIN
     NEW.state := awaited.state;
     NEW.error := CASE WHEN awaited.state <> 'done' THEN awaited.error END;
     NEW.result := CASE WHEN NEW.type <> 'after' THEN awaited.result END;
+    NEW.result_notes := CASE WHEN NEW.type <> 'after' THEN awaited.result_notes END;
     RETURN NEW;
 END
 $function$;
@@ -283,7 +285,8 @@ BEGIN
         -- The outcome of a deleted job may not have been copied yet.
         UPDATE :"schema".dependencies AS d
         SET state = r.state, error = CASE WHEN r.state <> 'done' THEN r.last_error END,
-            result = CASE WHEN d.type <> 'after' THEN r.result END
+            result = CASE WHEN d.type <> 'after' THEN r.result END,
+            result_notes = CASE WHEN d.type <> 'after' THEN r.result_notes END
         FROM removed AS r WHERE d.awaited_id BETWEEN r.id AND r.id AND d.state IS NULL;
     END IF;
     IF retried = '{}' THEN
@@ -367,15 +370,16 @@ BEGIN
         RETURN ended_ids;
     END IF;
     WITH outcome AS MATERIALIZED (
-        SELECT given.id, coalesce(j.state, 'cancelled') AS state, j.result,
+        SELECT given.id, coalesce(j.state, 'cancelled') AS state, j.result, j.result_notes,
                CASE WHEN j.state IS NULL THEN 'The job was deleted'
                     WHEN j.state <> 'done' THEN j.last_error END AS error
         FROM unnest(ended_ids) AS given(id) LEFT JOIN LATERAL (
-            SELECT j.state, j.result, j.last_error FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
+            SELECT j.state, j.result, j.result_notes, j.last_error FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
         ) AS j ON true
     ), copied AS (
         UPDATE :"schema".dependencies AS d
-        SET state = outcome.state, error = outcome.error, result = CASE WHEN d.type <> 'after' THEN outcome.result END
+        SET state = outcome.state, error = outcome.error, result = CASE WHEN d.type <> 'after' THEN outcome.result END,
+            result_notes = CASE WHEN d.type <> 'after' THEN outcome.result_notes END
         FROM outcome
         WHERE d.awaited_id BETWEEN outcome.id AND outcome.id AND d.state IS NULL
           AND outcome.state NOT IN ('queued', 'leased')
@@ -463,9 +467,9 @@ BEGIN
         RETURNING o.*, failed.reason
     ), kept AS (
         INSERT INTO :"schema".ended_jobs
-            (state, finished_at, run_after, last_error,
+            (state, finished_at, run_after, last_error, payload_notes,
              id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name}))
-        SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason,
+        SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason, payload_notes,
                id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name})
         FROM ended
     ), started AS (

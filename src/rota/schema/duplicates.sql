@@ -58,6 +58,26 @@ BEGIN
 END
 $$;
 
+-- The notes on a merged payload. The duplicate adds a line with the index at which its items start in each array, and its
+-- own notes. `parse_notes` in queue/payloads/note.py combines the lines.
+CREATE FUNCTION :"schema".merged_notes(earlier text, later text, added jsonb, merged jsonb) RETURNS text
+    LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    starts jsonb := '0';
+BEGIN
+    IF earlier IS NULL AND later IS NULL THEN
+        RETURN NULL;
+    ELSIF jsonb_typeof(added) = 'array' THEN
+        starts := to_jsonb(jsonb_array_length(merged) - jsonb_array_length(added));
+    ELSIF jsonb_typeof(added) = 'object' THEN
+        SELECT coalesce(jsonb_object_agg(f.key, CASE jsonb_typeof(f.value)
+            WHEN 'array' THEN jsonb_array_length(merged -> f.key) - jsonb_array_length(f.value) ELSE 0 END), '{}')
+        INTO starts FROM jsonb_each(added) AS f;
+    END IF;
+    RETURN concat(earlier, chr(10), '[', starts, ',', coalesce(later, '{}'), ']');
+END
+$$;
+
 -- Applies job `number` of an enqueue to the job that holds its key. The result is joined if that job stands in for it.
 -- Otherwise the key may be free, and the result is follows if the new job must wait for the old one, so that the
 -- payload which it was to replace does not take effect last.
@@ -67,6 +87,8 @@ CREATE FUNCTION :"schema".apply_duplicate(job_id uuid, duplicate :"schema".new_j
 DECLARE
     way     text := duplicate.dedupe_scope;
     changes boolean := way IN ('replace', 'merge', 'debounce');
+    notes   text := :notes_of(duplicate);
+    added   jsonb := new_payload;
     due     timestamptz;
     job     :"schema".open_jobs;
 BEGIN
@@ -89,14 +111,15 @@ BEGIN
     IF changes THEN
         due := coalesce(duplicate.run_after, coalesce(at, now()) + make_interval(secs => coalesce(duplicate.delay_s, 0)));
         IF way = 'merge' THEN
-            new_payload := :"schema".merged_by_rules(job.payload, new_payload,
-                                                     CASE WHEN duplicate.needs ~ '^["{]' THEN duplicate.needs END::jsonb);
+            new_payload := :"schema".merged_by_rules(job.payload, added, notes::jsonb -> 'merge_rules');
+            notes := :"schema".merged_notes(job.payload_notes, notes, added, new_payload);
             IF pg_column_size(new_payload) > 33554432 THEN
                 PERFORM :"schema".refuse_job(number, duplicate.kind, new_payload, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
             END IF;
         END IF;
         UPDATE :"schema".open_jobs AS j
-        SET payload = new_payload, on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
+        SET payload = new_payload, payload_notes = notes, received_notes = NULL,
+            on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
             -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
             priority = greatest(j.priority, coalesce(duplicate.priority, 0)),
@@ -219,18 +242,18 @@ BEGIN
         SELECT * INTO twin FROM :"schema".ended_jobs AS e WHERE e.id = outcome.awaited_id;
         UPDATE :"schema".open_jobs AS o
         SET tenant = CASE WHEN o.tenant = twin.tenant THEN o.tenant END,
-            started_at = coalesce(twin.started_at, o.started_at),
-            payload = CASE WHEN twin.state <> 'done' AND o.on_duplicate IS DISTINCT FROM 'queued' THEN twin.payload
-                           ELSE o.payload END
+            started_at = coalesce(twin.started_at, o.started_at)
         WHERE o.id = outcome.job_id;
+        UPDATE :"schema".open_jobs AS o SET payload = twin.payload, payload_notes = twin.payload_notes, received_notes = NULL
+        WHERE o.id = outcome.job_id AND twin.state <> 'done' AND o.on_duplicate IS DISTINCT FROM 'queued';
         WITH ended AS (DELETE FROM :"schema".open_jobs AS o WHERE o.id = outcome.job_id RETURNING o.*)
         INSERT INTO :"schema".ended_jobs
-            (state, finished_at, run_after, tries, last_error, progress, result, :carried_columns)
+            (state, finished_at, run_after, tries, last_error, progress, result, result_notes, :carried_columns)
         SELECT outcome.state, coalesce(at, greatest(now(), own_run_after)), own_run_after, tries,
                CASE WHEN outcome.state = 'done' THEN last_error
                     WHEN outcome.other_tenant THEN 'Its duplicate, a job of another tenant, ended as ' || outcome.state
                     ELSE outcome.error END,
-               progress, outcome.result, :carried_columns
+               progress, outcome.result, outcome.result_notes, :carried_columns
         FROM ended;
         UPDATE :"schema".ended_jobs AS e SET dedupe_key = twin.dedupe_key, dedupe_scope = twin.dedupe_scope
         WHERE e.id = outcome.job_id RETURNING e.batch_id INTO batch;

@@ -131,4 +131,5 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".shorten_key_window, :"schema".duplicates_setting, :"schema".noted_duplicate, :"schema".note_duplicate,
     :"schema".announce_step, :"schema".can_move_job, :"schema".defer_success, :"schema".apply_successes,
     :"schema".as_done, :"schema".may_notify, :"schema".merged_by_rules, :"schema".depends_on, :"schema".continuing_job,
-    :"schema".wait_for_duplicate TO PUBLIC;
+    :"schema".wait_for_duplicate, :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal,
+    :"schema".offer_message TO PUBLIC;

@@ -68,6 +68,8 @@ CREATE TABLE :"schema".open_jobs (
     -- the last transaction that has added it, or parked or admitted it for its limit key
     key_xact              xid8        DEFAULT pg_current_xact_id(),
     redeliveries          integer,  -- the retries that an adapter has added: see worker/reported.py; null: none
+    payload_notes         text,  -- what the JSON cannot show: see queue/payloads/note.py
+    received_notes        text,  -- the same with a snapshot of what the handler has received, until rota.Again
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -171,6 +173,9 @@ CREATE TABLE :"schema".ended_jobs (
     needs           text,
     tenant_from     uuid,
     baggage         text,
+    payload_notes   text,
+    received_notes  text,
+    result_notes    text,
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.
@@ -202,14 +207,16 @@ CREATE VIEW :"schema".jobs AS
            lease_until, heartbeat_at, tries, max_tries, last_error, created_at, started_at,
            NULL::timestamptz AS finished_at, NULL::jsonb AS result, progress, trace, place, execution_id,
            cancel_asked_at, parent_id, batch_id, timeout_s, compensation_asked_at,
-           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, expires_at, key_stage
+           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, expires_at, key_stage,
+           payload_notes, NULL::text AS result_notes
     FROM :"schema".open_jobs
     UNION ALL
     SELECT id, kind, tenant, payload, priority, dedupe_key, dedupe_scope, run_after, state, leased_by, lease_epoch,
            NULL, heartbeat_at, tries, max_tries, last_error, created_at, started_at,
            finished_at, result, progress, trace, place, execution_id,
            NULL, parent_id, batch_id, timeout_s, NULL,
-           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, NULL, NULL
+           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, NULL, NULL,
+           payload_notes, result_notes
     FROM :"schema".ended_jobs;
 
 -- A forever-scope key creates once, ever: it outlives its job and the job's retention.
@@ -269,7 +276,7 @@ CREATE TABLE :"schema".throttle_keys (
 CREATE INDEX throttle_keys_until ON :"schema".throttle_keys (until);
 
 -- A job to be added, without its payload. Programs send it as JSON, so a further attribute breaks no running program.
--- `needs` has the rules of a merge as JSON, or else names of features from release 0.4.0, which are ignored. A further
+-- `needs` has the notes on the payload, or else names of features from release 0.4.0, which are ignored. A further
 -- attribute would fail the calls of enqueue_many that are under way during an upgrade.
 CREATE TYPE :"schema".new_job AS (
     kind text, priority integer, tenant text, dedupe_key text, dedupe_scope text, dedupe_window_s double precision,
@@ -720,13 +727,13 @@ BEGIN
         INSERT INTO :"schema".open_jobs
             (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
              execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage)
+             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, payload_notes)
         SELECT j.id, j.kind, j.payload, coalesce(j.priority, 0), j.tenant, j.dedupe_key,
                NULL, due, j.max_tries, j.trace, coalesce(j.place, 'worker'),
                j.execution_id, j.parent_id, j.batch_id, clock, j.timeout_s,
                j.tenant_from, :"schema".deadline(j.expires_at, j.expires_s, due, at), j.expires_s,
                j.queue, j.order_key, j.limit_key, j.key_concurrency, j.key_rate_count,
-               j.key_rate_s, j.baggage
+               j.key_rate_s, j.baggage, :notes_of(j)
         FROM unnest(new_ids, payloads, jobs) AS j(id, payload)
         CROSS JOIN LATERAL (SELECT coalesce(j.run_after, clock + make_interval(secs => coalesce(j.delay_s, 0)))) AS start(due)
         WHERE j.dedupe_key IS NULL AND :"schema".job_ok(
@@ -773,13 +780,15 @@ BEGIN
                     INSERT INTO :"schema".open_jobs
                         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
                          execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
-                         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate)
+                         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate,
+                         payload_notes)
                     VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
                             job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
                             job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
                             job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
                             job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
-                            job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END)
+                            job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END,
+                            :notes_of(job))
                     ON CONFLICT DO NOTHING;
                     EXIT WHEN FOUND;
                 END IF;

@@ -8,6 +8,7 @@ CREATE TABLE :"schema".messages (
     name    text COLLATE "C" NOT NULL,
     key     text COLLATE "C",
     value   text,  -- JSON, or null once it is received
+    notes   text,
     PRIMARY KEY (job_id, number)
 ) WITH (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 2000);
 CREATE INDEX messages_unread ON :"schema".messages (job_id, name, number) WHERE value IS NOT NULL;
@@ -34,6 +35,7 @@ CREATE UNLOGGED TABLE :"schema".pending_messages (
     unread   bigint,
     bytes    bigint,
     previous tid,  -- the transaction's message before this one
+    notes    text,
     PRIMARY KEY (sender, job_id, number)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, vacuum_truncate = false);
 -- The lock that decides between two messages with one key.
@@ -212,8 +214,8 @@ BEGIN
         clock := coalesce(NEW.at, clock_timestamp());
         -- A handover may have brought a message with the same key.
         WITH stored AS (
-            INSERT INTO :"schema".messages AS m (job_id, number, sent_at, name, key, value)
-            SELECT p.job_id, last + row_number() OVER (ORDER BY p.number), clock, p.name, p.key, p.value
+            INSERT INTO :"schema".messages AS m (job_id, number, sent_at, name, key, value, notes)
+            SELECT p.job_id, last + row_number() OVER (ORDER BY p.number), clock, p.name, p.key, p.value, p.notes
             FROM :"schema".pending_messages AS p WHERE p.ctid = ANY (sent.places)
             ON CONFLICT (job_id, name, key) WHERE key IS NOT NULL DO NOTHING RETURNING m.number
         )
@@ -244,14 +246,14 @@ BEGIN
 END
 $$;
 
--- Is to send what try_signal is to signal.
-CREATE FUNCTION :"schema".try_send(job_id uuid, name text, value text, key text, at timestamptz,
-                                   OUT stored boolean, OUT job_exists boolean, OUT refusal text)
+-- Is to send what offer_signal is to signal.
+CREATE FUNCTION :"schema".offer_message(job_id uuid, name text, value text, notes text, key text, at timestamptz,
+                                        OUT stored boolean, OUT job_exists boolean, OUT refusal text)
 LANGUAGE plpgsql AS $$
 BEGIN
     job_exists := true;
     PERFORM value::jsonb;
-    INSERT INTO :"schema".pending_messages (job_id, name, key, value, at) VALUES (job_id, name, key, value, at);
+    INSERT INTO :"schema".pending_messages (job_id, name, key, value, notes, at) VALUES (job_id, name, key, value, notes, at);
     stored := FOUND;
 EXCEPTION
     WHEN no_data_found THEN
@@ -291,7 +293,7 @@ BEGIN
         UPDATE :"schema".steps AS s
         SET state = CASE WHEN message.number IS NULL THEN 'timed_out' ELSE 'done' END, epoch = of_epoch,
             ended_at = coalesce(message.sent_at, clock), due_at = s.timeout_at, topic = of_topic,
-            result = message.value, message_number = message.number
+            result = message.value, result_notes = message.notes, message_number = message.number
         WHERE s.job_id = of_job AND s.name = of_name
         RETURNING s.* INTO step;
     ELSIF (step.due_at, step.topic) IS DISTINCT FROM (step.timeout_at, of_topic) THEN
@@ -301,7 +303,7 @@ BEGIN
         RETURNING s.* INTO step;
     END IF;
     IF message.key IS NOT NULL THEN
-        UPDATE :"schema".messages AS m SET value = NULL WHERE m.job_id = of_job AND m.number = message.number;
+        UPDATE :"schema".messages AS m SET value = NULL, notes = NULL WHERE m.job_id = of_job AND m.number = message.number;
     ELSIF message.number IS NOT NULL THEN
         DELETE FROM :"schema".messages AS m WHERE m.job_id = of_job AND m.number = message.number;
     END IF;
@@ -318,9 +320,9 @@ BEGIN
     UPDATE :"schema".mailboxes AS b SET last_number = b.last_number
     WHERE b.job_id = OLD.job_id AND EXISTS (SELECT FROM :"schema".jobs AS j WHERE j.id = OLD.job_id);
     IF FOUND THEN
-        INSERT INTO :"schema".messages (job_id, number, sent_at, name, value)
-        VALUES (OLD.job_id, OLD.message_number, OLD.ended_at, OLD.topic, OLD.result)
-        ON CONFLICT (job_id, number) DO UPDATE SET value = excluded.value;
+        INSERT INTO :"schema".messages (job_id, number, sent_at, name, value, notes)
+        VALUES (OLD.job_id, OLD.message_number, OLD.ended_at, OLD.topic, OLD.result, OLD.result_notes)
+        ON CONFLICT (job_id, number) DO UPDATE SET value = excluded.value, notes = excluded.notes;
         UPDATE :"schema".steps AS s SET state = 'waiting', result = NULL, ended_at = NULL, message_number = NULL
         WHERE s.job_id = OLD.job_id AND s.name = OLD.name;
         -- The job is running or due, so it needs no wake-up.

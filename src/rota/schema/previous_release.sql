@@ -30,8 +30,21 @@ CREATE FUNCTION :"schema".duplicate_takes_over(job_id uuid, was_seen boolean) RE
     WHERE o.id = job_id AND continuing IS NOT NULL
 $$;
 
--- The rest serves the calls of demand, stalled_labels, check_claim and unmet_needs that are under way during the upgrade
--- from 0.4.0, and so have that release's bodies. The next release can drop it.
+-- Release 0.4.0 stores values without notes.
+CREATE FUNCTION :"schema".try_signal(job_id uuid, name text, value text, at timestamptz,
+                                     OUT stored boolean, OUT job_exists boolean, OUT refusal text)
+    LANGUAGE sql AS $$ SELECT * FROM :"schema".offer_signal(job_id, name, value, NULL, at) $$;
+CREATE FUNCTION :"schema".try_send(job_id uuid, name text, value text, key text, at timestamptz,
+                                   OUT stored boolean, OUT job_exists boolean, OUT refusal text)
+    LANGUAGE sql AS $$ SELECT * FROM :"schema".offer_message(job_id, name, value, NULL, key, at) $$;
+CREATE FUNCTION :"schema".defer_success(of_job uuid, of_epoch bigint, held_by text, result jsonb, jobs :"schema".new_job[],
+                                        payloads jsonb[]) RETURNS TABLE (batch_id uuid)
+    LANGUAGE sql AS $$ SELECT :"schema".add_pending_success(of_job, of_epoch, held_by, result, NULL, jobs, payloads) $$;
+
+-- The rest serves the calls that are under way during the upgrade from 0.4.0, and so have that release's bodies. The next
+-- release can drop it.
+CREATE FUNCTION :"schema".store_signal(of_job uuid, of_name text, value text, clock timestamptz) RETURNS boolean
+    LANGUAGE sql AS $$ SELECT :"schema".put_signal(of_job, of_name, value, NULL, clock) $$;
 CREATE FUNCTION :"schema".live_programs(kind text, queue text) RETURNS TABLE (holder text, program integer)
     LANGUAGE sql STABLE AS $$
     SELECT s.holder, s.program FROM :"schema".servers AS s

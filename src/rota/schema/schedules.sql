@@ -30,6 +30,7 @@ CREATE TABLE :"schema".schedules (
     key_rate_s       double precision,
     replaced_timings jsonb       NOT NULL DEFAULT '[]',  -- while due_at is null: those that may have left a run due
     manual_run_at    timestamptz,  -- the created_at of the last run that was started by hand
+    payload_notes    text,
     PRIMARY KEY (tenant, name),
     CHECK ((cron IS NULL) <> (every_s IS NULL))
 );
@@ -188,16 +189,16 @@ CREATE FUNCTION :"schema".put_schedule(given :"schema".schedules, payload jsonb,
 RETURNS :"schema".schedules LANGUAGE sql AS $$
     INSERT INTO :"schema".schedules AS s
         (tenant, name, kind, payload, cron, tz, every_s, priority, max_tries, timeout_s, queue, expires_s, metadata,
-         order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, paused, created_at, timing_set_at)
+         order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, paused, created_at, timing_set_at, payload_notes)
     VALUES (given.tenant, given.name, given.kind, payload, given.cron, given.tz, given.every_s, given.priority,
             given.max_tries, given.timeout_s, given.queue, given.expires_s, given.metadata, given.order_key,
             given.limit_key, given.key_concurrency, given.key_rate_count, given.key_rate_s,
-            coalesce(given.paused, false), at, at)
+            coalesce(given.paused, false), at, at, given.payload_notes)
     ON CONFLICT (tenant, name) DO UPDATE
     SET kind = given.kind, payload = EXCLUDED.payload, cron = given.cron, tz = given.tz, every_s = given.every_s,
         priority = given.priority, max_tries = given.max_tries, timeout_s = given.timeout_s, queue = given.queue,
         expires_s = given.expires_s, metadata = given.metadata, paused = coalesce(given.paused, s.paused),
-        error = NULL, retry_at = NULL,
+        payload_notes = given.payload_notes, error = NULL, retry_at = NULL,
         (order_key, limit_key, key_concurrency, key_rate_count, key_rate_s) = (
             SELECT (k).order_key, (k).limit_key, (k).key_concurrency, (k).key_rate_count, (k).key_rate_s
             FROM (SELECT CASE WHEN sets_keys THEN given ELSE s END) AS keys(k)),
@@ -218,7 +219,7 @@ LANGUAGE sql SET TimeZone = 'UTC' AS $$
     SELECT * FROM :"schema".add_job(
         to_jsonb(s) || jsonb_build_object(
             'tenant', nullif(s.tenant, ''), 'dedupe_key', :"schema".schedule_key(s), 'dedupe_scope', 'open',
-            'trace', chr(10) || (s.metadata || jsonb_build_object(
+            'needs', s.payload_notes, 'trace', chr(10) || (s.metadata || jsonb_build_object(
                 'schedule', jsonb_build_object('name', s.name, 'due_at', coalesce(at, now()))))::text),
         s.payload, at)
 $$;

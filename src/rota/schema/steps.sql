@@ -26,7 +26,7 @@ CREATE TABLE :"schema".steps (
     timeout_at      timestamptz,  -- when a receive times out. A message makes its due_at earlier.
     message_number  bigint,  -- the message that a receive has taken
     xact_id         xid8,  -- the handler's transaction in which the step wrote, until it is known to have ended
-    result_notes    text,  -- a JSON object: for each path in the result, what its text cannot show
+    result_notes    text,  -- what the JSON cannot show: see steps/result_notes.py
     watched_epoch   bigint,  -- the last run that has waited for this step in memory
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor = 90, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 20000);
@@ -49,6 +49,7 @@ CREATE UNLOGGED TABLE :"schema".pending_signals (
     name                text        COLLATE "C" NOT NULL,
     value               text,
     at                  timestamptz,  -- replaces the clock in tests
+    notes               text,
     CONSTRAINT pending_signals_pkey PRIMARY KEY (job_id, name)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, vacuum_truncate = false);
 
@@ -150,7 +151,7 @@ BEGIN
         RETURN NULL;
     END IF;
     -- Not the start of the transaction: a job that is due since long ago would be behind the workers' claim cursors.
-    IF :"schema".store_signal(job.id, NEW.name, NEW.value, coalesce(NEW.at, clock_timestamp())) THEN
+    IF :"schema".put_signal(job.id, NEW.name, NEW.value, NEW.notes, coalesce(NEW.at, clock_timestamp())) THEN
         PERFORM :"schema".keep_enqueue(job, '{}', ARRAY[NEW.name], NEW.at);
     END IF;
     RETURN NULL;
@@ -172,14 +173,14 @@ $function$;
 
 -- Like signal, but returns a refusal instead of raising it, which would abort the caller's transaction. The value is
 -- stored as it is written: as jsonb, it would be longer and its keys would be reordered.
-CREATE FUNCTION :"schema".try_signal(
-    job_id uuid, name text, value text, at timestamptz, OUT stored boolean, OUT job_exists boolean, OUT refusal text
+CREATE FUNCTION :"schema".offer_signal(
+    job_id uuid, name text, value text, notes text, at timestamptz, OUT stored boolean, OUT job_exists boolean, OUT refusal text
 )
     LANGUAGE plpgsql VOLATILE AS $function$
 BEGIN
     job_exists := true;
     PERFORM value::jsonb;
-    INSERT INTO :"schema".pending_signals VALUES (job_id, name, value, at);
+    INSERT INTO :"schema".pending_signals VALUES (job_id, name, value, at, notes);
     stored := FOUND;
 EXCEPTION
     WHEN no_data_found THEN
@@ -351,8 +352,8 @@ BEGIN
     kept := ARRAY(SELECT s FROM :"schema".steps AS s
                   WHERE s.job_id = of_job AND s.type = 'wait' AND s.number IS NOT NULL FOR UPDATE);
     PERFORM :"schema".clear_steps(of_job, 0);
-    INSERT INTO :"schema".steps (job_id, name, type, state, result, ended_at)
-    SELECT of_job, k.name, k.type, k.state, k.result, k.ended_at FROM unnest(kept) AS k
+    INSERT INTO :"schema".steps (job_id, name, type, state, result, result_notes, ended_at)
+    SELECT of_job, k.name, k.type, k.state, k.result, k.result_notes, k.ended_at FROM unnest(kept) AS k
     WHERE k.state = 'done' AND k.after_turn IS NOT NULL AND (k.turn IS NULL OR k.abandoned);
 END
 $$;

@@ -1,18 +1,16 @@
 """Turns the outcomes of the jobs of a join into the list that the handler gets."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any
 
-from rota.errors import JobCancelled, JobEnded, JobFailed, PayloadError, StepError, StepFailed
+from rota.errors import JobCancelled, JobEnded, JobFailed, PayloadError, StepError
 from rota.model.ids import JobId
 from rota.queue.job import State
 from rota.queue.steps import Dependency
+from rota.steps.final_errors import FROM_JOIN
 from rota.steps.replay import RUN_AGAIN
 
-Decode = Callable[[JobId, str, str], Any]
-
-_FROM_JOIN: Final = "_from_join"
-"""The attribute that marks an error as the stored outcome of a join."""
+Decode = Callable[[Dependency], Any]
 
 
 def join_results(
@@ -25,7 +23,7 @@ def join_results(
         ids: The jobs that the handler has passed.
         outcomes: The jobs that the join has stored.
         check: Whether to raise the first error.
-        decode: Decodes a result, given the id and the kind of its job.
+        decode: Decodes the result of a job.
 
     Raises:
         StepError: The join was stored with other jobs, or a result does not fit its type.
@@ -51,23 +49,13 @@ def join_results(
 def join_timed_out(name: str, timeout_s: float) -> TimeoutError:
     """Returns the error that every run gets from a join whose jobs have not ended in time."""
     error = TimeoutError(f"The jobs of step {name!r} did not end within {timeout_s:g} seconds")
-    setattr(error, _FROM_JOIN, True)
+    setattr(error, FROM_JOIN, True)
     return error
-
-
-def final_error(error: BaseException) -> BaseException | None:
-    """Returns this error, or the first in this group, if every later run of the handler would get it from its steps."""
-    if isinstance(error, BaseExceptionGroup):
-        return next((found for found in map(final_error, error.exceptions) if found is not None), None)
-    is_final = isinstance(error, StepError | StepFailed) or (
-        isinstance(error, JobEnded | TimeoutError) and _FROM_JOIN in vars(error)
-    )
-    return error if is_final else None
 
 
 def _result(name: str, outcome: Dependency, decode: Decode) -> Any:
     try:
-        return None if outcome.result is None else decode(outcome.id, outcome.kind, outcome.result)
+        return None if outcome.result is None else decode(outcome)
     except PayloadError as error:
         detail = outcome.label if outcome.other_tenant else f"job {outcome.id}: {error}"
         raise StepError(f"Step {name!r} cannot read the result of {detail}") from None
@@ -82,5 +70,5 @@ def _error(name: str, outcome: Dependency) -> JobEnded:
         error = JobCancelled(f"{job} was cancelled: {reason}", job_id=outcome.id)
     else:
         error = JobFailed(f"{job} {outcome.state}: {reason}", job_id=outcome.id)
-    setattr(error, _FROM_JOIN, True)
+    setattr(error, FROM_JOIN, True)
     return error

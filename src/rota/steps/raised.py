@@ -19,8 +19,11 @@ from msgspec import Raw, Struct
 from rota.errors import LeaseLost, PayloadError, StepError
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import check_size, cut_text, encode
+from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.subclasses import descendants
 from rota.queue.steps import RESULT_BYTES_MAX, RESULTS_BYTES_MAX
+from rota.steps.final_errors import DROPPED
+from rota.steps.http_responses import StoredResponse, restore_response, store_response
 from rota.steps.results import decoder_of
 
 Raises = tuple[type[Exception], ...]
@@ -33,16 +36,20 @@ _STANDARD: Final = {
 """The types that are restored without an annotation."""
 
 
-class _Stored(Struct):
+class _Stored(Struct, omit_defaults=True):
     """`classes` has the module and the name of the exception's class, and then those of its bases.
 
-    `types` names the standard types of arguments, by index, and of attributes.
+    `types` names the standard types of arguments, by index, and of attributes. `requests` has the attributes that hold
+    the request of one of the `responses`, and `dropped` those that cannot be restored.
     """
 
     classes: list[tuple[str, str]]
     args: list[Any]
     attributes: dict[str, Raw]
     types: dict[str, str]
+    responses: dict[str, StoredResponse] = {}
+    requests: dict[str, str] = {}
+    dropped: list[str] = []
 
 
 class _StandIn:
@@ -85,24 +92,27 @@ def encode_raised(name: str, error: BaseException, raises: Raises) -> tuple[str,
             if type(one) in _STANDARD.values()
         },
     )
+    for key, value in attributes.items():
+        if (response := store_response(value)) is not None:
+            stored.responses[key] = response
+            stored.requests |= {
+                other: key for other, one in attributes.items() if response.request and one is value.request
+            }
     text = msgspec.json.encode(stored).decode()
     try:
         check_size(text, what=f"{shown} of step {name!r}", bytes_max=RESULT_BYTES_MAX, as_text=True)
     except PayloadError as refusal:
         raise StepError(str(refusal)) from None
     restored = _attributes(restore_raised(name, text, raises) or error)
-    if not (changed := [key for key, value in attributes.items() if not _is_same(restored.get(key), value)]):
+    kept = {*stored.responses, *stored.requests}
+    changed = [key for key, value in attributes.items() if key not in kept and not are_equal(value, restored.get(key))]
+    if not changed:
         return text, None
     # A missing attribute is an error where it is used, but a changed one would be a wrong value.
     stored.attributes = {key: raw for key, raw in stored.attributes.items() if key not in changed}
+    stored.dropped = changed
     warning = f"These attributes of {shown} are dropped, because JSON cannot restore them: {', '.join(changed)}."
     return msgspec.json.encode(stored).decode(), warning
-
-
-def _is_same(got: Any, sent: Any) -> bool:
-    with suppress(Exception):
-        return bool(got == sent)
-    return False
 
 
 def _is_validation_error(cls: type) -> bool:
@@ -135,10 +145,7 @@ def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
         if not _is_validation_error(cls):
             object.__setattr__(error, "args", args)
         slots = _slots(cls)
-        for key, raw in stored.attributes.items():
-            value = msgspec.json.decode(raw)
-            with suppress(StepError, PayloadError):
-                value = decoder_of(name, declared.get(key))(bytes(raw).decode())
+        for key, value in _restored_attributes(name, stored, declared).items():
             if key in slots:
                 slots[key].__set__(error, value)
             else:
@@ -149,6 +156,16 @@ def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
             "step's function, and raise an exception of your own."
         ) from None
     return error
+
+
+def _restored_attributes(name: str, stored: _Stored, declared: dict[str, Any]) -> dict[str, Any]:
+    values = {key: got for key, one in stored.responses.items() if (got := restore_response(one)) is not None}
+    values |= {key: values[response].request for key, response in stored.requests.items() if response in values}
+    for key, raw in stored.attributes.items():
+        values[key] = msgspec.json.decode(raw)
+        with suppress(StepError, PayloadError):
+            values[key] = decoder_of(name, declared.get(key))(bytes(raw).decode())
+    return values | {DROPPED: dict.fromkeys(stored.dropped, name)} if stored.dropped else values
 
 
 def _name(cls: type) -> tuple[str, str]:

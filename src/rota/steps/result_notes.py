@@ -1,11 +1,12 @@
-"""Keeps a handler from computing a wrong answer with a step result that JSON has changed.
+"""The notes that only the result of a step has. They share a JSON object with those of `queue.payloads.note`.
 
-Such a result is stored with notes: a JSON object that says, by path, what the text cannot. A subclass is restored from
-its note. Bytes stay Base64 text, which a program may decode, but fail the job if they are used as if they were bytes.
+Each is stored under the path of a part that JSON has changed. Bytes stay Base64 text, which a program may decode, but
+fail the job if they are used as if they were bytes. The path of a subclass is for steps and workers of release 0.4.0.
 The notes also keep the origin of op results; see `rota.steps.result_origins`.
 """
 
 from base64 import b64encode
+from contextlib import suppress
 from typing import Any, Final, NoReturn
 
 import msgspec
@@ -13,24 +14,32 @@ import msgspec
 from rota.errors import PayloadError, StepError
 from rota.queue.payloads.codec import class_decoder, encode, fields_of
 from rota.queue.payloads.differences import find_losses, parts
+from rota.queue.payloads.note import NO_NOTE
+from rota.queue.payloads.noted import note_of, with_snapshot
+from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.subclasses import descendants, rebuilt
 from rota.steps.replay import RUN_AGAIN
 from rota.steps.result_origins import has_local_results, local_paths, mark_local
+from rota.steps.results import Signature
 
 _BYTES: Final = "bytes"
 _COLLISION: Final = "colliding keys"
 _LOCAL: Final = "local"
-"""The key of the note on op results. Every other key is a path, and starts with `$`."""
+"""The key of the note on op results. A path starts with `$`."""
 
 
-def notes_on(value: Any, got: Any, *, changed: bool = True) -> str | None:
-    """Returns the notes for a result that is decoded as `got`, or None if it needs none.
-
-    `changed` says whether JSON is known to have changed it.
-    """
-    notes: dict[str, object] = dict(_changes(value, got)) if changed else {}
-    if has_local_results(value) and (paths := local_paths(value, got)):
-        notes[_LOCAL] = paths
+def notes_on(value: Any, text: str, signature: Signature, *, changed: bool) -> str | None:
+    """Returns all notes for a result that is stored as `text`. `changed` says whether JSON has changed it."""
+    note, by_path = note_of(text), dict[str, object]()
+    with suppress(PayloadError):
+        if changed or (note is not NO_NOTE and signature.type.has_subclasses()):
+            by_path |= _changes(value, signature.decode(str(text)))
+    with suppress(PayloadError):
+        if has_local_results(value) and (paths := local_paths(value, signature.decode(text))):
+            by_path[_LOCAL] = paths
+        if signature.type.runs_code and not are_equal(got := signature.decode(text), value):
+            note = with_snapshot(str(text), got, signature.type.annotation)
+    notes = msgspec.to_builtins(note) | by_path
     return msgspec.json.encode(notes).decode() if notes else None
 
 
@@ -70,7 +79,7 @@ def with_notes(name: str, got: Any, text: str, notes: str) -> Any:
                     return part
         return part
 
-    if by_path:
+    if any(key.startswith("$") for key in by_path):
         got = rebuilt(got, msgspec.json.decode(text), change)
     if local:
         mark_local(got, local)

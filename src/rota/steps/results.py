@@ -155,7 +155,7 @@ def _codec_of(name: str, result_type: Any) -> tuple[Decode, PayloadType]:
     try:
         if isinstance(result_type, str) or not (callable(result_type) or hasattr(result_type, "__or__")):
             raise TypeError("it is not a type")
-        return (_cached_codec if _is_hashable(result_type) else _new_codec)(result_type)
+        return _cached_codec(result_type)
     except (TypeError, NameError) as error:
         raise StepError(
             f"The type {inspect.formatannotation(result_type)} of step {name!r} cannot be read from JSON: {error}. "
@@ -169,19 +169,11 @@ def _new_codec(result_type: Any, *, takes: Takes = "all") -> tuple[Decode, Paylo
     return decode, PayloadType(result_type, decode, adapter)
 
 
-_cached_codec: Final = functools.lru_cache(maxsize=CACHED_MAX)(_new_codec)
-
-
-def _is_hashable(value: Any) -> bool:
-    try:
-        hash(value)
-    except TypeError:
-        return False
-    return True
+_cached_codec: Final = annotations.cached(_new_codec)
 
 
 def encode_result(name: str, value: Any, result_type: PayloadType) -> tuple[str, str | None]:
-    """Returns the JSON text of a step's result, and a warning if decoding it gives another value.
+    """Returns the JSON text of a step's result with its notes, and a warning if decoding it gives another value.
 
     The step has had its effect, and the handler may never read the result.
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from rota.model.ids import BatchId, JobId
 from rota.queue.batch_results import BatchResult, DecodeResult, FollowedBatch, batch_result
 from rota.queue.memory.store import MemoryStore
+from rota.queue.payloads.noted import noted
 
 
 class MemoryBatchReader:
@@ -30,4 +31,14 @@ class MemoryBatchReader:
     async def results(self, ids: Sequence[JobId], decode: DecodeResult) -> list[BatchResult]:
         """Returns the results of those of the jobs that exist, in the order in which they were added."""
         rows = (self._jobs[job_id] for job_id in sorted(ids) if job_id in self._jobs)
-        return [batch_result(row.id, row.kind, row.state, row.result, row.last_error, decode=decode) for row in rows]
+        return [
+            batch_result(
+                row.id,
+                row.kind,
+                row.state,
+                row.result and noted(row.result, row._result_notes),
+                row.last_error,
+                decode=decode,
+            )
+            for row in rows
+        ]

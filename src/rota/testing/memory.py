@@ -366,7 +366,7 @@ class Memory:
         job = ClaimedJob(
             Lease(JobId(UUID(int=len(self.ran) + 1)), tries), new.kind, new.tenant, new.payload, priority, tries,
             new.max_tries or handler.kind.max_tries, now.timestamp(), now.timestamp(), None,
-            None if progress is None else encode(progress), new.trace,
+            None if progress is None else encode(progress), new.trace, _payload_notes=new._payload_notes,
         )  # fmt: skip
         job = transitions.as_started(job, kind=handler.kind)
         async with self._hooks(call) as (hooks, on_loop):

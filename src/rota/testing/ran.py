@@ -309,7 +309,7 @@ async def run_handler(
     if (refused := refuse_timeout(job, handler)) is not None:
         return transitions.with_next_pass_run(refused, kind), None, None
     try:
-        payload = handler.decode(job.payload)
+        payload = host.decode_payload(job)
     except PayloadError as invalid_payload:
         return (
             transitions.with_next_pass_run(transitions.invalid_payload(job, invalid_payload), kind),

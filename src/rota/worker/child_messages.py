@@ -25,6 +25,7 @@ from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.outcomes import HandlerOutcome, split_payload
 from rota.queue.payloads.codec import cut_text
+from rota.queue.payloads.noted import notes_of
 from rota.queue.streams import Emitted
 from rota.steps.suspension import Suspension
 from rota.worker.child_calls import ExecReply, ExecRequest
@@ -254,6 +255,7 @@ class RunEnded(Struct, frozen=True, tag=True):
     sent_to_sentry: bool = False
     port_in_use: int | None = None
     """The port that has kept the child from loading the program (`rota.io.process.ports`)."""
+    result_notes: str | None = None
 
 
 Message = (
@@ -316,7 +318,9 @@ def outcome_message(outcome: HandlerOutcome) -> RunEnded:
     outcome = without_subclass(outcome)
     given: dict[str, Any] = {name: getattr(outcome, name) for name in outcome.__match_args__}
     facts = {name: cut_text(fact) if isinstance(fact, str) else fact for name, fact in given.items()}
-    return RunEnded(outcome=type(outcome).__name__, facts=facts, result=payload)
+    return RunEnded(
+        outcome=type(outcome).__name__, facts=facts, result=payload and str(payload), result_notes=notes_of(payload)
+    )
 
 
 def outcome_of(ended: RunEnded) -> HandlerOutcome:

@@ -27,6 +27,13 @@ class GiveUpKey(Struct, frozen=True, tag=True):
     """Asks the worker to remove the job's queued-scope key."""
 
 
+class ReplaceNotes(Struct, frozen=True, tag=True):
+    """Asks the worker to store the notes of a step or of the payload."""
+
+    name: str | None
+    notes: str
+
+
 class CheckTransactions(Struct, frozen=True, tag=True):
     """Asks the worker to mark the steps whose changes were rolled back, including those that it names."""
 
@@ -47,7 +54,17 @@ class PauseTimeout(Struct, frozen=True, tag=True):
     paused: bool
 
 
-Query = PauseTimeout | AwaitItems | CheckTransactions | Load | Joined | KindBackoff | GiveUpKey | CancelReason
+Query = (
+    PauseTimeout
+    | AwaitItems
+    | CheckTransactions
+    | Load
+    | Joined
+    | KindBackoff
+    | GiveUpKey
+    | CancelReason
+    | ReplaceNotes
+)
 
 
 class StepRequest(Struct, frozen=True, tag=True):

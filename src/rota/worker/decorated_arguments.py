@@ -6,11 +6,10 @@ from dataclasses import dataclass, field
 from inspect import Parameter, Signature
 from typing import Any, Final
 
-import msgspec
-
 from rota.errors import PayloadError, SettingsError
+from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import signature_of
-from rota.worker.task_arguments import Argument, Arguments, split_fields
+from rota.worker.task_arguments import Argument, Arguments
 
 _AS_JSON: Final = "$json"
 """The payload's field that lists the arguments which must arrive as JSON values, although they fit their annotation."""
@@ -121,7 +120,7 @@ class DecoratedArguments(Arguments):
             raise
         for name in named.pop(_AS_JSON, ()):
             if name in named:
-                named[name] = msgspec.json.decode(split_fields(text)[name])
+                named[name] = json_values(text)[name]
         return self._renamed(named)
 
     def _renamed(self, named: Mapping[str, Any]) -> dict[str, Any]:

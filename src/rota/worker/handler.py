@@ -23,6 +23,7 @@ from rota.queue.job import ClaimedJob
 from rota.queue.kind import Isolation, Kind
 from rota.queue.payloads import annotations
 from rota.queue.payloads import codec as payloads
+from rota.queue.payloads.records import runs_code
 from rota.queue.registry import Registry
 from rota.reflection.introspection import as_quoted, signature_of
 
@@ -54,6 +55,7 @@ class Handler:
         in_child: Whether all jobs of the kind run in child processes.
         registry: The kinds of the handler's app.
         app_at: The module and the name of the app's variable, if a child process takes the function from there.
+        runs_code: Whether `decode` may call validators or default factories.
     """
 
     kind: Kind
@@ -64,6 +66,7 @@ class Handler:
     in_child: bool = False
     registry: Registry = field(default_factory=Registry)
     app_at: tuple[str, str] | None = None
+    runs_code: bool = False
 
     def runs_in_child(self, job: ClaimedJob) -> bool:
         """Returns whether this job runs in a child process, because of its kind or of its own timeout."""
@@ -129,7 +132,9 @@ def make_handler(function: Callable[..., Any], *, kind: Kind, registry: Registry
         call = getattr(function, AROUND)(call, is_async=is_async)
     in_child = kind.isolation == "process" or (kind.timeout_s is not None and not is_async)
     kind = replace(kind, payload_type=payload_type)
-    return Handler(kind, function, call, is_async, decode, in_child, registry or Registry())
+    return Handler(
+        kind, function, call, is_async, decode, in_child, registry or Registry(), runs_code=runs_code(payload_type)
+    )
 
 
 def why_no_timeout(function: Callable[..., Any], *, isolation: Isolation) -> str | None:

@@ -29,7 +29,10 @@ from rota.queue.payloads.codec import (
     key_step,
     short_path,
 )
+from rota.queue.payloads.dict_order import in_order, note_on_keys
 from rota.queue.payloads.differences import find_non_json
+from rota.queue.payloads.note import Note
+from rota.queue.payloads.noted import NotedJson, noted
 from rota.queue.payloads.round_trip import PayloadType
 from rota.worker.job_options import EnqueueOptions
 
@@ -144,13 +147,15 @@ class Arguments(PayloadType, CustomPayload):
         named = {} if value is None else value
         if not isinstance(named, Mapping) or not all(isinstance(name, str) for name in named):
             raise self._not_an_object()
-        fields = []
+        fields, notes = [], {}
         for name, item in named.items():
             argument = self._argument(name)
             try:
-                fields.append(f"{encode(name)}:{argument.encode(item)}")
+                fields.append(f"{encode(name)}:{(text := argument.encode(item))}")
             except PayloadError as error:
                 raise self._invalid(name, error) from None
+            if type(text) is NotedJson:
+                notes[name] = text.note
         self._check_complete(named)
         text = f"{{{','.join(fields)}}}"
         # No float grows a hundredfold when it is stored.
@@ -158,7 +163,8 @@ class Arguments(PayloadType, CustomPayload):
             # The fields have their large numbers written out already.
             compact = msgspec.json.encode(msgspec.json.decode(text)).decode() if len(text) > PAYLOAD_BYTES_MAX else text
             check_size(compact, what=f"payload of task {self._kind!r}")
-        return text
+        order = note_on_keys(tuple(name for name in named if name not in self._names)).order if self._extra else ()
+        return noted(text, Note(order, notes)) if notes or order else text
 
     def merge_rules(self, value: Any) -> merging.Rules:
         """Returns the rules by which a merge key combines these arguments with earlier ones."""
@@ -183,9 +189,13 @@ class Arguments(PayloadType, CustomPayload):
         _ = self._arguments
         return self._decode_fields
 
+    def annotations(self) -> list[Any]:
+        """Returns the types of the parameters."""
+        return [argument.annotation for argument in self._arguments.values()]
+
     def _decode_fields(self, text: str) -> dict[str, Any]:
         try:
-            fields: dict[str, Any] = split_fields(text)
+            fields: dict[str, Any] = split_fields(str(text))
         except msgspec.DecodeError:
             raise self._not_an_object() from None
         added: Set[str] = _FAILURE_FIELDS if fields.keys() >= {"job_id", "fingerprint", "failed_at"} else _ADDED_FIELDS
@@ -193,12 +203,15 @@ class Arguments(PayloadType, CustomPayload):
             if name not in fields and (whole := set(annotations.of_fields(cls))) >= fields.keys():
                 fields, added = {**fields, name: text.encode()}, whole
         named = {}
+        if isinstance(text, NotedJson):
+            fields = in_order(fields, Note(text.note.order))
         for name, raw in fields.items():
             if name in added and self._find(name) is None:
                 continue
             argument = self._argument(name)
             try:
-                named[name] = argument.decode(str(raw, "utf-8"))
+                part = str(raw, "utf-8")
+                named[name] = argument.decode(text.part(name, part) if isinstance(text, NotedJson) else part)
             except PayloadError as error:
                 raise self._invalid(name, error) from None
         self._check_complete(named)

@@ -16,7 +16,7 @@ from typing import Final
 from rota.errors import JobTimeout
 from rota.formats.redaction import redact_whole
 from rota.queue.failures import Failure, message_pattern
-from rota.steps.joins import final_error
+from rota.steps.final_errors import final_error
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024
 """The most bytes stored of one traceback."""

@@ -25,9 +25,10 @@ from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.kind import Kind
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
-from rota.queue.payloads.round_trip import encode_output
+from rota.queue.payloads.noted import noted, with_its_notes
+from rota.queue.payloads.round_trip import encode_job_result
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
-from rota.steps.joins import final_error
+from rota.steps.final_errors import final_error
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker import raised
 from rota.worker.child_messages import RunEnded, outcome_message, outcome_of
@@ -62,7 +63,7 @@ def handler_outcome(returned: Any) -> HandlerOutcome | str | None:
     if returned is None or isinstance(returned, HandlerOutcome):
         return returned
     try:
-        return encode_output(returned)
+        return encode_job_result(returned)
     except PayloadError as unstorable:
         # A retry would repeat the work and fail in the same way.
         return outcomes.Fail(str(unstorable))
@@ -74,7 +75,10 @@ def report_of(error: BaseException) -> RunEnded:
         return RunEnded(suspension=error.suspension)
     if isinstance(error, Reported):
         failure = None if error.__cause__ is None else failure_of(error.__cause__)
-        return structs.replace(outcome_message(error.outcome), result=error.text, failure=failure, reported=True)
+        text, notes = with_its_notes(error.text)
+        return structs.replace(
+            outcome_message(error.outcome), result=text, result_notes=notes, failure=failure, reported=True
+        )
     outcome = raised.raised_outcome(error) or raised.postponement(error)
     if outcome is None:
         # The same call would fail again.
@@ -189,9 +193,10 @@ def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random
         return failed(job.lease, error, ended.failure or from_message(INVALID_RESULT, error))
     if ended.error is not None:
         return failed_try(job, kind=kind, error=ended.error, failure=ended.failure, random=random)
+    text = _text_of(ended)
     if ended.outcome is not None:
-        return _settle_outcome(job, outcome_of(ended), ended.result, kind=kind, trace=ended.traceback, random=random)
-    return Finish(job.lease, Outcome.DONE, result=ended.result)
+        return _settle_outcome(job, outcome_of(ended), text, kind=kind, trace=ended.traceback, random=random)
+    return Finish(job.lease, Outcome.DONE, result=text)
 
 
 def fails_for_good(job: ClaimedJob, ended: RunEnded, rules: ErrorRules | None) -> bool:
@@ -205,8 +210,12 @@ def _settle_reported(job: ClaimedJob, ended: RunEnded, *, kind: Kind, random: Ra
     """Returns the completion of a job whose adapter has raised `Reported`."""
     outcome, with_a_try_left = outcome_of(ended), structs.replace(job, max_tries=job.tries + 1)
     write = _settle_outcome(with_a_try_left, outcome, None, kind=kind, trace=None, random=random)
-    text = {"payload" if isinstance(outcome, outcomes.Retry) else "result": ended.result}
+    text = {"payload" if isinstance(outcome, outcomes.Retry) else "result": _text_of(ended)}
     return structs.replace(write, failure=ended.failure or write.failure, **text)
+
+
+def _text_of(ended: RunEnded) -> str | None:
+    return ended.result and noted(ended.result, ended.result_notes)
 
 
 def unstarted_outcome(ended: RunEnded) -> outcomes.GiveBack | None:

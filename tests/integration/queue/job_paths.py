@@ -133,7 +133,9 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:
         case "success in the handler's transaction":
             await queue_statements(store.database).fetch("finish_one.sql", *one_finish(done))
         case "pending success":
-            await queue_statements(store.database).fetch("defer_success.sql", str(lease.job_id), 1, None, "7", "", [])
+            await queue_statements(store.database).fetch(
+                "defer_success.sql", str(lease.job_id), 1, None, "7", None, "", []
+            )
             await store.apply_success(lease)
         case "failure":
             await store.finish([Finish(lease, Outcome.FAILED)])

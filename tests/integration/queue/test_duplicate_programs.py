@@ -1,27 +1,12 @@
 """A duplicate stands in only for work that it does: whole programs, on a real worker and in the in-memory queue."""
 
 import asyncio
-from contextlib import ExitStack
-from functools import partial
 
 import pytest
 
 import rota
-from rota import testing
 
 REPLACING = [rota.replace_key("replace"), rota.debounce_key("debounce", wait_s=0)]
-
-
-@pytest.fixture(params=["memory", "postgres"])
-async def program(request):
-    """An app, and a function to call once its tasks are declared, which returns the queue's `drain`."""
-    if request.param == "postgres":
-        async with rota.App(dsn=request.getfixturevalue("migrated_dsn")) as app:
-            yield app, lambda: partial(testing.drain, app)
-    else:
-        app = rota.App()
-        with ExitStack() as stack:
-            yield app, lambda: stack.enter_context(testing.in_memory(app)).drain
 
 
 @pytest.mark.parametrize(("key", "succeeds"), [(REPLACING[0], True), (REPLACING[1], False)])

@@ -22,6 +22,7 @@ from rota.contrib.celery import messages, transport
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.settings import time_limits
 from rota.queue.job import NewJob
+from rota.queue.new_job import payload_of
 from rota.queue.outcomes import Cancelled, Fail, Retry
 from rota.worker.io.execution.context import Context
 from rota.worker.reported import Reported
@@ -69,11 +70,11 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
             retry, cause = held.pop(), info.retval.exc or info.retval
             assert retry.conditions is not None, "every message has a queue"
             wait_s = 0.0 if retry.run_after is None else retry.run_after.timestamp() - time.time()
-            raise Reported(Retry(wait_s, describe_error(cause), retry.conditions.queue), retry.payload) from cause
+            raise Reported(Retry(wait_s, describe_error(cause), retry.conditions.queue), payload_of(retry)) from cause
     if info is None:
         return None if request.ignore_result else _readable(value)
     if delivery.requeued:
-        raise Reported(Retry(0, describe_error(info.retval)), ctx.job.payload) from info.retval
+        raise Reported(Retry(0, describe_error(info.retval)), payload_of(ctx.job)) from info.retval
     if info.state == states.IGNORED:
         _end(Cancelled(f"Ignored: {info.retval}".removesuffix(": ")), info.state)
     if info.state == states.RETRY and getattr(info.retval, "sig", None) is not None:

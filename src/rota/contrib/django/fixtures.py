@@ -102,9 +102,10 @@ class _Loader:
                 # The trigger would drop the spawn of a child that retention has deleted.
                 self._insert("dependencies", row | {"type": row["type"].replace("spawn", "join")})
                 self._run(
-                    "UPDATE {}.dependencies SET type = %s, state = %s, error = %s, result = %s, other_tenant = %s "
-                    "WHERE job_id = %s AND step = %s AND position = %s",
-                    *map(row.get, ("type", "state", "error", "result", "other_tenant", "job_id", "step", "position")),
+                    "UPDATE {}.dependencies SET type = %s, state = %s, error = %s, result = %s, other_tenant = %s, "
+                    "result_notes = %s WHERE job_id = %s AND step = %s AND position = %s",
+                    *map(row.get, ("type", "state", "error", "result", "other_tenant", "result_notes")),
+                    *map(row.get, ("job_id", "step", "position")),
                 )
             elif self._exists(row["awaited_id"]):
                 self._insert("dependencies", row)

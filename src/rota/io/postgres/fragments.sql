@@ -5,12 +5,12 @@
 
 -- The columns that stay the same when a job moves between open_jobs and ended_jobs.
 :carried_columns =
-    :success_columns, compensates, baggage
+    :success_columns, compensates, baggage, received_notes
 
 -- Those that the fastest paths of a success keep. The others matter only to a retry.
 :success_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
-    tenant_from, :each_kept({name})
+    tenant_from, payload_notes, :each_kept({name})
 
 -- The job j as a ClaimedJob, with Unix timestamps.
 :claimed_columns =
@@ -18,11 +18,16 @@
     date_part('epoch', :clamped(j.run_after)), date_part('epoch', :clamped(j.created_at)),
     j.dedupe_scope, j.progress, j.trace, j.timeout_s, j.crashes, j.solo_crashes,
     CASE WHEN j.lease_epoch > 1 THEN nullif(:"schema".has_steps(j.id), false) END, j.key_stage,
-    j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage
+    j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage,
+    coalesce(j.received_notes, j.payload_notes)
+
+-- The notes on the payload of a new_job.
+:notes_of(job) =
+    CASE WHEN starts_with({job}.needs, '{') THEN {job}.needs END
 
 -- The number by which a worker shows that its release is supported, in four digits. See schema/previous_release.sql.
 :program =
-    '0076'
+    '0078'
 
 -- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
 :state_program =
@@ -97,7 +102,7 @@
 
 -- Those after due_in_s.
 :last_step_columns =
-    s.child_id, s.turn, s.after_turn, s.abandoned
+    s.child_id, s.turn, s.after_turn, s.abandoned, s.result_notes
 
 -- The table level, with the priorities of the kind k from the highest down to `lowest`. `range` is a JSON array with the
 -- positions of the kind's first and last claim cursor, or null.

@@ -5,6 +5,7 @@ from typing import Any
 
 from rota.model.ids import BatchId, JobId
 from rota.queue.batch_results import BatchReader, BatchResult, DecodeResult, FollowedBatch, batch_result, pages_of
+from rota.queue.io.rows import result_from_row
 from rota.queue.job import State
 
 
@@ -31,7 +32,12 @@ class SqlBatchReader:
         """Returns the results of those of the jobs that exist, in the order in which they were added."""
         return [
             batch_result(
-                JobId(row["id"]), row["kind"], State(row["state"]), row["result"], row["last_error"], decode=decode
+                JobId(row["id"]),
+                row["kind"],
+                State(row["state"]),
+                result_from_row(row),
+                row["last_error"],
+                decode=decode,
             )
             for row in await self._fetch("batch_results.sql", ids)
         ]

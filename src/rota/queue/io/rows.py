@@ -19,6 +19,7 @@ from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
 from rota.queue.new_job import values_of
 from rota.queue.pause import Pause, PauseScope
+from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
 from rota.queue.periodic import Declared
 from rota.queue.servers import ServerRow
 
@@ -64,10 +65,10 @@ def one_finish(
     finish: Finish, *, unless_cancelled: bool = False, holder: Holder | None = None, now: datetime | None = None
 ) -> tuple[Any, ...]:
     """Returns the parameters of finish_one.sql."""
-    lease = finish.lease
+    lease, (result, notes) = finish.lease, with_its_notes(finish.result)
     return (
-        str(lease.job_id), lease.epoch, finish.outcome.value, finish.error, finish.result, finish.progress,
-        unless_cancelled, now, None if finish.how is None else finish.how.value, holder,
+        str(lease.job_id), lease.epoch, finish.outcome.value, finish.error, result, finish.progress,
+        unless_cancelled, now, None if finish.how is None else finish.how.value, holder, notes,
     )  # fmt: skip
 
 
@@ -97,7 +98,13 @@ def finish_parameters(
     """Returns the parameters of finish.sql."""
     columns = many_finishes(finishes, holder=holder, now=now)
     all_done = columns[2] is None
-    return (*columns, *failure_columns([] if all_done else [failure_to_store(finish) for finish in finishes]))
+    failures = failure_columns([] if all_done else [failure_to_store(finish) for finish in finishes])
+    return (*columns, *failures, notes_column(columns[4] or ()))
+
+
+def notes_column(texts: Sequence[str | None]) -> list[str | None] | None:
+    """Returns the notes of each JSON text, or None if there are none."""
+    return list(map(notes_of, texts)) if NotedJson in map(type, texts) else None
 
 
 def failure_columns(failures: Sequence[Failure | None]) -> tuple[list[str | None] | None, ...]:
@@ -141,6 +148,11 @@ def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
         map(_SCOPES.__getitem__, scopes), *rest,
     )  # fmt: skip
     return list(map(itemgetter(-1), sorted(zip(map(neg, priorities), due, ids, jobs, strict=True))))
+
+
+def result_from_row(row: Mapping[str, Any]) -> str | None:
+    """Returns the JSON text of a job's result with its notes."""
+    return None if row["result"] is None else noted(row["result"], row["result_notes"])
 
 
 def swept_from_row(row: Mapping[str, Any]) -> Swept:

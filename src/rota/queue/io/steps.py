@@ -16,6 +16,7 @@ from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.io.dependencies import read_dependencies, read_joins, turn_columns, write_joins, write_spawns
+from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import (
     LOST_WRITE,
     NEVER,
@@ -258,6 +259,10 @@ class SqlSteps:
         """Removes the job's queued-scope key ahead of its first write, which then need not lock the job's row."""
         await self._sql.fetch("give_up_key.sql", lease.job_id, lease.epoch, self._holder)
 
+    async def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
+        """Replaces the notes of a step that is done, or with None those of the payload."""
+        await self._sql.fetch("replace_notes.sql", lease.job_id, lease.epoch, self._holder, name, notes)
+
     async def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
         return await read_dependencies(self._sql, job_id, name)
@@ -282,7 +287,7 @@ class SqlSteps:
             JobNotFound: There is no such job.
             SignalRefused: The job has ended, the wait has timed out, or a step of another type has that name.
         """
-        (row,) = await self._sql.fetch("signal.sql", str(job_id), name, value, now)
+        (row,) = await self._sql.fetch("signal.sql", str(job_id), name, *with_its_notes(value), now)
         return signal_from_row(row, job_id, name)
 
     async def send(
@@ -294,7 +299,7 @@ class SqlSteps:
             JobNotFound: There is no such job.
             SignalRefused: The job has ended, or has too many unread messages.
         """
-        (row,) = await self._sql.fetch("send.sql", str(job_id), name, value, key, now)
+        (row,) = await self._sql.fetch("send.sql", str(job_id), name, *with_its_notes(value), key, now)
         return signal_from_row(row, job_id, name, what="message")
 
 

@@ -132,18 +132,20 @@ class MemoryDependencies:
         return None
 
     def _end_with_duplicate(self, row: JobRow, twin: JobRow, at: datetime) -> JobRow:
-        error, payload = row.last_error, row.payload
+        error, newest = row.last_error, row
         if twin.state is not State.DONE:
             way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
-            error, payload = twin.last_error, row.payload if way is OnDuplicate.KEEP else twin.payload
+            error, newest = twin.last_error, row if way is OnDuplicate.KEEP else twin
             if twin.tenant not in (None, row.tenant):
                 error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
         return self._rows.write(
             row,
             state=twin.state,
             result=twin.result,
+            _result_notes=twin._result_notes,
             last_error=error,
-            payload=payload,
+            payload=newest.payload,
+            _payload_notes=newest._payload_notes,
             tenant=row.tenant if row.tenant == twin.tenant else None,
             dedupe_key=twin.dedupe_key,
             dedupe_scope=twin.dedupe_scope,
@@ -176,4 +178,4 @@ class MemoryDependencies:
         if row.state not in ENDED:
             return Dependency(row.id, row.kind, other_tenant=other_tenant)
         error = None if row.state is State.DONE else row.last_error
-        return Dependency(row.id, row.kind, row.state, row.result, error, other_tenant)
+        return Dependency(row.id, row.kind, row.state, row.result, error, other_tenant, row._result_notes)

@@ -14,6 +14,7 @@ from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.new_job import values_of
 from rota.queue.payloads.merging import merged
+from rota.queue.payloads.note import merged_notes, parse_notes
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
 
@@ -104,9 +105,12 @@ class MemoryDuplicates:
             if option.duplicate == "newer" and option.columns[0].name in values
             for column in option.columns
         }
+        payload, notes = _merged(row, job) if dedupe.twin is OnDuplicate.MERGE else (job.payload, job._payload_notes)
+        self._rows.received_notes.pop(row.id, None)
         return self._rows.write(
             row,
-            payload=_merged(row.payload or "{}", job) if dedupe.twin is OnDuplicate.MERGE else job.payload,
+            payload=payload,
+            _payload_notes=notes,
             run_after=self._dependencies.reschedule(row.id, run_after),
             priority=max(row.priority, job.priority or 0),
             tenant=job.tenant if job.tenant == row.tenant else None,
@@ -128,8 +132,10 @@ class MemoryDuplicates:
         self._rows.write(row, expires_at=later)
 
 
-def _merged(old: str, job: NewJob) -> str:
-    return json.dumps(merged(json.loads(old), json.loads(job.payload), json.loads(job._merge_rules or "{}")))
+def _merged(row: JobRow, job: NewJob) -> tuple[str, str | None]:
+    added = json.loads(job.payload)
+    whole = merged(json.loads(row.payload or "{}"), added, parse_notes(job._payload_notes).merge_rules or {})
+    return json.dumps(whole), merged_notes(row._payload_notes, job._payload_notes, added, whole)
 
 
 def deadline(values: dict[str, Any], due: datetime, at: datetime) -> datetime | None:

@@ -95,6 +95,7 @@ class MemoryEnqueue:
             cancel_asked_at=None,
             now=at,
             payload=job.payload,
+            _payload_notes=job._payload_notes,
             batch_id=job.batch_id,
             **columns,
         )

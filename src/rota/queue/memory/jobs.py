@@ -16,6 +16,7 @@ from rota.queue.memory.history import History
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
+from rota.queue.payloads.noted import noted
 from rota.queue.steps import NEVER
 
 
@@ -145,7 +146,12 @@ class MemoryJobs:
         """Returns the state and result of each job. Jobs that do not exist are omitted."""
         found = {job_id: self._rows.open.get(job_id) or self._rows.ended.get(job_id) for job_id in ids}
         return {
-            job_id: Answer(row.state, row.result, row.last_error if row.state in ENDED else None, row.kind)
+            job_id: Answer(
+                row.state,
+                row.result and noted(row.result, row._result_notes),
+                row.last_error if row.state in ENDED else None,
+                row.kind,
+            )
             for job_id, row in found.items()
             if row is not None
         }

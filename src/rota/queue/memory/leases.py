@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 from math import inf
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
 from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
@@ -37,6 +39,7 @@ from rota.queue.memory.limits import Starts, by_turns
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
+from rota.queue.payloads.noted import notes_of, with_its_notes
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
@@ -199,11 +202,14 @@ class MemoryLeases:
                 self._requeue(
                     row, at, finish, run_after=after(at, finish.wait_s), last_error=None if again else error,
                     progress=progress, tries=0 if again else row.tries, again=again, queue=finish.queue or row.queue,
-                    payload=finish.payload or row.payload,
+                    payload=str(finish.payload or row.payload),
+                    _payload_notes=notes_of(finish.payload) if finish.payload else row._payload_notes,
                 )  # fmt: skip
             else:
-                result = None if requeues else finish.result
-                self._batches.end_job(row, state, at, last_error=error, progress=progress, result=result)
+                result, notes = with_its_notes(None if requeues else finish.result)
+                self._batches.end_job(
+                    row, state, at, last_error=error, progress=progress, result=result, _result_notes=notes
+                )
             if state is State.FAILED and failure is not None:
                 self.failures.job_failed(row, failure, error=error, at=at)
             for put in next_runs:
@@ -305,9 +311,10 @@ class MemoryLeases:
             tries=row.tries + 1,
             max_tries=request.max_tries if row.max_tries is None else row.max_tries,
         )
-        return _claimed(
+        job = _claimed(
             leased, self._rows.crashes[row.id], self._fleet.pausing_job(row), has_steps=self._steps.has_steps(row.id)
         )
+        return structs.replace(job, _payload_notes=self._rows.received_notes.get(row.id, row._payload_notes))
 
     def _after_progress(self, finish: Finish, row: JobRow) -> tuple[Finish, JobRow]:
         """Turns an interrupted try that has finished a step into the job's first."""

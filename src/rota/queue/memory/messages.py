@@ -6,6 +6,7 @@ from datetime import datetime
 from msgspec import structs
 
 from rota.queue.memory.rows import after
+from rota.queue.payloads.noted import notes_of
 from rota.queue.signals import unread_problem
 from rota.queue.steps import Receive, Step, StepState
 
@@ -82,7 +83,12 @@ class Mailbox:
         if taken is not None:
             self.unread.remove(taken)
             step = structs.replace(
-                step, state=StepState.DONE, result=taken.value, ended_at=taken.sent_at, message_number=taken.number
+                step,
+                state=StepState.DONE,
+                result=str(taken.value),
+                notes=notes_of(taken.value),
+                ended_at=taken.sent_at,
+                message_number=taken.number,
             )
         elif receiver.timeout_at is not None and receiver.timeout_at <= at:
             step = structs.replace(step, state=StepState.TIMED_OUT, ended_at=at)

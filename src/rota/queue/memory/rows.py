@@ -35,6 +35,7 @@ class MemoryRows:
         compensation_requests: The cancellations of those that are open.
         turns: The jobs that hold their order key.
         stand_ins: For each open job that has left its work to a duplicate, that duplicate.
+        received_notes: As in the column of that name.
         skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
@@ -57,6 +58,7 @@ class MemoryRows:
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
         self.turns: set[JobId] = set()
         self.stand_ins: dict[JobId, JobId] = {}
+        self.received_notes: dict[JobId, str] = {}
         self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []

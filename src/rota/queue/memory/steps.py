@@ -17,6 +17,7 @@ from rota.queue.memory.handover import StandbyEnqueue, outlives, unserved
 from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.streams import MemoryStreams
+from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.signals import unread_problem
 from rota.queue.steps import (
     LOST_WRITE,
@@ -219,6 +220,15 @@ class MemorySteps:
             return step
         return structs.replace(step, state=StepState.DONE, epoch=write.lease.epoch, ended_at=at)
 
+    def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
+        """Replaces the notes of a step that is done, or with None those of the payload."""
+        if self._rows.leased(lease) is None:
+            return
+        if name is None:
+            self._rows.received_notes[lease.job_id] = notes
+        elif (step := self._steps[lease.job_id][name]).state is StepState.DONE:
+            self._steps[lease.job_id][name] = structs.replace(step, notes=notes)
+
     def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
         """Marks the named steps. This store knows no transactions."""
         steps = self._steps.get(lease.job_id, {}) if self._rows.leased(lease) else {}
@@ -268,7 +278,7 @@ class MemorySteps:
         if step.state is StepState.DONE:
             return False
         self._steps.setdefault(job_id, {})[name] = structs.replace(
-            step, state=StepState.DONE, result=value, ended_at=at
+            step, state=StepState.DONE, result=str(value), notes=notes_of(value), ended_at=at
         )
         if enqueue is not None:
             self._keep(row, enqueue).signals.append(name)
@@ -324,7 +334,7 @@ class MemorySteps:
         for enqueue in left:
             enqueue.gone, enqueue.after_cancel = self.mailbox(successor).gone, False
             for step in [steps.pop(name) for name in dict.fromkeys(enqueue.signals) if name in steps]:
-                self.signal(successor, step.name, step.result or "null", now=at)
+                self.signal(successor, step.name, noted(step.result or "null", step.notes), now=at)
                 if step.number is not None:
                     steps[step.name] = structs.replace(step, state=StepState.WAITING, result=None, ended_at=None)
         self._standby[successor] = left[1:]
@@ -411,9 +421,12 @@ class MemorySteps:
         """Clears all steps, and keeps the signals that were stored in a wait and that the handler has not received."""
         waits = [step for step in self._steps.get(job_id, {}).values() if step.type is StepType.WAIT]
         self.clear(job_id, repeats=False)
+        self._rows.received_notes.pop(job_id, None)
         for step in waits:
             if step.state is StepState.DONE and step.after_turn is not None and (step.turn is None or step.abandoned):
-                signal = Step(step.name, step.type, step.state, result=step.result, ended_at=step.ended_at)
+                signal = Step(
+                    step.name, step.type, step.state, result=step.result, notes=step.notes, ended_at=step.ended_at
+                )
                 self._steps[job_id][step.name] = signal
         if job_id in self._standby:
             self._standby[job_id] = unserved(self._standby[job_id], self.mailbox(job_id), self._steps.get(job_id, {}))

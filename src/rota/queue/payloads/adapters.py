@@ -34,12 +34,12 @@ class Adapter:
         """Whether pydantic may be used for this type. It does not depend on what the process has imported."""
         if self._takes != "pydantic":
             return self._takes == "all"
-        return any(map(_is_from_pydantic, _parts(self._annotation)))
+        return any(map(_is_from_pydantic, parts_of(self._annotation)))
 
     @cached_property
     def fills_gap(self) -> bool:
         """Whether the type has a class that only pydantic can read, such as a URL."""
-        if self.applies and any(map(_is_unknown_class, _parts(self._annotation))):
+        if self.applies and any(map(_is_unknown_class, parts_of(self._annotation))):
             with suppress(TypeError, ImportError):
                 self.check()
                 return True
@@ -68,8 +68,8 @@ class Adapter:
 
     @cached_property
     def _reads_bytes_as_text(self) -> bool:
-        configured = (part for part in _parts(self._annotation) if hasattr(part, "__pydantic_config__"))
-        return any("val_json_bytes" not in cls.__pydantic_config__ and bytes in _parts(cls) for cls in configured)
+        configured = (part for part in parts_of(self._annotation) if hasattr(part, "__pydantic_config__"))
+        return any("val_json_bytes" not in cls.__pydantic_config__ and bytes in parts_of(cls) for cls in configured)
 
     def read(self, text: str) -> Any:
         """Decodes JSON text. The location of a validation error starts with an extra 0."""
@@ -111,7 +111,7 @@ def _with_bytes(got: Any, stored: Any) -> Any:
     return got
 
 
-def _parts(annotation: Any) -> Iterator[Any]:
+def parts_of(annotation: Any) -> Iterator[Any]:
     """Yields the types and the metadata in an annotation, at all levels. A model's fields are its own concern."""
     seen: dict[int, Any] = {}
     todo = [annotation]

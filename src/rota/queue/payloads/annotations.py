@@ -7,11 +7,27 @@ import inspect
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, TypeVar
 
 import msgspec
 
 _WRAPPERS: Final = (Annotated, Final, typing.Required, typing.NotRequired)
+
+T = TypeVar("T")
+
+
+def cached(function: Callable[[Any], T]) -> Callable[[Any], T]:
+    """Caches a function of an annotation, unless that has metadata which cannot be hashed."""
+    remembered = functools.lru_cache(maxsize=4096)(function)
+
+    def call(annotation: Any) -> T:
+        try:
+            hash(annotation)
+        except TypeError:
+            return function(annotation)
+        return remembered(annotation)
+
+    return call
 
 
 def resolve(annotation: Any, *, function: Callable[..., Any]) -> Any:

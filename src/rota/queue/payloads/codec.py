@@ -14,6 +14,7 @@ import re
 import types
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from contextlib import suppress
 from pathlib import PurePath
 from typing import Any, Final
 
@@ -22,7 +23,8 @@ import msgspec
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
 from rota.queue.payloads.adapters import Adapter
-from rota.queue.payloads.annotations import alternatives, members
+from rota.queue.payloads.annotations import alternatives, cached, members
+from rota.queue.payloads.note import Note
 from rota.queue.payloads.scalars import from_json, to_builtin
 from rota.reflection.introspection import signature_of
 
@@ -43,6 +45,9 @@ DEPTH_MAX: Final = 500
 
 MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the handler, or use a str"
 
+INVALID: Final[Any] = object()
+"""Stands for a value that cannot be decoded."""
+
 _PYDANTIC_DEPTH_MAX: Final = 200
 """The deepest nesting that pydantic's JSON parser accepts."""
 _TOO_DEEP: Final = f"is nested over {DEPTH_MAX} levels deep, or contains itself"
@@ -55,6 +60,21 @@ class CustomPayload(ABC):
     @abstractmethod
     def decoder(self) -> Callable[[str], Any]:
         """Returns a function that decodes stored JSON, or raises `PayloadError`."""
+
+    @abstractmethod
+    def annotations(self) -> Sequence[Any]:
+        """Returns the types of the payload's parts."""
+
+
+class SelfDecoding(str):
+    """JSON text that takes part in its decoding. See `noted.NotedJson`."""
+
+    __slots__ = ("note",)
+    note: Note
+
+    def decoded(self, decode: Callable[[str], Any], annotation: Any) -> Any:
+        """Returns the value, given the decoder for plain text."""
+        raise NotImplementedError
 
 
 def is_model(value: Any) -> bool:
@@ -284,6 +304,8 @@ def _checked(
     takes_none = accepts_none(payload_type)
 
     def checked(text: str) -> Any:
+        if isinstance(text, SelfDecoding):
+            return text.decoded(checked, payload_type)
         try:
             return decode(text)
         except Exception as error:
@@ -304,6 +326,30 @@ def _checked(
 def class_decoder(cls: type) -> Callable[[str], Any]:
     """Returns the cached decoder of a class. Any exception of the class's own code becomes a `PayloadError`."""
     return decoder(cls, catches_all=True)
+
+
+def decode_as(annotation: Any, stored: Any) -> Any:
+    """Decodes a part of a JSON value. Returns `INVALID` if it does not fit."""
+    try:
+        return _part_decoder(annotation)(_encode(stored).decode())
+    except PayloadError:
+        return INVALID
+
+
+@cached
+def _part_decoder(annotation: Any) -> Callable[[str], Any]:
+    try:
+        return decoder(annotation, catches_all=True, adapter=Adapter(annotation, takes="all"))
+    except (TypeError, NameError):
+        return lambda _: INVALID
+
+
+def decode_scalar(cls: type, stored: Any) -> Any:
+    """Like `decode_as`, and reads a number that pydantic has written as the declared type of its field."""
+    if cls in (int, float) and type(stored) in (float, str):
+        with suppress(ValueError):
+            return cls(stored)
+    return decode_as(cls, stored)
 
 
 def _decode_union(decoders: Sequence[Callable[[str], Any]], text: str) -> Any:

@@ -5,7 +5,7 @@ dataclass. A value that the annotation allows must come back unchanged. The reas
 """
 
 from base64 import b64encode
-from collections import Counter, OrderedDict, deque
+from collections import Counter, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from datetime import date, datetime
@@ -20,9 +20,10 @@ from rota.errors import PayloadError
 from rota.queue.payloads import annotations
 from rota.queue.payloads.adapters import instructs_pydantic
 from rota.queue.payloads.codec import MASKED, children, class_decoder, encode, fields_of, is_model, is_secret, key_step
-from rota.queue.payloads.scalars import to_builtin
+from rota.queue.payloads.note_writer import note_on
+from rota.queue.payloads.noted import noted
+from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
 
-ATOMS: Final = frozenset({str, int, float, bool, type(None)})
 SCALARS: Final = ATOMS | {UUID, datetime, date, Decimal}
 _BINARY: Final = (bytes, bytearray, memoryview)
 _BASE64: Final = "is binary, and would arrive as Base64 text: declare it as `bytes`, or convert it to a string"
@@ -31,7 +32,6 @@ _EXCLUDED: Final = "is left out when the model is serialized: remove `exclude`, 
 _PRIVATE: Final = "is a private attribute, which is not stored: make it a field"
 _UNKNOWN_KEY: Final = "is lost, because its TypedDict has no such key"
 _COLLIDING: Final = "has keys that become the same string in JSON"
-_BASE_MODEL: Final = "is a subclass of its declared model: declare the subclass, or a discriminated union"
 _NO_JSON: Final = object()
 
 
@@ -55,11 +55,6 @@ class Difference:
     def is_base64(self) -> bool:
         """Whether bytes arrive as text, from which the reader can restore them."""
         return self.reason == _BASE64
-
-    @property
-    def is_base_model(self) -> bool:
-        """Whether a model arrives with all its data, but as its base class."""
-        return self.reason == _BASE_MODEL
 
     @property
     def is_collision(self) -> bool:
@@ -103,7 +98,7 @@ def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterat
             if _keys_collide(value) and _json_of(value) != _json_of(dict(reversed(list(value.items())))):
                 yield Difference(at, _COLLIDING)
         elif in_models and is_model(value) and fields_of(value) is not None:
-            own = _own_differences(value, at)
+            own = _own_differences(value, at, with_notes=False) and _own_differences(value, at, with_notes=True)
             if not own:
                 done.add(id(value))
             elif not _is_dumped_unchanged(value):
@@ -118,14 +113,6 @@ def find_base64(sent: Any, got: Any) -> Iterator[Difference]:
             raw, text = bytes(value), b64encode(value)
             if after[raw] < before[raw] and (text in after or text.decode() in after):
                 yield Difference(path, _BASE64, of_type=True, minor=in_record)
-
-
-def find_base_models(sent: Any, got: Any) -> Iterator[Difference]:
-    """Finds the pydantic models that arrive as a base class, as the messages of LangChain do for `BaseMessage`."""
-    classes = {path: type(part) for path, part, _ in parts(got, "$") if is_model(part)}
-    for path, part, _ in parts(sent, "$") if classes else ():
-        if classes.get(path) in type(part).__mro__[1:]:
-            yield Difference(path, _BASE_MODEL, of_type=True)
 
 
 def count_records(root: Any) -> int:
@@ -173,10 +160,11 @@ def parts(
         stack += [(path + step, each, in_record) for step, each in reversed(below)]
 
 
-def _own_differences(model: Any, path: str) -> list[Difference]:
+def _own_differences(model: Any, path: str, *, with_notes: bool) -> list[Difference]:
     """Compares a pydantic model with what its own class reads from its JSON text."""
     try:
-        got = class_decoder(model.__class__)(encode(model, as_input=True))
+        text = encode(model, as_input=True)
+        got = class_decoder(model.__class__)(noted(text, note_on(model, text, in_jsonb=False)) if with_notes else text)
     except PayloadError as error:
         masked = any(is_secret(child) and f"${step}" == error.path for step, child in children(model))
         reason = MASKED if masked else "is stored in a form that its own model refuses"
@@ -224,7 +212,7 @@ def _compare(pair: _Pair) -> _Steps:
     elif type(sent) is type(got) and sent is not got and _lacks_eq(sent):
         # A class without __eq__ that a pydantic model stores with serializers of its own.
         yield _Pair(path, vars(sent), vars(got), [Any], True)
-    elif not _equal(sent, got):
+    elif not are_equal(sent, got):
         yield _compare_unequal(pair)
 
 
@@ -248,18 +236,18 @@ def _compare_records(pair: _Pair, sent_fields: Mapping[str, Any], got_fields: Ma
     declared = annotations.of_fields(cls)
     takes_enum_values = getattr(cls, "model_config", {}).get("use_enum_values")
     for name, value in sent_fields.items():
-        if takes_enum_values and isinstance(value, Enum) and _equal(value.value, got_fields.get(name)):
+        if takes_enum_values and isinstance(value, Enum) and are_equal(value.value, got_fields.get(name)):
             # pydantic converts an enum when it validates, and it does not validate a default.
             continue
         if name.startswith("_") and _is_internal(sent, got, name):
             continue
         if name not in got_fields:
-            if isinstance(getattr(cls, name, None), property) and _equal(value, getattr(got, name)):
+            if isinstance(getattr(cls, name, None), property) and are_equal(value, getattr(got, name)):
                 continue
             yield Difference(f"{path}.{name}", f"is lost, because {cls.__name__} does not read such a field")
         elif inner := _pair(f"{path}.{name}", value, got_fields[name], [declared.get(name, Any)], in_record=True):
             excluded = getattr(getattr(type(sent), "model_fields", {}).get(name), "exclude", False)
-            yield Difference(inner.path, _EXCLUDED) if excluded and not _equal(value, inner.got) else inner
+            yield Difference(inner.path, _EXCLUDED) if excluded and not are_equal(value, inner.got) else inner
     if type(sent) is cls:
         for name in got_fields.keys() - sent_fields.keys():
             yield Difference(f"{path}.{name}", "is not set, but would arrive with a value", of_type=True, minor=True)
@@ -267,7 +255,7 @@ def _compare_records(pair: _Pair, sent_fields: Mapping[str, Any], got_fields: Ma
     for name, value in (getattr(sent, "__pydantic_private__", None) or {}).items():
         # A private lock or client is not data: each instance has its own.
         is_data = is_secret(value) or _json_of(value) is not _NO_JSON
-        if is_data and not _equal(value, private.get(name)):
+        if is_data and not are_equal(value, private.get(name)):
             yield Difference(f"{path}.{name}", _PRIVATE, of_type=True, minor=True)
 
 
@@ -280,7 +268,7 @@ def _is_internal(sent: Any, got: Any, field: str) -> bool:
     if not instructs_pydantic(cls):
         return False
     has_property = isinstance(getattr(cls, public, None), property)
-    return _equal(getattr(sent, public), getattr(got, public, None)) if has_property else _equal(sent, got)
+    return are_equal(getattr(sent, public), getattr(got, public, None)) if has_property else are_equal(sent, got)
 
 
 def _compare_nested_records(pair: _Pair, got_fields: Mapping[str, Any]) -> _Steps:
@@ -296,8 +284,6 @@ def _compare_mappings(pair: _Pair) -> _Steps:
     path, sent, got, declared, in_record = pair
     if _keys_collide(sent):
         yield Difference(path, _COLLIDING)
-    if isinstance(got, OrderedDict) and list(got) != sorted(got, key=_jsonb_order):
-        yield Difference(path, "is an OrderedDict, and PostgreSQL reorders keys: use a list of pairs", minor=True)
     typed_dict = annotations.typed_dict_in(declared)
     keys, values = annotations.of_entries(declared)
     if typed_dict is None and len(sent) != len(got):
@@ -312,7 +298,7 @@ def _compare_mappings(pair: _Pair) -> _Steps:
                 yield Difference(path + key_step(key), _UNKNOWN_KEY, of_type=True, minor=True)
         return
     for (key, value), (got_key, got_value) in zip(sent.items(), got.items(), strict=False):
-        if not _equal(key, got_key) and (in_record or not annotations.is_untyped(keys)):
+        if not are_equal(key, got_key) and (in_record or not annotations.is_untyped(keys)):
             if type(key) is type(got_key):
                 yield Difference(path + key_step(key), _CHANGED)
             if annotations.allows(keys, key):
@@ -323,18 +309,13 @@ def _compare_mappings(pair: _Pair) -> _Steps:
         yield _pair(path + key_step(key), value, got_value, values, in_record=in_record)
 
 
-def _jsonb_order(key: Any) -> tuple[int, bytes]:
-    raw = str(to_builtin(key)).encode()
-    return len(raw), raw
-
-
 def _compare_collections(pair: _Pair) -> _Steps:
     path, sent, got, declared, in_record = pair
     if not isinstance(sent, type(got)) and not (isinstance(sent, Set) and isinstance(got, Set)):
         yield _converted(pair)
     items = annotations.of_items(declared)
     if isinstance(got, Set):
-        if not _equal(sent, got):
+        if not are_equal(sent, got):
             converted = not any(annotations.allows(items, item) for item in sent) or not isinstance(sent, Set)
             same = _same_items(sent, got)
             yield None if converted and same else Difference(path, _CHANGED, minor=same)
@@ -379,18 +360,3 @@ def _compare_unequal(pair: _Pair) -> Difference | None:
     is_parsed = type(sent) in ATOMS and type(got) not in ATOMS
     stored = _json_of(sent)
     return None if is_parsed or (stored is not _NO_JSON and stored == _json_of(got)) else Difference(path, _CHANGED)
-
-
-def _equal(sent: Any, got: Any) -> bool:
-    """Like `==`, but NaN equals NaN, and it never raises."""
-    if isinstance(sent, datetime) and isinstance(got, datetime) and sent.tzinfo and got.tzinfo:
-        # `==` between two time zones is always false in the hour that repeats when clocks go back.
-        return not sent - got
-    if isinstance(sent, float | Decimal) and isinstance(got, float | Decimal) and str(sent) == str(got):
-        return True
-    if hasattr(sent, "tolist") and hasattr(got, "tolist"):
-        sent, got = sent.tolist(), got.tolist()
-    try:
-        return bool(sent == got)
-    except Exception:
-        return False

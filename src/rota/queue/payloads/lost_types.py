@@ -13,8 +13,7 @@ from uuid import UUID
 
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import fields_of, short_path
-from rota.queue.payloads.differences import ATOMS
-from rota.queue.payloads.scalars import to_builtin
+from rota.queue.payloads.scalars import ATOMS, to_builtin
 from rota.reflection.introspection import program_stacklevel
 
 PATHS_MAX: Final = 64

@@ -1,6 +1,7 @@
 """The rule for stored values: the reader gets the value or a documented conversion, or the writer learns its path.
 
-A payload that would lose data is refused. The result of a finished step, and bytes that arrive as text, only warn.
+Notes keep what the JSON text cannot show. A payload whose text lacks some of its data is refused. The result of a
+finished step, and bytes that arrive as text, only warn.
 
 The check decodes the JSON text as the reader will, and compares the two values. How much it can refuse depends on what
 the writer knows: `PayloadType` has the reader's type, `encode_for_unknown_handler` only the value's own class, and
@@ -9,11 +10,11 @@ the writer knows: `PayloadType` has the reader's type, `encode_for_unknown_handl
 
 import dataclasses
 import functools
-from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
+from datetime import datetime
 from itertools import chain
-from typing import Any, Final
+from typing import Any, Final, get_args, get_origin
 from uuid import UUID
 
 import msgspec
@@ -23,21 +24,25 @@ from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, needs_adapter, short_path
+from rota.queue.payloads.dict_order import note_on_json, note_on_keys
 from rota.queue.payloads.differences import (
-    ATOMS,
     SCALARS,
     Difference,
     count_records,
     find_base64,
-    find_base_models,
     find_differences,
     find_losses,
 )
 from rota.queue.payloads.lost_types import warn_of_lost_types
+from rota.queue.payloads.note_writer import note_on
+from rota.queue.payloads.noted import note_of, noted
+from rota.queue.payloads.records import is_pydantic, runs_code
+from rota.queue.payloads.scalars import ATOMS
 
 Write = Callable[..., str]
 """`encode`, with the options for the place where a value is stored."""
 
+_SIMPLE: Final = tuple(SCALARS - {datetime})
 _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
 
 
@@ -63,13 +68,20 @@ class PayloadType:
         kind: str | None = None,
     ) -> None:
         self.kind, self.root = kind, "$"
-        self._annotation = annotation
+        self.annotation = annotation
         self._adapter = adapter or Adapter(annotation)
         self._decode = decode or decoder(annotation, catches_all=True, adapter=self._adapter)
         self._needs_adapter = needs_adapter(annotation)
         self._none = "null" if accepts_none(annotation) else "{}"
         self._takes_json = annotation in (Any, dict, dict[str, Any])
         self._trusts_eq = _has_reliable_eq(annotation)
+        self._records = list(filter(annotations.is_record, annotations.classes_in(annotation)))
+        self.runs_code = runs_code(annotation)
+        self._is_simple = not self.runs_code and _is_simple(annotation)
+
+    def has_subclasses(self) -> bool:
+        """Returns whether a value may contain a subclass of a declared class."""
+        return any(map(type.__subclasses__, self._records))
 
     def encode(self, value: Any) -> str:
         """Returns the JSON text of a payload.
@@ -80,7 +92,7 @@ class PayloadType:
         if value is None:
             return self._none
         if type(value) is dict and self._takes_json and _is_flat(value, ATOMS):
-            return encode(value)
+            return _with_order(value, encode(value))
         decoded: dict[str, Any] = {}
         text, difference = self.try_encode(value, encode, what="payload", decoded=decoded)
         if difference is not None:
@@ -88,17 +100,17 @@ class PayloadType:
                 raise refusal("payload", difference)
             warn_once(describe("payload", difference))
         if decoded and self.kind is not None and text in decoded:
-            warn_of_lost_types(value, decoded[text], self._annotation, kind=self.kind, root=self.root)
+            warn_of_lost_types(value, decoded[text], self.annotation, kind=self.kind, root=self.root)
         return text
 
     def try_encode(
         self, value: Any, write: Write, *, what: str, finished: bool = False, decoded: dict[str, Any] | None = None
     ) -> tuple[str, Difference | None]:
-        """Returns the JSON text of a value, and the first way in which it would differ in the handler.
+        """Returns the JSON text of a value with its notes, and the first way in which it would differ in the handler.
 
         Args:
-            finished: Whether the value is the result of finished work. Minor differences are then left out, except
-                that it does not fit the type.
+            finished: Whether the value is the result of a step, which is stored as text. Minor differences are then
+                left out, except that it does not fit the type.
             decoded: Receives the handler's value for each JSON text that was tried, unless it is known to be equal.
 
         Raises:
@@ -115,21 +127,35 @@ class PayloadType:
         if type(value) is dict and self._takes_json and _is_flat(value):
             if decoded is not None:
                 decoded[text] = self._decode(text)
-            return text, None
+            return text if finished else _with_order(value, text), None
         if is_plain(value, text):
-            return text, None
+            return text if finished or self._is_simple else noted(text, note_on_json(value)), None
         difference = self._difference(value, text, finished=finished, decoded=decoded)
-        if difference is not None and self._annotation is not Any:
+        if difference is not None and self.annotation is not Any:
             # The usual dump of a pydantic model has computed fields and aliases that its class may not read.
             other = write(value, what=what, as_input=True)
             if other != text:
                 left = self._difference(value, other, finished=finished, decoded=decoded)
                 is_readable = finished and not self._fits(text) and self._fits(other)
                 if left is None or is_readable or (left.is_base64 and not difference.is_base64):
-                    return other, left
+                    return self._with_notes(value, other, left, finished=finished)
             if not self._fits(text) and self._adapter.fills_gap:
                 return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
-        return text, difference
+        return self._with_notes(value, text, difference, finished=finished)
+
+    def _with_notes(
+        self, value: Any, text: str, difference: Difference | None, *, finished: bool
+    ) -> tuple[str, Difference | None]:
+        """Adds the notes to a text that has this difference without them, and returns the difference that is left."""
+        if self._is_simple and not self.has_subclasses():
+            return text, difference
+        valid_as = self.annotation if difference is None else Any
+        note = note_on(value, text, in_jsonb=not finished, valid_as=valid_as, is_final=finished)
+        if difference is None:
+            return noted(text, note), None
+        left = self._difference(value, noted(text, note), finished=finished, decoded=None)
+        is_required = left is None and not finished
+        return noted(text, msgspec.structs.replace(note, is_required=is_required)), left
 
     def _adapted(
         self, value: Any, write: Write, *, what: str, finished: bool, decoded: dict[str, Any] | None
@@ -153,18 +179,20 @@ class PayloadType:
                 if accepted[text] >= records:
                     break
                 continue
-            if difference.is_base_model:
-                restorable = text, difference
-            errors.append(refusal(what, difference))
+            text, difference = self._with_notes(value, text, difference, finished=finished)
+            if difference is None:
+                restorable = restorable or text
+            else:
+                errors.append(refusal(what, difference))
         if accepted:
-            return max(accepted, key=accepted.__getitem__), None
+            return self._with_notes(value, max(accepted, key=accepted.__getitem__), None, finished=finished)
         if restorable is None:
             raise errors[0]
-        return restorable
+        return restorable, None
 
     def merge_rules(self, value: Any) -> merging.Rules:
         """Returns the rules by which a merge key combines this payload with an earlier one."""
-        return merging.rules_for(self._annotation, value)
+        return merging.rules_for(self.annotation, value)
 
     def for_batch(self, text: str) -> str:
         """Checks and returns the payload of a batch's follow-up. If it is an object, the database adds a field `batch`.
@@ -211,13 +239,12 @@ class PayloadType:
             pass
         if decoded is not None:
             decoded[text] = got
-        if self._annotation is Any:
+        if self.annotation is Any:
             # Of all that a model leaves out, only a masked secret is not minor.
             changes = find_losses(value, in_models=not finished or "*****" in text)
         else:
-            changes = find_differences(value, got, self._annotation)
-        bases = find_base_models(value, got) if finished and self._annotation is not Any else ()
-        return _first(chain(changes, find_base64(value, got), bases), finished=finished)
+            changes = find_differences(value, got, self.annotation)
+        return _first(chain(changes, find_base64(value, got)), finished=finished)
 
 
 def encode_for_unknown_handler(value: Any) -> str:
@@ -236,7 +263,25 @@ def encode_for_unknown_handler(value: Any) -> str:
         difference = _first(find_losses(value))
     if difference is not None:
         raise refusal("payload", difference)
-    return text
+    # The handler may well take another class.
+    return noted(text, msgspec.structs.replace(note_of(text), is_required=False)) if type(text) is not str else text
+
+
+def encode_job_result(value: Any) -> str:
+    """Like `encode_output`, with the notes."""
+    if type(value) in ATOMS:
+        return encode(value, what="result")
+    if type(value) is dict and _is_flat(value, ATOMS):
+        return _with_order(value, encode(value, what="result"))
+    text = encode(value, what="result")
+    if is_plain(value, text):
+        return noted(text, note_on_json(value))
+    _check_output(value, text, what="result", whole_models=False)
+    return noted(text, note_on(value, text, in_jsonb=True))
+
+
+def _with_order(flat: dict[str, Any], text: str) -> str:
+    return noted(text, note_on_keys(tuple(flat))) if len(flat) > 1 else text
 
 
 def encode_output(value: Any, write: Write = encode, *, what: str = "result", whole_models: bool = False) -> str:
@@ -246,14 +291,17 @@ def encode_output(value: Any, write: Write = encode, *, what: str = "result", wh
         PayloadError: The value has no JSON form, its keys collide, or with `whole_models`, a model has a secret.
     """
     text = write(value, what=what)
-    if type(value) in SCALARS or (type(value) is dict and _is_flat(value)):
-        return text
+    if not (type(value) in SCALARS or (type(value) is dict and _is_flat(value))):
+        _check_output(value, text, what=what, whole_models=whole_models)
+    return text
+
+
+def _check_output(value: Any, text: str, *, what: str, whole_models: bool) -> None:
     may_lose = not is_plain(value, text) if whole_models else _may_repeat_keys(text)
     for loss in find_losses(value, in_models=whole_models) if may_lose else ():
         if loss.is_collision or loss.reason == MASKED:
             raise refusal(what, loss)
         warn_once(describe(what, loss))
-    return text
 
 
 def _may_repeat_keys(text: str) -> bool:
@@ -298,8 +346,21 @@ def refusal(what: str, difference: Difference) -> PayloadError:
 
 
 def _with_counts(text: str) -> str:
-    fields = msgspec.json.decode(text, type=dict[str, msgspec.Raw])
+    fields = msgspec.json.decode(str(text), type=dict[str, msgspec.Raw])
     return msgspec.json.encode({**fields, "batch": _COUNTS}).decode()
+
+
+def _is_simple(annotation: Any, outer: tuple[type, ...] = ()) -> bool:
+    """Returns whether a type has no place for a mapping, a model or a time zone, which need notes."""
+    for one in annotations.alternatives(annotation):
+        inner: Iterable[Any] = [item for item in get_args(one) if item is not ...]
+        if isinstance(one, type) and annotations.is_record(one) and not is_pydantic(one):
+            inner = annotations.of_fields(one).values() or [Any]
+        elif not (inner and get_origin(one) in (list, tuple, set, frozenset)) and one not in _SIMPLE:
+            return False
+        if one in outer or not all(_is_simple(each, (*outer, one)) for each in inner):
+            return False
+    return True
 
 
 def _has_reliable_eq(annotation: Any) -> bool:
@@ -315,7 +376,7 @@ def _compares_all(cls: Any) -> bool:
     # The __eq__ of a Struct has no code, and that of a dataclass has code without a file.
     code = getattr(cls.__eq__, "__code__", None)
     if code is None or code.co_filename.startswith("<"):
-        return cls is not OrderedDict
+        return True
     return cls.__eq__.__module__.partition(".")[0] in ("pydantic", "pathlib", "uuid")
 
 

@@ -9,6 +9,8 @@ from typing import Any, Final
 
 import msgspec
 
+ATOMS: Final = frozenset({str, int, float, bool, type(None)})
+
 
 def _datetime(cls: type[datetime], value: datetime) -> datetime:
     return cls(*datetime.timetuple(value)[:6], value.microsecond, value.tzinfo, fold=value.fold)
@@ -95,3 +97,18 @@ def _convert(value: Any, base: type) -> Any:
     except msgspec.ValidationError as error:
         # msgspec adds the field's path only to a TypeError or ValueError that is not its own.
         raise TypeError(str(error)) from None
+
+
+def are_equal(sent: Any, got: Any) -> bool:
+    """Like `==`, but NaN equals NaN, and it never raises."""
+    if isinstance(sent, datetime) and isinstance(got, datetime) and sent.tzinfo and got.tzinfo:
+        # `==` between two time zones is always false in the hour that repeats when clocks go back.
+        return not sent - got
+    if isinstance(sent, float | Decimal) and isinstance(got, float | Decimal) and str(sent) == str(got):
+        return True
+    if hasattr(sent, "tolist") and hasattr(got, "tolist"):
+        sent, got = sent.tolist(), got.tolist()
+    try:
+        return bool(sent == got)
+    except Exception:
+        return False

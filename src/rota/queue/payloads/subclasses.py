@@ -1,7 +1,8 @@
-"""Restores the subclass of a declared class from the fields that a result or a signal was stored with."""
+"""Restores the subclass of a declared class from the stored fields of a result or a signal that has no notes."""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -9,18 +10,22 @@ import msgspec
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
 from rota.queue.payloads.changes import warn_once
-from rota.queue.payloads.codec import class_decoder, encode, fields_of, key_step
+from rota.queue.payloads.codec import SelfDecoding, class_decoder, encode, fields_of, key_step
+from rota.queue.payloads.note import NO_NOTE
 
 
 def with_subclasses(decode: Callable[[str], Any], annotation: Any) -> Callable[[str], Any]:
     """Extends the decoder of an annotation. If several subclasses have the stored fields, it keeps the base class."""
     records = [cls for cls in annotations.classes_in(annotation) if annotations.is_record(cls)]
 
-    def restoring(text: str) -> Any:
+    def restoring(text: str, *, warns: bool = True) -> Any:
+        if isinstance(text, SelfDecoding):
+            # Notes name the class, which overrides this guess.
+            return text.decoded(partial(restoring, warns=text.note is NO_NOTE), annotation)
         got = decode(text)
         if not any(map(type.__subclasses__, records)):
             return got
-        return rebuilt(got, msgspec.json.decode(text), _as_subclass, skips_json=True)
+        return rebuilt(got, msgspec.json.decode(text), partial(_as_subclass, warns=warns), skips_json=True)
 
     return restoring if records else decode
 
@@ -50,7 +55,7 @@ def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, ski
     return visit(root, json, "$")
 
 
-def _as_subclass(got: Any, stored: Any, _path: str) -> Any:
+def _as_subclass(got: Any, stored: Any, _path: str, *, warns: bool) -> Any:
     if not isinstance(stored, dict) or (fields := fields_of(got)) is None or stored.keys() <= fields.keys():
         return got
     if not type(got).__subclasses__() or stored.keys() <= _stored_names(got):
@@ -64,7 +69,7 @@ def _as_subclass(got: Any, stored: Any, _path: str) -> Any:
                 fitting[cls.__module__, cls.__qualname__] = value
     # A subclass that adds no field arrives as its base class.
     found = [one for one in fitting.values() if sum(isinstance(one, type(other)) for other in fitting.values()) == 1]
-    if len(found) > 1:
+    if len(found) > 1 and warns:
         names = " and ".join(type(one).__name__ for one in found)
         warn_once(
             f"A stored {type(got).__name__} fits {names} equally well, so it may arrive without their fields: "

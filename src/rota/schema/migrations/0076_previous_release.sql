@@ -1,6 +1,5 @@
 -- The schema supports the workers of one previous release.
 -- oldest program: 74
--- routines: ca0c793931
 
 -- Only the claims of older workers use this table. Once it is locked, no further job is set aside for them.
 DROP TABLE :"schema".refused_claims;

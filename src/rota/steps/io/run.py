@@ -19,6 +19,8 @@ from rota.errors import EnqueueError, PayloadError, StepError
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.queue.job import Enqueued, NewJob
+from rota.queue.payloads.note import parse_notes
+from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import (
     CANCELLED,
     FAILED,
@@ -53,6 +55,7 @@ from rota.steps.io.transactions import lost_write
 from rota.steps.joins import join_results, join_timed_out
 from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
+from rota.steps.reception import Reception
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.result_notes import with_notes
 from rota.steps.results import Decode, decode_result, decoder_of, misfit, result_decoder, signature_of
@@ -60,7 +63,7 @@ from rota.steps.tries import TryState, step_failed
 from rota.steps.turns import has_turn
 
 Advance = Callable[[Call, Replay], Awaitable[Step]]
-Prepare = Callable[[Replay], Awaitable[None]]
+Prepare = Callable[[Step, Replay], Awaitable[None]]
 
 _NO_STEPS: Final = StoredSteps([])
 _TAKING: Final = (StepType.WAIT, StepType.RECEIVE)
@@ -79,8 +82,10 @@ class StepRun:
         branches: The calls in progress. The host ends it when the handler has ended.
     """
 
-    def __init__(self, services: StepServices) -> None:
+    def __init__(self, services: StepServices, payload: ReceivedJson | None = None) -> None:
         self.services = services
+        self._payload_notes = None if payload is None else payload.new_notes()
+        """The notes with the payload's snapshot, until they are stored."""
         self.branches = Branches(services, self._sleep_for_timeout)
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
@@ -190,8 +195,10 @@ class StepRun:
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
-        result = decode_result(name, step.result, signature.decode)
-        return result if step.notes is None else with_notes(name, result, step.result or "null", step.notes)
+        if step.notes is None:
+            return decode_result(name, step.result, signature.decode)
+        result = decode_result(name, _value_of(step), signature.decode)
+        return with_notes(name, result, step.result or "null", step.notes)
 
     def claim_marker(self, name: Any) -> tuple[Marker, str]:
         """Like `claim`, for a marker, whose name may be repeated. Returns it and the name of this call."""
@@ -262,41 +269,64 @@ class StepRun:
 
     async def wait(self, name: str, timeout_s: Any, value_type: Any, default: Any, *, blocking: bool) -> Any:
         """Implements `ctx.wait`."""
-        decode = decoder_of(name, value_type)
 
         def writing(is_new: bool) -> AbstractContextManager[Wait]:
             return nullcontext(
                 Wait(self.services.job.lease, name, 0, arguments.wait_timeout(name, timeout_s if is_new else None))
             )
 
-        check, is_typed = partial(self._discard_misfit, decode, timeout_s), value_type is not None
-        step = await self._stored(name, StepType.WAIT, writing, blocking=blocking, check=check, is_typed=is_typed)
-        if step.state is StepState.TIMED_OUT:
-            return default
-        return decode_result(name, step.result, decode, what="signal")
+        value, _ = await self._take(
+            name, StepType.WAIT, writing, value_type, default, timeout_s=timeout_s, blocking=blocking
+        )
+        return value
 
     async def receive(
         self, name: str, topic: Any, timeout_s: Any, value_type: Any, default: Any, *, blocking: bool
     ) -> Any:
         """Implements `ctx.receive`."""
-        topic, decode, has_written = arguments.checked_topic(name, topic), decoder_of(name, value_type), False
+        topic, has_written = arguments.checked_topic(name, topic), False
 
         def writing(is_new: bool) -> AbstractContextManager[Receive]:
             nonlocal has_written
             has_written, seconds = True, arguments.wait_timeout(name, timeout_s if is_new else None)
             return nullcontext(Receive(self.services.job.lease, name, 0, topic, seconds))
 
-        check, is_typed = partial(self._discard_misfit, decode, None), value_type is not None
-        step = await self._stored(name, StepType.RECEIVE, writing, blocking=blocking, check=check, is_typed=is_typed)
-        if step.state is StepState.TIMED_OUT:
-            return default
-        if has_written and self._replay is not None:
+        value, step = await self._take(name, StepType.RECEIVE, writing, value_type, default, blocking=blocking)
+        if step.state is StepState.DONE and has_written and self._replay is not None:
             self._replay.count_result(name, step.result or "")
-        return decode_result(name, step.result, decode, what="message")
+        return value
+
+    async def _take(
+        self,
+        name: str,
+        called: StepType,
+        writing: Callable[[bool], AbstractContextManager[Wait | Receive]],
+        value_type: Any,
+        default: Any,
+        *,
+        timeout_s: Any = None,
+        blocking: bool,
+    ) -> tuple[Any, Step]:
+        """Returns the value of a signal or message, and its step."""
+        decode, what = decoder_of(name, value_type), "signal" if called is StepType.WAIT else "message"
+        reception = Reception(lambda text: decode_result(name, text, decode, what=what))
+
+        async def prepare(step: Step, _: Replay) -> None:
+            await self._store_snapshot(step, reception, blocking=blocking)
+
+        check, is_typed = partial(self._discard_misfit, decode, timeout_s), value_type is not None
+        step = await self._stored(
+            name, called, writing, blocking=blocking, before_turn=prepare, check=check, is_typed=is_typed
+        )
+        return default if step.state is StepState.TIMED_OUT else reception.value(), step
+
+    async def _store_snapshot(self, step: Step, reception: Reception, *, blocking: bool) -> None:
+        if (notes := reception.decode(step)) is not None:
+            await self.services.replace_notes(step.name, notes, blocking=blocking)
 
     async def _discard_misfit(self, decode: Decode, timeout_s: Any, call: Call, step: Step) -> Step:
         """Returns a wait or a receive as it is, or waiting again if it has a new value that does not fit its type."""
-        if step.state is not StepState.DONE or (reason := misfit(step.result, decode)) is None:
+        if step.state is not StepState.DONE or (reason := misfit(_value_of(step), decode)) is None:
             return step
         # Release 0.2.0 stored no turns, so only the later steps show that the handler has received the value.
         if step.after_turn is None and self._replay is not None and self._replay.has_newer_steps(step):
@@ -354,19 +384,25 @@ class StepRun:
         given = None if result_type is None else decoder_of(name, result_type)
         write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)))
         outcomes: list[Dependency] = []
-        await self._stored(name, StepType.JOIN, lambda _: nullcontext(write), blocking=blocking, outcomes=outcomes)
-
         decoder_for = cache(result_decoder)
 
-        def decode(job_id: JobId, kind: str, text: str) -> Any:
+        def decode(results: ReceivedJson, outcome: Dependency) -> Any:
+            text = results.part(str(outcome.id), outcome.result or "null", parse_notes(outcome.notes))
             if given is not None:
                 return given(text)
-            if (handler := self._handlers.get(job_id)) is not None:
+            if (handler := self._handlers.get(outcome.id)) is not None:
                 with suppress(PayloadError):
                     return decoder_for(handler)(text)
-            return self.services.decode_result(kind, text)
+            return self.services.decode_result(outcome.kind, text)
 
-        return join_results(name, ids, outcomes, check=check, decode=decode)
+        reception = Reception(lambda text: join_results(name, ids, outcomes, check=check, decode=partial(decode, text)))
+
+        async def prepare(step: Step, replay: Replay) -> None:
+            outcomes[:] = replay.joins.get(name) or await self.services.joined(name, blocking=blocking)
+            await self._store_snapshot(step, reception, blocking=blocking)
+
+        await self._stored(name, StepType.JOIN, lambda _: nullcontext(write), blocking=blocking, before_turn=prepare)
+        return list(reception.value())
 
     async def _stored(
         self,
@@ -375,7 +411,7 @@ class StepRun:
         writing: Callable[[bool], AbstractContextManager[Sleep | Wait | Receive | Spawn | Join]],
         *,
         blocking: bool,
-        outcomes: list[Dependency] | None = None,
+        before_turn: Prepare | None = None,
         check: Callable[[Call, Step], Awaitable[Step]] | None = None,
         is_typed: bool = False,
     ) -> Step:
@@ -383,7 +419,7 @@ class StepRun:
 
         Args:
             writing: Provides the write without its number, given whether the step is new.
-            outcomes: Receives the jobs of a join.
+            before_turn: As in `_call`.
             check: May reject the step's value.
             is_typed: Whether it checks a type. The turn is then stored separately, so a step with a turn has passed.
         """
@@ -419,11 +455,7 @@ class StepRun:
                     await branches.wait_for_event(call, step, ends_run=step.state is not StepState.WAITING)
             return step
 
-        async def read_outcomes(replay: Replay) -> None:
-            if outcomes is not None:
-                outcomes[:] = replay.joins.get(name) or await services.joined(name, blocking=blocking)
-
-        return await self._call(name, called, advance, blocking=blocking, before_turn=read_outcomes)
+        return await self._call(name, called, advance, blocking=blocking, before_turn=before_turn)
 
     async def _call(
         self, name: str, called: StepType, advance: Advance, *, blocking: bool, before_turn: Prepare | None = None,
@@ -433,7 +465,7 @@ class StepRun:
 
         Args:
             advance: Returns the step once it has ended. It is not called if an earlier run has stored the turn.
-            before_turn: Reads what the caller needs besides the step. Nothing may be awaited after the turn.
+            before_turn: Prepares the value of a step that is done. Nothing may be awaited after the turn.
         """
         call = self.branches.enter(name, called, blocking=blocking)
         call.is_timeout = is_timeout
@@ -467,6 +499,9 @@ class StepRun:
         replay = self._replay or await self._load(call)
         if not call.number:
             branches.begin(call, replay)
+        if (notes := self._payload_notes) is not None and call.cancellation is None:
+            await self.services.replace_notes(None, notes, blocking=blocking)
+            self._payload_notes = None
         step, is_replayed, unstored = call.stored, has_turn(call.stored), None
         if step is not None and step.abandoned:
             await branches.wait_for_turn(call, is_ready=call.cancellation is not None)
@@ -488,8 +523,8 @@ class StepRun:
             )
             if step.turn != (replay.turns.held(call.name) or branches.take_turn(call)):
                 unstored = await self._order_of(call, step)
-        if before_turn is not None:
-            await before_turn(replay)
+        if before_turn is not None and step is not None and step.state is StepState.DONE:
+            await before_turn(step, replay)
         if unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
             branches.accepted(call.name, call.type, await self.services.write(unstored, blocking=blocking))
             unstored = None
@@ -542,6 +577,10 @@ class StepRun:
                     # A task and a thread may have loaded at the same time.
                     self._replay = self._replay or Replay(stored)
                 return self._replay
+
+
+def _value_of(step: Step) -> str:
+    return noted(step.result or "null", step.notes)
 
 
 def _is_unreadable(step: Step | None, replay: Replay) -> bool:

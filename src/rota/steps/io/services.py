@@ -61,6 +61,10 @@ class StepServices(Protocol):
         """Removes the job's queued-scope key, on a connection of the worker."""
         ...
 
+    def replace_notes(self, name: str | None, notes: str, *, blocking: bool) -> Awaitable[None]:
+        """Replaces the notes of a step that is done, or with None those of the payload."""
+        ...
+
     def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Awaitable[Uncommitted]:
         """Marks as `LOST_WRITE` the named steps, and those that wrote in a transaction which has been aborted since."""
         ...

@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct, structs
 
-from rota.errors import PayloadError, RotaError, StepError
+from rota.errors import RotaError, StepError
 from rota.io import tracing
 from rota.io.logs.log import get_logger
 from rota.queue.client.io.adapters import is_async, is_sync
@@ -323,9 +323,8 @@ class StepTry(Struct):
             raise self.branches.must_stop(name)
         result, warning = encode_result(name, value, self.signature.type)
         notes = None
-        if warning is not None or has_local_results(value):
-            with suppress(PayloadError):
-                notes = notes_on(value, self.signature.decode(result), changed=warning is not None)
+        if warning is not None or type(result) is not str or self.signature.type.runs_code or has_local_results(value):
+            result, notes = str(result), notes_on(value, result, self.signature, changed=warning is not None)
         if warning is not None:
             self._log_change(warning)
         self.replay.count_result(name, result)

@@ -21,9 +21,9 @@ from rota.queue.client.io.adapters import is_async
 from rota.queue.client.io.transactions import is_in_transaction
 from rota.queue.outcomes import Again, Cancelled, Fail, HandlerOutcome
 from rota.queue.steps import Succeeded, Uncommitted
+from rota.steps.final_errors import final_error
 from rota.steps.io.connections import TransactionState, is_django, is_supported, state_of
 from rota.steps.io.services import StepServices
-from rota.steps.joins import final_error
 
 CLOSING_S: Final = 1.0
 """How long the server may take to abort the transaction of a connection that the handler has closed."""

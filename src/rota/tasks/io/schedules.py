@@ -10,7 +10,7 @@ from rota.formats.durations import Duration
 from rota.queue.client.io.backend import Backend
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Enqueued, NewJob
-from rota.queue.new_job import build_job, check_tenant, with_tenant
+from rota.queue.new_job import build_job, check_tenant, payload_of, with_tenant
 from rota.queue.payloads.codec import check_text, decoder
 from rota.queue.registry import Registry
 from rota.queue.schedules import (
@@ -230,7 +230,7 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
         raise EnqueueError(f"The schedule has tenant={tenant!r}, but its job has {job.tenant!r}. Give only one.")
     if job.kind in handlers:
         # An enqueue leaves some payloads to the worker, such as a missing one. Here, every run would fail.
-        decoder(handlers[job.kind].kind.payload_type, catches_all=True)(job.payload)
+        decoder(handlers[job.kind].kind.payload_type, catches_all=True)(payload_of(job))
     job = with_tenant(job, _tenant_of(tenant) or None)
     if not app._hooks.enqueue_middleware:
         yield job

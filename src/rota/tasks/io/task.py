@@ -13,6 +13,7 @@ import msgspec
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.kind import Kind
+from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
 from rota.worker.handler import PAYLOAD_TYPE, Handler
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
@@ -209,7 +210,7 @@ def _result_of(task: Task[..., Any], text: str) -> Any:
     try:
         return task._result_decoder(text)
     except PayloadError:
-        return msgspec.json.decode(text)
+        return json_values(text)
 
 
 def check_takes(task: Task[..., Any], payload_class: type, *, use: str) -> None:

@@ -16,6 +16,7 @@ from django.utils.functional import lazystr
 from django.utils.safestring import SafeString
 
 import rota
+from rota.queue.new_job import payload_of
 from rota.queue.payloads.codec import decoder, encode
 from rota.testing import in_memory
 
@@ -33,7 +34,7 @@ def app_for(annotation):
 
 def received(annotation, value):
     app = app_for(annotation)
-    return app.handlers["work"].decode(app.new("work", value).payload)
+    return app.handlers["work"].decode(payload_of(app.new("work", value)))
 
 
 def box(annotation):
@@ -170,12 +171,8 @@ LOGIN = Login(token="hunter2")
         (Hidden, Hidden(note="hunter2"), "$.note", "is left out"),
         (Any, Hidden(note="hunter2"), "$.note", "is left out"),
         (Rounded, Rounded(price=1.25), "$.price", "changes when"),
-        (Doubled, Doubled(cents=1), "$.cents", "changes when"),
-        (Prefixed, Prefixed("a"), "$.name", "changes when"),
         (Loose, Loose(value=float("nan")), "$.value", "changes when"),
         (Private, with_user(), "$._user", "is a private attribute"),
-        (Size, Cube(1), "$.depth", "is lost"),
-        (box(list[Size]), {"value": [Cube(1)]}, "$.value[0].depth", "is lost"),
         (Size, Size("3"), "$.width", "does not fit the handler's type: Expected `int`, got `str`."),
         (Event, Event({"at": NOON}), "$.data.at", "is of type datetime and would arrive as str"),
         (Event, Event({1: "a"}), "$.data", "has a key of type int"),
@@ -223,6 +220,9 @@ def test_a_payload_arrives_with_its_value_and_type(annotation, value):
         (Size, {"width": 1, "unknown": 2}, Size(1)),
         (Size, {"width": 1, "tags": ("a",)}, Size(1, ["a"])),
         (Doubled, {"cents": 1}, Doubled(cents=1)),
+        (Doubled, Doubled(cents=1), Doubled(cents=1)),
+        (Prefixed, Prefixed("a"), Prefixed("a")),
+        (Size, Cube(1), Cube(1)),
         (dict, Size(1), {"width": 1, "tags": []}),
         (Row, {"id": ID, "unknown": 1}, {"id": str(ID)}),
         (dict[str, Any], {"at": NOON}, {"at": "2026-01-02T12:00:00Z"}),
@@ -300,7 +300,7 @@ def test_an_instance_that_its_own_class_cannot_read_back_is_refused():
 
 def test_undeclared_kind_is_checked_against_the_payloads_own_class():
     app = rota.App(settings=rota.Settings())
-    for value, path in [(LOGIN, "$.token"), ([Hidden(note="a")], "$[0].note"), (Doubled(cents=1), "$.cents")]:
+    for value, path in [(LOGIN, "$.token"), ([Hidden(note="a")], "$[0].note")]:
         with pytest.raises(rota.PayloadError) as refused:
             app.new("elsewhere", value)
         assert refused.value.path == path

@@ -19,6 +19,7 @@ from django.utils.safestring import SafeString
 
 import rota
 from rota.queue.metadata import metadata_of, with_metadata
+from rota.queue.new_job import payload_of
 from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.round_trip import encode_for_unknown_handler, encode_output
 from rota.queue.signals import encode_signal
@@ -52,7 +53,7 @@ def argument(annotation, value):
 
     app = rota.App(settings=rota.Settings())
     job = app.task(name="work")(work).new(value)
-    return app.handlers["work"].decode(job.payload)["value"]
+    return app.handlers["work"].decode(payload_of(job))["value"]
 
 
 def step(annotation, value):
@@ -199,8 +200,7 @@ def test_a_subclass_that_cannot_be_restored_is_reported():
     class Refunded(event):
         why: str
 
-    with pytest.raises(Warned, match=r"\$\[0\]\.why is lost"):
-        step(list[event], [Refunded(id=1, why="late")])
+    assert step(list[event], [Refunded(id=1, why="late")]) == [Refunded(id=1, why="late")]
 
 
 def test_a_finished_step_is_not_refused_for_taking_its_json_form():

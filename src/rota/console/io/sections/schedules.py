@@ -19,6 +19,7 @@ from rota.errors import EnqueueError, PayloadError
 from rota.model.stored_options import with_fields
 from rota.queue.io.store import Store
 from rota.queue.option_fields import SCHEDULE_FIELDS, given_fields
+from rota.queue.payloads.noted import noted
 from rota.queue.schedules import (
     DeleteSchedule,
     GetSchedule,
@@ -108,6 +109,7 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     else:
         original = old.payload if old is not None and call.user.payloads else None
         payload = checked_payload(call, params.kind, bytes(params.payload) or b"{}", stored=original)
+    payload = noted(payload, old.payload_notes if old else None)
     given, before = given_fields(params), given_fields(old)
     before.pop("metadata", None)
     check_rights(call, given, stored=before)

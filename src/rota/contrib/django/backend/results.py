@@ -1,7 +1,6 @@
 """Builds Django's `TaskResult` from a job and its tries."""
 
 import builtins
-import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -22,6 +21,7 @@ from rota.queue.history import UNCOUNTED, Try, TryEnd
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, JobRow, State
+from rota.queue.payloads.noted import json_values, noted
 
 _STATUS: Final = {
     State.QUEUED: TaskResultStatus.READY,
@@ -120,7 +120,7 @@ def stored_result(route: Route, job: JobRow, tries: Sequence[Try]) -> Any:
         # Only the latest tries are stored.
         worker_ids=[""] * (job.tries - len(starts)) + [holder for holder, _ in starts],
     )  # fmt: skip
-    return with_return_value(result, None if job.result is None else json.loads(job.result))
+    return with_return_value(result, None if job.result is None else json_values(noted(job.result, job._result_notes)))
 
 
 def new_result(task: Any, job_id: JobId, arguments: Arguments, **fields: Any) -> Any:

@@ -225,5 +225,6 @@ _FIELDS: Final[Mapping[str, Callable[[Any], bytes]]] = {
     "batch_id": _id,
     "tenant_from": _id,
     "baggage": _text,
+    "payload_notes": _text,
 }
 """The encoder of each optional column."""

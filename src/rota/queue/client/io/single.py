@@ -14,9 +14,23 @@ def statement_for(job: NewJob) -> tuple[str, tuple[Any, ...]]:
     `INSERT` lacks.
     """
     plain = NewJob(
-        job.kind, job.payload, priority=job.priority, tenant=job.tenant, trace=job.trace, _tenant_from=job._tenant_from
+        job.kind,
+        job.payload,
+        priority=job.priority,
+        tenant=job.tenant,
+        trace=job.trace,
+        _tenant_from=job._tenant_from,
+        _payload_notes=job._payload_notes,
     )
     if job == plain and 1 <= len(job.kind) <= 200 and len(job.payload) <= COPY_PAYLOAD_CHARS_MAX:
         origin = job._tenant_from and str(job._tenant_from)
-        return "enqueue_plain.sql", (job.kind, job.payload, job.priority, job.tenant, job.trace, origin)
+        return "enqueue_plain.sql", (
+            job.kind,
+            job.payload,
+            job.priority,
+            job.tenant,
+            job.trace,
+            origin,
+            job._payload_notes,
+        )
     return enqueue_statement(job)

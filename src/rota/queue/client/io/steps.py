@@ -9,6 +9,7 @@ from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.steps import LEASE_LOST, record_parameters, recorded_step, signal_from_row
 from rota.queue.job import Dedupe
+from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import Rejected, Step, Succeeded
 from rota.queue.wakes import wake_result
 
@@ -38,24 +39,26 @@ def _recorded(write: Succeeded, rows: list[adapters.Row]) -> Step | Rejected:
 
 async def signal_on(conn: Any, job_id: JobId, name: str, value: str, *, schema: str) -> bool:
     """Like `SqlSteps.signal`, in the transaction of an asynchronous connection. A refusal does not abort it."""
-    rows = await _fetch(conn, "signal", (str(job_id), name, value, None), schema)
+    rows = await _fetch(conn, "signal", (str(job_id), name, *with_its_notes(value), None), schema)
     return signal_from_row(rows[0], job_id, name)
 
 
 def signal_on_sync(conn: Any, job_id: JobId, name: str, value: str, *, schema: str) -> bool:
     """The synchronous version of `signal_on`."""
-    return signal_from_row(_fetch_sync(conn, "signal", (str(job_id), name, value, None), schema)[0], job_id, name)
+    return signal_from_row(
+        _fetch_sync(conn, "signal", (str(job_id), name, *with_its_notes(value), None), schema)[0], job_id, name
+    )
 
 
 async def send_on(conn: Any, job_id: JobId, name: str, value: str, key: str | None, *, schema: str) -> bool:
     """Like `signal_on`, for a message."""
-    rows = await _fetch(conn, "send", (str(job_id), name, value, key, None), schema)
+    rows = await _fetch(conn, "send", (str(job_id), name, *with_its_notes(value), key, None), schema)
     return signal_from_row(rows[0], job_id, name, what="message")
 
 
 def send_on_sync(conn: Any, job_id: JobId, name: str, value: str, key: str | None, *, schema: str) -> bool:
     """The synchronous version of `send_on`."""
-    rows = _fetch_sync(conn, "send", (str(job_id), name, value, key, None), schema)
+    rows = _fetch_sync(conn, "send", (str(job_id), name, *with_its_notes(value), key, None), schema)
     return signal_from_row(rows[0], job_id, name, what="message")
 
 

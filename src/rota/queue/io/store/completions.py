@@ -32,6 +32,7 @@ from rota.queue.io.rows import (
     failure_columns,
     finish_parameters,
     many_finishes,
+    notes_column,
     null_if_all,
     one_finish,
     swept_from_row,
@@ -52,6 +53,7 @@ from rota.queue.job import (
     failure_to_store,
 )
 from rota.queue.key_order import has_keys, split_follow_ups
+from rota.queue.payloads.noted import NotedJson
 
 SWEEP_MAX: Final = 1000
 """The most leases that one sweep ends, and so the most rows that it locks at once."""
@@ -240,7 +242,7 @@ class Completions(Enqueueing, Fleet):
             now: For tests.
         """
         failed = Outcome.FAILED
-        if self.database.proxied or any(finish.outcome is failed for finish in finishes):
+        if self.database.proxied or any(one.outcome is failed or type(one.result) is NotedJson for one in finishes):
             written: dict[JobId, State] = {}
             for finish in finishes:
                 if finish.outcome is failed:
@@ -327,6 +329,7 @@ class Completions(Enqueueing, Fleet):
             null_if_all([entry.is_first for entry in batch], False),
             null_if_all([entry.queue for entry in batch], None),
             null_if_all([entry.payload for entry in batch], None),
+            notes_column([entry.payload for entry in batch]),
         )
         if batch[0].keyed:
             return await self._requeue_keyed("release.sql", *args, conn=conn)

@@ -6,7 +6,7 @@ from datetime import datetime
 from rota.errors import JobNotFound, StepError
 from rota.io.postgres.database import Connection
 from rota.model.ids import JobId
-from rota.queue.io.rows import job_from_row
+from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State
 
@@ -51,7 +51,7 @@ class Jobs(StorePart):
     async def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
         """Returns the state and result of each job. Jobs that do not exist are omitted."""
         return {
-            JobId(row["id"]): Answer(State(row["state"]), row["result"], row["last_error"], row["kind"])
+            JobId(row["id"]): Answer(State(row["state"]), result_from_row(row), row["last_error"], row["kind"])
             for row in await self._sql.fetch("results.sql", list(ids))
         }
 

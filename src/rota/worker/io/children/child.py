@@ -23,6 +23,7 @@ from rota.io.process import buffered_files, exit_hooks, flush, own_files, ports,
 from rota.io.process.prctl import set_name
 from rota.queue.failures import from_message
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield, Yielded
+from rota.queue.payloads.noted import notes_of
 from rota.worker import transitions
 from rota.worker.child_messages import (
     Ready,
@@ -94,7 +95,7 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
         return _not_loaded(request, host, error)
     report = _new_report(request, host) if sentry.SDK in sys.modules else None
     try:
-        payload = handler.decode(request.job.payload)
+        payload = host.decode_payload(request.job)
     except PayloadError as error:
         return RunEnded(error=str(error), failure=from_message(transitions.INVALID_PAYLOAD, str(error)), final=True)
     try:
@@ -128,7 +129,7 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
         return _reported(request, host, RunEnded(error=outcome.reason, failure=failure, final=True), report, None)
     if isinstance(outcome, HandlerOutcome):
         return _reported(request, host, outcome_message(outcome), report, outcome)
-    return RunEnded(result=outcome)
+    return RunEnded(result=outcome and str(outcome), result_notes=notes_of(outcome))
 
 
 def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded:

@@ -20,6 +20,7 @@ from rota.worker.child_steps import (
     Load,
     PauseTimeout,
     Query,
+    ReplaceNotes,
     StepReply,
     StepRequest,
 )
@@ -65,6 +66,10 @@ class ChildSteps(HostedSteps):
     async def give_up_key(self, *, blocking: bool) -> None:
         """Removes the job's queued-scope key."""
         await self._ask(GiveUpKey(), blocking=blocking)
+
+    async def replace_notes(self, name: str | None, notes: str, *, blocking: bool) -> None:
+        """Replaces the notes of a step or of the payload."""
+        await self._ask(ReplaceNotes(name, notes), blocking=blocking)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Marks the steps whose changes were rolled back."""

@@ -25,6 +25,8 @@ from rota.queue.new_job import (
     JobOptions,
     build_job,
     inheriting,
+    payload_of,
+    with_payload,
 )
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
@@ -230,11 +232,11 @@ class Context(StepCalls):
         payload_type = declared if isinstance(declared, PayloadType) else PayloadType(declared, kind=self.job.kind)
         text = payload_type.encode(payload)
         if middleware := self._host.hooks.enqueue_middleware:
-            job = NewJob(self.job.kind, text, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)
-            with enqueueing(middleware, [job], handler.registry) as current:
+            job = NewJob(self.job.kind, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)
+            with enqueueing(middleware, [with_payload(job, text)], handler.registry) as current:
                 if current.jobs[0].kind != job.kind:
                     raise EnqueueError("An enqueue middleware cannot change the kind of a job that runs again.")
-                text = current.jobs[0].payload
+                text = payload_of(current.jobs[0])
         # A payload that the handler cannot read would replace the job's state for good.
         handler.decode(text)
         return text

@@ -29,6 +29,7 @@ from rota.worker.child_steps import (
     Load,
     PauseTimeout,
     Query,
+    ReplaceNotes,
     StepReply,
     StepRequest,
 )
@@ -115,6 +116,10 @@ class WorkerSteps(HostedSteps):
     async def give_up_key(self, *, blocking: bool) -> None:
         """Removes the job's queued-scope key."""
         await self._read(lambda: self._shared.store.steps.give_up_key(self.job.lease), blocking=blocking)
+
+    async def replace_notes(self, name: str | None, notes: str, *, blocking: bool) -> None:
+        """Replaces the notes of a step or of the payload."""
+        await self._read(lambda: self._shared.store.steps.replace_notes(self.job.lease, name, notes), blocking=blocking)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Marks the steps whose changes were rolled back."""
@@ -260,6 +265,9 @@ class WorkerSteps(HostedSteps):
                 case PauseTimeout(paused):
                     self.hold_timeout(paused=paused)
                     replies = [StepReply(number)]
+                case ReplaceNotes(step, notes):
+                    await self.replace_notes(step, notes, blocking=False)
+                    replies = [StepReply(number)]
                 case GiveUpKey():
                     await self.give_up_key(blocking=False)
                     replies = [StepReply(number)]
@@ -277,5 +285,5 @@ def _in_parts(number: int, jobs: list[Dependency]) -> Iterator[StepReply]:
             yield StepReply(number, jobs=part, more=True)
             part, size = [], 0
         part.append(job)
-        size += len(job.kind) + len(job.result or "") + len(job.error or "") + 100
+        size += len(job.kind) + len(job.result or "") + len(job.notes or "") + len(job.error or "") + 100
     yield StepReply(number, jobs=part)

@@ -560,7 +560,8 @@ class Executor:
         elif moved or handler.in_child:
             return await self._child_outcome(run)
         try:
-            context = Context(job, handler.decode(job.payload), run)
+            is_plain = job._payload_notes is None and not handler.runs_code
+            context = Context(job, handler.decode(job.payload) if is_plain else run.decode_payload(job), run)
         except PayloadError as error:
             if run.span is not None:
                 run.span.error_type = class_name(error)

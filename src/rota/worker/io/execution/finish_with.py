@@ -26,7 +26,8 @@ from rota.queue.io.rows import has_outcome_already, many_jobs, one_finish
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
 from rota.queue.key_order import has_keys, split_follow_ups
-from rota.queue.payloads.round_trip import encode_output
+from rota.queue.payloads.noted import with_its_notes
+from rota.queue.payloads.round_trip import encode_job_result
 from rota.worker.io.hooks.calls import run_without_loop
 
 _Run = Callable[[str, Sequence[Any]], Awaitable[list[Row]]]
@@ -188,7 +189,7 @@ class FinishWith:
         return self._host.schema
 
     def _finish(self) -> Finish:
-        result = None if self.result is None else encode_output(self.result)
+        result = None if self.result is None else encode_job_result(self.result)
         # An earlier write may have committed as a pending success. Storing the try then fails.
         how = None if self._host.written is None else TryEnd.DONE
         return Finish(self._lease, Outcome.DONE, result=result, how=how)
@@ -201,7 +202,7 @@ class FinishWith:
             self._is_pending = not rows
             if self._is_pending:
                 jobs, payloads, _ = many_jobs(self._host.follow_ups)
-                rows = await run("defer_success.sql", (*fence, finish.result, jobs, payloads))
+                rows = await run("defer_success.sql", (*fence, *with_its_notes(finish.result), jobs, payloads))
         except Exception as error:
             if has_outcome_already(error):
                 raise self._lease_lost() from error

@@ -26,6 +26,9 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, Finish, NewJob
+from rota.queue.new_job import payload_of
+from rota.queue.payloads.note import parse_notes
+from rota.queue.payloads.noted import ReceivedJson
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.steps.io.first import IN_RACE
@@ -63,6 +66,7 @@ class Host(ABC):
         emitter: The run's stream items, from its first `ctx.emit` on.
         failure_variables: The context variables with which to log the run's exception, if middleware was around it.
         follow_ups: The jobs to enqueue together with the job's success.
+        payload_text: The text of the payload, if decoding it may have taken a snapshot.
         steps: The run's steps, from its first step call on.
         stop_seen: Whether the handler has learned that it must stop. If so, its return value is not a result.
         task: The task that is running the job, if any.
@@ -80,6 +84,7 @@ class Host(ABC):
         "failure_variables",
         "follow_ups",
         "handler",
+        "payload_text",
         "steps",
         "stop_seen",
         "task",
@@ -99,6 +104,7 @@ class Host(ABC):
         self.emitter: Emitter | None = None
         self.failure_variables: Variables | None = None
         self.follow_ups: Sequence[NewJob] = ()
+        self.payload_text: ReceivedJson | None = None
         self.steps: StepRun | None = None
         self.stop_seen = False
         self.task: asyncio.Task[Any] | None = None
@@ -107,6 +113,13 @@ class Host(ABC):
         self.timeout: TryTimeout | None = None
         self.written: Written | None = None
         self.yield_asked = False
+
+    def decode_payload(self, job: ClaimedJob) -> Any:
+        """Returns the payload for the handler, or raises `PayloadError`."""
+        if not self.handler.runs_code:
+            return self.handler.decode(payload_of(job))
+        self.payload_text = ReceivedJson(job.payload, parse_notes(job._payload_notes))
+        return self.handler.decode(self.payload_text)
 
     @property
     def schema(self) -> str:

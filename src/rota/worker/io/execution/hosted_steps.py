@@ -190,6 +190,10 @@ class LocalStore(Protocol):
         """Records that a job compensates, and returns the reason if it has been cancelled."""
         ...
 
+    def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
+        """Replaces the notes of a step or of the payload."""
+        ...
+
     def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of a join."""
         ...
@@ -230,6 +234,10 @@ class LocalSteps(HostedSteps):
 
     async def give_up_key(self, *, blocking: bool) -> None:
         """Does nothing: a write in memory removes the key, and holds no lock."""
+
+    async def replace_notes(self, name: str | None, notes: str, *, blocking: bool) -> None:
+        """Replaces the notes of a step or of the payload."""
+        self._store.replace_notes(self.job.lease, name, notes)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Finds nothing: this store knows no transactions."""

@@ -191,6 +191,7 @@ class JobRun(Host):
         self.emitter = None
         self.failure_variables = None
         self.follow_ups = ()
+        self.payload_text = None
         self.steps = None
         self.stop_seen = False
         self.task = None

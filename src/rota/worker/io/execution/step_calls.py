@@ -465,7 +465,7 @@ class StepCalls:
         host = self._host
         with _CREATING:
             if host.steps is None:
-                host.steps = StepRun(host.step_services(self.job))
+                host.steps = StepRun(host.step_services(self.job), host.payload_text)
                 if host.emitter is not None:
                     host.emitter.steps_begin()
             return host.steps

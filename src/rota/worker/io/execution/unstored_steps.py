@@ -20,13 +20,17 @@ class _NoStore:
 
     def _write(self, write: StepWrite) -> Step | Rejected:
         if isinstance(write, Succeeded):
-            return Step(write.name, StepType.STEP, StepState.DONE, write.number, write.result, turn=write.turn)
+            done = StepState.DONE
+            return Step(write.name, StepType.STEP, done, write.number, write.result, turn=write.turn, notes=write.notes)
         if isinstance(write, Order):
             return Step(write.name, write.called, StepState.WAITING, write.number)
         return Rejected("the task was called directly, so it has no job. Enqueue it, or run it with rota.testing")
 
     def compensation_request(self, lease: Lease) -> None:
         return None
+
+    def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
+        pass
 
     def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         return []

@@ -17,7 +17,8 @@ from rota.queue.after import After, IfFailed
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.limits import Rate
-from rota.queue.new_job import KindRules, build_job, values_of, with_merge_rules, with_tenant
+from rota.queue.new_job import KindRules, build_job, values_of, with_merge_rules, with_payload, with_tenant
+from rota.queue.payloads.noted import noted
 from rota.queue.registry import Registry
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
@@ -149,11 +150,10 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     except EnqueueError as error:
         error.add_note(f"An enqueue middleware made this change to a job of kind {job.kind!r}.")
         raise
-    if same_payload:
-        changed = with_merge_rules(changed, registry.payload_type(job.kind), pending.payload)
-    payload = job.payload if same_payload else changed.payload
+    # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
+    text = noted(job.payload if same_payload else changed.payload, job._payload_notes or changed._payload_notes)
+    changed = with_merge_rules(with_payload(changed, text), registry.payload_type(changed.kind), pending.payload)
     return structs.replace(
-        with_tenant(changed, None), payload=payload, batch_id=job.batch_id,
+        with_tenant(changed, None), batch_id=job.batch_id,
         _tenant_from=job._tenant_from if changed.tenant == job.tenant else None, _execution_id=job._execution_id,
-        _merge_rules=changed._merge_rules or (job._merge_rules if changed.kind == job.kind else None),
     )  # fmt: skip

@@ -23,6 +23,7 @@ from rota.queue.admin.manual import check_kind
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
 from rota.queue.option_fields import JOB_FIELDS, given_fields
+from rota.queue.payloads.noted import noted
 from rota.queue.validation import PRIORITY_MAX
 
 AFTER_MAX: Final = 100
@@ -80,6 +81,9 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     if original is not None and (original.kind, original.tenant) != (params.kind, tenant):
         original = None
     text = await payload_to_store(call, params.kind, bytes(params.payload), original=original)
+    if original is not None:
+        for row in await Store(call.database).show(original.id):
+            text = noted(text, row._payload_notes)
     given, kept = given_fields(params), _kept_by_copy(original)
     check_rights(call, given, stored=kept)
     job = job_with(call, params.kind, text, kept | given | {"tenant": tenant})

@@ -13,7 +13,7 @@ from rota.errors import EnqueueError, PayloadError
 from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.job import NewJob
-from rota.queue.new_job import build_job, with_merge_rules
+from rota.queue.new_job import build_job, with_merge_rules, with_payload
 from rota.queue.option_fields import FIELDS, Field, as_options
 
 _CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
@@ -75,6 +75,5 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     if isinstance(built := build(), str):
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
-    if built.dedupe is not None:
-        built = with_merge_rules(built, rules.payload_type(), json.loads(payload))
-    return structs.replace(built, payload=payload)
+    job = with_payload(built, payload)
+    return job if job.dedupe is None else with_merge_rules(job, rules.payload_type(), json.loads(payload))

@@ -3,17 +3,17 @@
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 outcomes text[] (done|failed|cancelled), $4 errors
 --   text[], $5 results jsonb[], $6 progress jsonb[], $7 now timestamptz or null, $8 values for tries.ended text[],
 --   $9 holder text (null: any holder), and for failed tries $10 error classes text[], $11 causes text[] and
---   $12 tracebacks text[]. A null array means the default for all jobs: done, no error, no result, the stored progress,
---   and the outcome as tries.ended.
+--   $12 tracebacks text[]; $13 notes on the results text[]. A null array means the default for all jobs: done, no error,
+--   no result, the stored progress, and the outcome as tries.ended.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and release.sql.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, coalesce(g.outcome, 'done') AS outcome, g.error, g.result, g.progress AS moved, g.how,
-           g.error_class, g.cause, g.traceback
+           g.error_class, g.cause, g.traceback, g.result_notes
     FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::text[], $5::jsonb[], $6::jsonb[], $8::text[],
-                $10::text[], $11::text[], $12::text[])
-         AS g(id, epoch, outcome, error, result, progress, how, error_class, cause, traceback)
+                $10::text[], $11::text[], $12::text[], $13::text[])
+         AS g(id, epoch, outcome, error, result, progress, how, error_class, cause, traceback, result_notes)
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING given
     -- BETWEEN instead of = leaves only one plan: an open_jobs_pkey lookup for each given row, in order. With =, the
@@ -21,7 +21,7 @@ WITH given AS MATERIALIZED (
     WHERE j.id BETWEEN given.id AND given.id AND j.lease_epoch = given.epoch AND j.state || '' = 'leased'
       AND j.leased_by = coalesce($9::text, j.leased_by)
     RETURNING j.*, given.outcome, given.error, given.result, given.moved, given.how, given.error_class, given.cause,
-              given.traceback
+              given.traceback, given.result_notes
 ), tried AS (
     INSERT INTO :"schema".tries
         (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, traceback, fingerprint)
@@ -31,8 +31,8 @@ WITH given AS MATERIALIZED (
     FROM ended WHERE started_at IS NOT NULL AND (lease_epoch > 1 OR outcome <> 'done')
 )
 INSERT INTO :"schema".ended_jobs AS e
-    (state, finished_at, run_after, tries, last_error, progress, result, :carried_columns)
+    (state, finished_at, run_after, tries, last_error, progress, result, result_notes, :carried_columns)
 SELECT outcome, coalesce($7::timestamptz, now()), run_after, tries, coalesce(error, last_error),
-       coalesce(moved, progress), result, :carried_columns
+       coalesce(moved, progress), result, result_notes, :carried_columns
 FROM ended
 RETURNING e.id, e.state, e.batch_id

@@ -3,7 +3,7 @@
 -- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 outcome text (done|failed|cancelled), $4 error text, $5 result
 --   jsonb, $6 progress jsonb, $7 also refuse if cancellation was requested or the row is newer than the snapshot
 --   boolean, $8 now timestamptz or null, $9 value for tries.ended text (null: the outcome; done: store the try even
---   for a first run), $10 holder text (null: any holder).
+--   for a first run), $10 holder text (null: any holder), $11 notes on the result text.
 -- Rows: id, state and batch_id of the job; none if the write was refused.
 -- Locks: the row.
 -- Index: open_jobs_pkey.
@@ -23,9 +23,9 @@ WITH ended AS (
     WHERE started_at IS NOT NULL AND (lease_epoch > 1 OR CAST($3 AS text) <> 'done' OR CAST($9 AS text) = 'done')
 )
 INSERT INTO :"schema".ended_jobs AS e
-    (state, finished_at, run_after, tries, last_error, progress, result, :carried_columns)
+    (state, finished_at, run_after, tries, last_error, progress, result, result_notes, :carried_columns)
 SELECT CAST($3 AS text), coalesce(CAST($8 AS timestamptz), now()), run_after, tries,
        coalesce(CAST($4 AS text), last_error), coalesce(CAST(CAST($6 AS text) AS jsonb), progress),
-       CAST(CAST($5 AS text) AS jsonb), :carried_columns
+       CAST(CAST($5 AS text) AS jsonb), CAST($11 AS text), :carried_columns
 FROM ended
 RETURNING e.id, e.state, e.batch_id

@@ -16,8 +16,8 @@
 --   tries to keep per job integer, $11 holder text (null: any holder), for failed tries $12 error classes text[],
 --   $13 causes text[] and $14 tracebacks text[] (null: none), $15 the names of the steps at which each job is
 --   suspended jsonb[] (null: none), $16 whether a failed try counts as the first boolean[] (null: none), $17 new
---   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 boolean: a unique violation has shown that a
---   duplicate was queued, even if it has been claimed since.
+--   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 their notes text[], $20 boolean: a unique
+--   violation has shown that a duplicate was queued, even if it has been claimed since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
@@ -27,15 +27,15 @@ WITH given AS MATERIALIZED (
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
-           g.payload, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers
+           g.payload, g.notes, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers
     FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
                 $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[], $16::boolean[],
-                $17::text[], $18::jsonb[])
+                $17::text[], $18::jsonb[], $19::text[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
-              is_first, queue, payload)
+              is_first, queue, payload, notes)
 ), held AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
-           given.afresh AND NOT locked.fails AS afresh,
+           given.notes, given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
            locked.progressed, locked.continuing_job, given.redelivers,
            locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AS is_taken_over,
@@ -60,7 +60,7 @@ WITH given AS MATERIALIZED (
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
         SELECT CASE WHEN o.dedupe_scope = 'queued'
-                    THEN :"schema".continuing_job(o.id, $19::boolean, given.afresh AND given.payload IS NULL)
+                    THEN :"schema".continuing_job(o.id, $20::boolean, given.afresh AND given.payload IS NULL)
                END AS continuing_job,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AND NOT given.redelivers AS fails,
@@ -88,6 +88,8 @@ WITH given AS MATERIALIZED (
         dedupe_scope = CASE WHEN held.continuing_job IS NULL THEN j.dedupe_scope END,
         queue = coalesce(held.queue, j.queue),
         payload = coalesce(held.payload, j.payload),
+        payload_notes = CASE WHEN held.payload IS NULL THEN j.payload_notes ELSE held.notes END,
+        received_notes = CASE WHEN held.payload IS NULL AND NOT held.afresh THEN j.received_notes END,
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         once_epoch = NULL,
         redeliveries = CASE WHEN held.redelivers THEN coalesce(j.redeliveries, 0) + 1 ELSE j.redeliveries END,

@@ -3,10 +3,10 @@
 -- Rows, by join and in the order of its jobs: the name of the join, followed by the columns of dependencies.sql.
 -- Locks: none.
 -- Index: dependencies_pkey.
-SELECT d.step, d.awaited_id, d.kind, d.state, d.result, d.error, d.other_tenant
+SELECT d.step, d.awaited_id, d.kind, d.state, d.result, d.error, d.other_tenant, d.result_notes
 FROM (
-    SELECT d.*, sum(100 + coalesce(length(d.result), 0) + coalesce(length(d.error), 0)) OVER (ORDER BY d.step) AS total
-    FROM (SELECT d.step, d.position, d.awaited_id, d.kind, d.state, d.result::text, d.error, d.other_tenant
+    SELECT d.*, sum(100 + length(concat(d.result, d.result_notes, d.error))) OVER (ORDER BY d.step) AS total
+    FROM (SELECT d.step, d.position, d.awaited_id, d.kind, d.state, d.result::text, d.error, d.other_tenant, d.result_notes
           FROM :"schema".dependencies AS d WHERE d.job_id = $1::uuid AND d.type = 'join') AS d
 ) AS d
 WHERE d.total <= $2::bigint

@@ -4,7 +4,8 @@
 -- Locks: none.
 -- Index: the primary keys.
 SELECT :listed_columns, :each_private(j.{name}),
-       j.progress, j.payload, j.result, j.trace, j.execution_id, now() AS now
+       j.progress, j.payload, j.result, j.trace, j.execution_id, now() AS now,
+       j.payload_notes AS _payload_notes, j.result_notes AS _result_notes
 FROM :"schema".jobs AS j
 WHERE j.id >= $1 AND j.id <= $2
 ORDER BY j.id DESC

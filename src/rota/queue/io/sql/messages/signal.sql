@@ -1,9 +1,9 @@
 -- Sends a signal to a job. It runs on any driver's connection, and a refusal leaves the transaction usable.
--- Parameters: $1 job id text (a uuid), $2 name text, $3 value text (JSON), $4 now timestamptz or null.
+-- Parameters: $1 job id text (a uuid), $2 name text, $3 value text (JSON), $4 its notes text, $5 now timestamptz or null.
 -- Rows: one: stored boolean (false: a duplicate), job_exists boolean, refusal text (null: none).
 -- Locks: the signal's name. During the commit also the step, and the job if it is suspended there. It sends a NOTIFY at
 --   commit if that makes the job due and a worker is idle.
 -- Index: the primary keys.
 SELECT s.stored, s.job_exists, s.refusal
-FROM :"schema".try_signal(CAST(CAST($1 AS text) AS uuid), CAST($2 AS text), CAST($3 AS text),
-                          CAST($4 AS timestamptz)) AS s
+FROM :"schema".offer_signal(CAST(CAST($1 AS text) AS uuid), CAST($2 AS text), CAST($3 AS text),
+                            CAST($4 AS text), CAST($5 AS timestamptz)) AS s

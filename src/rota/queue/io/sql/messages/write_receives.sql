@@ -17,7 +17,7 @@ WITH held AS MATERIALIZED (
     FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
 )
 SELECT held.position, :step_columns, s.due_at, date_part('epoch', s.due_at - held.now) AS due_in_s,
-       :last_step_columns, s.result_notes, s.message_number
+       :last_step_columns, s.message_number
 FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_receive(
     held.id, held.epoch, held.name, held.number, held.topic, held.now + make_interval(secs => held.wait_s), held.now),
     held.turn, held.after_turn) AS s

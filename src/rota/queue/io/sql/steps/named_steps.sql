@@ -5,6 +5,6 @@
 -- Index: steps_pkey, one lookup per step.
 SELECT g.position, :step_columns,
        s.due_at, date_part('epoch', s.due_at - coalesce($3::timestamptz, now())) AS due_in_s,
-       :last_step_columns, s.result_notes
+       :last_step_columns
 FROM unnest($1::uuid[], $2::text[]) WITH ORDINALITY AS g(id, name, position)
 CROSS JOIN LATERAL (SELECT * FROM :"schema".steps AS s WHERE s.job_id = g.id AND s.name = g.name LIMIT 1) AS s

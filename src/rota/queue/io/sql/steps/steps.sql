@@ -7,6 +7,6 @@
 SELECT coalesce((SELECT g.generation FROM :"schema".step_generations AS g WHERE g.job_id = $1::uuid), 0) AS generation,
        :step_columns,
        s.due_at, date_part('epoch', s.due_at - coalesce($2::timestamptz, now())) AS due_in_s,
-       :last_step_columns, s.result_notes, s.message_number, s.xact_id IS NOT NULL AS has_transaction
+       :last_step_columns, s.message_number, s.xact_id IS NOT NULL AS has_transaction
 FROM (SELECT) AS job LEFT JOIN :"schema".steps AS s ON s.job_id = $1::uuid AND (s.number IS NOT NULL OR $3::boolean)
 ORDER BY s.number, s.name

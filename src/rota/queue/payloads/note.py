@@ -1,0 +1,139 @@
+"""The format of the notes that are stored beside a JSON value, and say what its text cannot.
+
+Notes follow the structure of the value. An operator or another program may change the value and leave its notes, so a
+note that could then give a wrong result has a checksum. See docs/adr/0029-stored-values.md.
+"""
+
+import zlib
+from typing import Any, Final
+
+import msgspec
+from msgspec import Struct, field
+
+DEPTH_MAX: Final = 100
+"""The parts of a value that are nested deeper get no notes, which keeps the recursion within Python's limit."""
+ANY_VALUE: Final = 0
+"""The checksum of a note that applies to every value of its field."""
+
+
+class Note(Struct, omit_defaults=True):
+    """The note on one part of a value.
+
+    Attributes:
+        order: The keys of a mapping, if jsonb would reorder them.
+        parts: The notes on its keys or indexes. The content of a pydantic `RootModel` is its part `root`.
+        each: The note on every part that has none of its own.
+        type: The class of a record, or of a scalar that JSON lacks.
+        zone: The name of a datetime's time zone.
+        rules: The fields of a record that can be restored without validation, each with a checksum of its rules.
+        changed: The fields that another validation would change, each with the checksum of its value.
+        unset: The same for the fields of a model that were not given.
+
+    Attributes of a whole value:
+        checksum: That of the value, if it may be restored although its validation fails.
+        valid_as: The checksum of the rules of an annotation that has accepted the value.
+        is_final: Whether a run has used the value, so that no validation may change its records.
+        is_required: Whether a reader that lacks one of the classes would get a wrong value.
+        snapshot: The value as the job has first received it.
+        merge_rules: For a payload with a merge key; see `merging`.
+    """
+
+    order: tuple[str, ...] = field(default=(), name="o")
+    parts: dict[str, "Note"] = field(default={}, name="p")
+    each: "Note | None" = field(default=None, name="e")
+    type: str | None = field(default=None, name="t")
+    zone: str | None = field(default=None, name="z")
+    rules: dict[str, int] = field(default={}, name="r")
+    changed: dict[str, int] = field(default={}, name="c")
+    unset: dict[str, int] = field(default={}, name="u")
+    checksum: int | None = None
+    valid_as: int | None = None
+    is_final: bool = False
+    is_required: bool = False
+    snapshot: "Snapshot | None" = None
+    merge_rules: Any = None
+
+    def part(self, key: str | int) -> "Note":
+        """Returns the note on a key or an index, which may be empty."""
+        return (self.parts and self.parts.get(str(key))) or self.each or NO_NOTE
+
+
+class Snapshot(Struct, omit_defaults=True):
+    """What validators and default factories have made of a stored value.
+
+    Attributes:
+        source: The checksum of the stored value.
+        fields: The checksum of the fields that the reader's type had.
+        text: The JSON text of the received value, or None if it equals the stored value.
+        is_partial: Whether that text lacks data, such as a secret, so that the stored value must still be valid.
+    """
+
+    source: int
+    fields: int
+    note: Note
+    text: str | None = None
+    is_partial: bool = False
+
+
+NO_NOTE: Final = Note()
+
+_decode: Final = msgspec.json.Decoder(Note).decode
+_decode_merge: Final = msgspec.json.Decoder(tuple[dict[str, int] | int, Note]).decode
+_canonical: Final = msgspec.json.Encoder(order="sorted").encode
+
+
+def note_on_parts(own: Note, container: Any, notes: list[Note]) -> Note:
+    """Returns the note on a JSON object or array, given that on its keys and those on its items."""
+    if notes.count(NO_NOTE) == len(notes):
+        return own
+    if notes.count(notes[0]) == len(notes) > 1:
+        return Note(own.order, each=notes[0])
+    keys = map(str.__str__, container) if isinstance(container, dict) else map(str, range(len(notes)))
+    return Note(own.order, {key: note for key, note in zip(keys, notes, strict=True) if note is not NO_NOTE})
+
+
+def checksum_of(stored: Any) -> int:
+    """Returns a checksum of a JSON value that jsonb does not change."""
+    return zlib.crc32(_canonical(stored).replace(b"-0.0", b"0.0"))
+
+
+def format_notes(note: Note) -> str | None:
+    """Returns the text to store, or None for an empty note."""
+    return None if note == NO_NOTE else msgspec.json.encode(note).decode()
+
+
+def parse_notes(notes: str | None) -> Note:
+    """Reads stored notes. Each further line is from a merged duplicate: see the SQL function `merged_notes`."""
+    if notes is None:
+        return NO_NOTE
+    if "\n" not in notes:
+        return _decode(notes)
+    first, *merges = notes.split("\n")
+    note = _decode(first or "{}")
+    for starts, added in map(_decode_merge, merges):
+        if isinstance(starts, int):
+            note = _appended(note, added, starts)
+        else:
+            parts = {key: _appended(note.part(key), added.part(key), start) for key, start in starts.items()}
+            note = msgspec.structs.replace(added, parts=note.parts | parts, each=note.each)
+    return note
+
+
+def merged_notes(earlier: str | None, later: str | None, added: Any, merged: Any) -> str | None:
+    """Returns the notes on a merged payload, like the SQL function."""
+    if earlier is None and later is None:
+        return None
+    starts: Any = len(merged) - len(added) if isinstance(added, list) else 0
+    if isinstance(added, dict):
+        starts = {key: len(merged[key]) - len(one) if isinstance(one, list) else 0 for key, one in added.items()}
+    return f"{earlier or ''}\n[{msgspec.json.encode(starts).decode()},{later or '{}'}]"
+
+
+def _appended(old: Note, new: Note, start: int) -> Note:
+    """Returns the note on an array whose items from `start` on are new. With 0, any value has replaced the old one."""
+    if start == 0:
+        return new
+    parts = dict(old.parts)
+    if old.each != new.each:
+        parts = {str(index): old.part(index) for index in range(start)}
+    return Note(parts=parts | {str(int(index) + start): one for index, one in new.parts.items()}, each=new.each)

@@ -1,0 +1,7 @@
+-- Signals and messages have notes too. A migration of their own locks fewer tables at once.
+-- oldest program: 74
+-- routines: 63884823bf
+
+ALTER TABLE :"schema".pending_signals ADD COLUMN notes text;
+ALTER TABLE :"schema".pending_messages ADD COLUMN notes text;
+ALTER TABLE :"schema".messages ADD COLUMN notes text;

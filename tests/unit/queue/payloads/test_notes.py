@@ -1,0 +1,83 @@
+"""Notes restore a value only while they still describe it and its class."""
+
+from typing import Annotated, Generic, TypeVar
+from uuid import UUID, uuid4
+
+import pytest
+from pydantic import AfterValidator, BaseModel, Field, SecretStr, create_model
+
+import rota
+from rota.queue.payloads.codec import decoder
+from rota.queue.payloads.note import NO_NOTE
+from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
+from rota.queue.payloads.round_trip import PayloadType
+
+Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
+T = TypeVar("T")
+
+
+def model(name="Price", /, **fields):
+    return create_model(name, **{key: one if isinstance(one, tuple) else (one, ...) for key, one in fields.items()})
+
+
+def sent(value, annotation=None):
+    return PayloadType(annotation or type(value)).encode(value)
+
+
+@pytest.mark.parametrize("value", [{"id": 1, "name": "a"}, {"ids": [1, 2], "user": {"id": 1}}, [1, "a"], "a"])
+def test_a_value_that_jsonb_keeps_has_no_notes(value):
+    assert notes_of(sent(value)) is None
+
+
+def test_an_edited_field_is_validated_and_the_others_are_kept():
+    price = model(net=Cents, tax=Cents)
+    edited = noted('{"net": 7, "tax": 200}', notes_of(sent(price(net=1, tax=2))))
+    assert decoder(price)(edited) == price(net=7, tax=2)
+
+
+def test_a_later_version_of_a_class_applies_its_new_rules():
+    text = sent(model(net=Cents, name=str)(net=1, name="pen"))
+    later = model(net=Cents, name=Annotated[str, AfterValidator(str.upper)], count=(int, 1))
+    assert dict(decoder(later)(text)) == {"net": 100, "name": "PEN", "count": 1}
+    for stricter in (model(net=Cents, name=int), model(net=Cents, name=str, count=int)):
+        with pytest.raises(rota.PayloadError):
+            decoder(stricter)(text)
+
+
+def test_a_renamed_class_does_not_convert_again():
+    assert decoder(model("Cost", net=Cents))(sent(model(net=Cents)(net=1))).net == 100
+
+
+def test_a_subclass_that_the_reader_lacks_is_an_error():
+    base = model(net=int)
+    text = sent(create_model("Offer", __base__=base, discount=(int, ...))(net=9, discount=2), base)
+    with pytest.raises(rota.PayloadError, match="Offer, which this process has not imported"):
+        decoder(model(net=int))(text)
+
+
+def test_generic_models_unions_and_private_attributes_are_restored():
+    class Price(BaseModel):
+        net: Cents
+        _label: str
+
+        def model_post_init(self, _context):
+            self._label = f"{self.net} cents"
+
+    class Page(BaseModel, Generic[T]):
+        first: T
+
+    assert decoder(Page[Price])(sent(Page(first=Price(net=1)), Page[Price])).first._label == "100 cents"
+    credit, debit = model("Credit", net=int), model("Debit", net=int)
+    assert type(decoder(credit | debit)(sent(debit(net=1), credit | debit))) is debit
+
+
+def test_a_snapshot_neither_stores_a_secret_nor_replaces_it():
+    users = ["ada"]
+    known = Annotated[str, AfterValidator(lambda name: users[users.index(name)])]
+    decode = decoder(model("Login", user=known, token=SecretStr, id=(UUID, Field(default_factory=uuid4))))
+    first = decode(text := ReceivedJson('{"user": "ada", "token": "hunter2"}', NO_NOTE))
+    assert "hunter2" not in text.new_notes()
+    assert decode(noted(text, text.new_notes())) == first
+    users.clear()
+    with pytest.raises(rota.PayloadError):
+        decode(noted(text, text.new_notes()))
