@@ -163,3 +163,9 @@ async def test_another_task_does_not_take_over(queue, key):
     await queue.add("other", dedupe=key, delay_s=60)
     await queue.release_one(lease, keyed=True)
     assert await run_all(queue) == ["first"]
+
+
+async def test_a_job_does_not_wait_for_another_task_with_its_key(queue):
+    await queue.add("other", dedupe=REPLACE, delay_s=3600)
+    await add(queue, "now", REPLACE)
+    assert await run_all(queue) == ["now"]

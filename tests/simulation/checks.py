@@ -93,6 +93,7 @@ class Checks:
         except AssertionError as error:
             raise InvariantViolation(f"store: {error}") from error
         self._known.update(after)
+        self.dependents.update(self.world.database.rows.stand_ins)
         lost = self._known.difference(after)
         if name == "prune" and all(before[job_id].state in ENDED for job_id in lost):
             self._known -= lost

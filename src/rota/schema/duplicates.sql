@@ -104,8 +104,8 @@ BEGIN
     IF (changes OR way = 'queued') AND NOT :"schema".can_stand_in(job, duplicate, new_id, previous) THEN
         UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
         WHERE j.id = job_id AND j.state || '' = 'queued';
-        RETURN CASE WHEN way IN ('replace', 'debounce') AND (job.order_key = duplicate.order_key) IS NOT TRUE
-                    THEN 'follows' END;
+        RETURN CASE WHEN way IN ('replace', 'debounce') AND job.kind = duplicate.kind
+                     AND (job.order_key = duplicate.order_key) IS NOT TRUE THEN 'follows' END;
     END IF;
 
     IF changes THEN
@@ -172,6 +172,20 @@ BEGIN
                    AND o.id > CASE WHEN w.has_turn THEN '00000000-0000-0000-0000-000000000000' ELSE w.id END
                  ORDER BY o.has_turn, o.id LIMIT 1)) AS behind)
         SELECT id FROM waiting);
+END
+$$;
+
+-- Whether a batch or another job needs the outcome of a job, or of one that has left its work to it.
+CREATE FUNCTION :"schema".is_outcome_needed(of_job uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN EXISTS (
+        WITH RECURSIVE waiting(id, type) AS (
+            SELECT of_job, 'duplicate'
+            UNION
+            SELECT d.job_id, d.type FROM waiting JOIN :"schema".dependencies AS d ON d.awaited_id BETWEEN waiting.id AND waiting.id)
+        SELECT FROM waiting JOIN :"schema".open_jobs AS o ON o.id BETWEEN waiting.id AND waiting.id
+        WHERE waiting.type <> 'duplicate' OR o.batch_id IS NOT NULL);
 END
 $$;
 

@@ -82,7 +82,7 @@ class Oracle:
         if result.created:
             after = [self.jobs[job_id] for job_id in call.after or ()]
             job = Job(result.id, call.kind, [call], call.due, after, dict(call.options))
-            job.outranks = self.twins(job) if call.key in REPLACING else []
+            job.outranks = [one for one in self.twins(job) if call.key in REPLACING and one.kind == job.kind]
             self.jobs[job.id] = job
             return
         job = self.jobs[result.id]

@@ -63,6 +63,18 @@ class MemoryDuplicates:
             self._dependencies.add(row.id, [twin.id])
             self._dependencies.hold(row.id)
 
+    def ends_repetition(self, row: JobRow) -> bool:
+        """Returns whether a job that asks for another run is done instead, because its queued duplicate is that run."""
+        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
+        if way in REPLACING or (twin := self._rows.queued_duplicate(row)) is None:
+            return False
+        waiting = [row.id]
+        for job_id in waiting:
+            if self._rows.open[job_id].batch_id or self._dependencies.is_awaited(job_id):
+                return False
+            waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
+        return self._takes_over(row, twin, repeats=True)
+
     def _takes_over(self, row: JobRow, twin: JobRow, *, repeats: bool) -> bool:
         own_way, own_id = self._rows.last_enqueues.get(row.id, (None, row.id))
         way, twin_id = self._rows.last_enqueues.get(twin.id, (own_way, twin.id))

@@ -64,7 +64,8 @@ class MemoryEnqueue:
             row = None if holder is None else self._rows.open.get(holder)
             if row and job.dedupe.scope is Scope.QUEUED and not self.duplicates.can_stand_in(row, job, way, job_id):
                 self._rows.write(row, dedupe_key=None, dedupe_scope=None)
-                passed = row.id if way in REPLACING and row.order_key != values.get("order_key", "") else None
+                replaces = way in REPLACING and row.kind == job.kind
+                passed = row.id if replaces and row.order_key != values.get("order_key", "") else None
             elif holder is not None:
                 if row:
                     self.duplicates.apply(row, job, job.dedupe, job_id, at)

@@ -184,7 +184,7 @@ class MemoryLeases:
                 written[row.id] = State.FAILED
                 continue
             again = finish.outcome is Outcome.AGAIN
-            state = self._state_after_requeue(row) if requeues else State(finish.outcome)
+            state = self._state_after_requeue(row, finish) if requeues else State(finish.outcome)
             next_runs = []
             if requested.follows is not None and not requeues:
                 next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
@@ -350,8 +350,11 @@ class MemoryLeases:
         self.failures.job_failed(row, INTERRUPTED, error=NOT_REPEATED, at=at)
         return True
 
-    def _state_after_requeue(self, row: JobRow) -> State:
-        return State.QUEUED if row.cancel_asked_at is None else State.CANCELLED
+    def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
+        if row.cancel_asked_at is not None:
+            return State.CANCELLED
+        repeats = finish is not None and finish.outcome is Outcome.AGAIN and finish.payload is None
+        return State.DONE if repeats and self._enqueuer.duplicates.ends_repetition(row) else State.QUEUED
 
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""
