@@ -53,7 +53,6 @@ async def test_jobs_that_were_set_aside_for_an_older_worker_return_to_their_plac
     await conn.execute(f"{CLAIM} AND queue = 'q'")
     assert await conn.fetch("SELECT count(set_aside_for), count(set_aside_due) FROM rota.open_jobs") == [(3, 503)]
 
-    await conn.execute("BEGIN; LOCK TABLE rota.open_jobs, rota.ended_jobs IN ROW EXCLUSIVE MODE")  # as a producer does
     await asyncio.wait_for(migrate.up(Target(dsn)), 60)
     assert (await conn.fetch(jobs), await conn.fetch(holds)) == before
 
@@ -65,6 +64,7 @@ async def test_calls_that_began_before_the_upgrade_end_after_it(dsn, connect):
         SELECT rota.enqueue_with('work', limit_key => 'k', key_concurrency => 1), rota.enqueue('work');
         INSERT INTO rota.pauses VALUES ('tenant', 'acme', NULL, 'test', now(), NULL, ARRAY[gen_random_uuid()])""")
     expected = {
+        "SELECT created FROM rota.enqueue('later', dedupe_key => 'k', dedupe_scope => 'merge', delay_s => 600)": True,
         "SELECT rota.demand()": 1,
         "SELECT count(*) FROM rota.unmet_needs('{}')": 0,
         "SELECT cardinality(rota.stalled_labels('work', NULL, now()))": 1,

@@ -32,13 +32,14 @@ ARGUMENTS = {
     "admit": "NULL",
     "expire": "NULL",
     "renew": "{ids}, {ones}, {floats}, {nulls}::jsonb[], NULL, 'nobody'",
-    "finish": "{ids}, {ones}, NULL, {nulls}::text[], {nulls}::jsonb[], NULL, NULL, NULL, 'nobody', NULL, NULL, NULL",
-    "finish_one": f"{ID % 1}, 1, 'done', NULL, NULL, NULL, false, NULL, NULL, 'nobody'",
+    "finish": "{ids}, {ones}, NULL, {nulls}::text[], {nulls}::jsonb[], NULL, NULL, NULL, 'nobody', "
+    "NULL, NULL, NULL, NULL",
+    "finish_one": f"{ID % 1}, 1, 'done', NULL, NULL, NULL, false, NULL, NULL, 'nobody', NULL",
     "hold": "{ids}, {ones}, 'nobody'",
     "hold_one": f"{ID % 1}, 1, 'nobody'",
     "held_rows": "{ids}",
     "release": "{ids}, {ones}, NULL, {floats}, {nulls}::text[], NULL, NULL, NULL, NULL, 100, 'nobody', "
-    "NULL, NULL, NULL, NULL, NULL, NULL, NULL, false",
+    "NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, false",
     "add_steps": "'[]', 'h', NULL",
     "watch_steps": "{ids}, {ones}, {nulls}, true",
     "blocking_jobs": "{ids}, ARRAY['k']",

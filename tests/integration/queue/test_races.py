@@ -36,7 +36,7 @@ FIRST = {
         ("claim.sql", "claim_turns.sql"), ("unnest($1::text[])", f"unnest((SELECT $1::text[] WHERE {GATE}))")
     ),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
-    "finish.sql": ("cause, traceback)\n)", f"cause, traceback)\n    WHERE {GATE}\n)"),
+    "finish.sql": ("result_notes)\n)", f"result_notes)\n    WHERE {GATE}\n)"),
     "renew.sql": ("lease_s, progress)\n)", f"lease_s, progress)\n    WHERE {GATE}\n)"),
     "succeed.sql": ("($1, $2, $3)", f"((SELECT $1::uuid[] WHERE {GATE}), $2, $3)"),
     "retry.sql": ("WHERE e.id = $1 FOR UPDATE", f"WHERE e.id = $1 AND {GATE} FOR UPDATE"),

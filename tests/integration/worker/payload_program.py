@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from django.utils.functional import lazystr
 from django.utils.safestring import SafeString
@@ -18,7 +19,7 @@ class Page:
 
 @dataclass
 class Draft(Page):
-    author: str = "Ada"
+    author: Any = ("Ada", "Lovelace")  # It would arrive as a list.
 
 
 def render(ctx, page: Page):

@@ -38,7 +38,7 @@ async def test_paths_string_subclasses_and_none_round_trip(bench, isolation):
     assert progress == {"fraction": 0.5, "text": "half", "title": "<b>", "path": "a/b.html"}
 
 
-async def test_every_way_to_enqueue_refuses_a_payload_that_would_lose_a_field(bench):
+async def test_every_way_to_enqueue_refuses_a_payload_that_would_change_a_field(bench):
     app, draft = bench.app, Draft(Path("a"), "title")
     payload_program.declare(app, "thread")
 
@@ -54,7 +54,7 @@ async def test_every_way_to_enqueue_refuses_a_payload_that_would_lose_a_field(be
             lambda kind: app.enqueue_batch([], then=(kind, draft)),
             in_a_batch,
         ):
-            with pytest.raises(rota.PayloadError, match=r"\$\.author is lost"):
+            with pytest.raises(rota.PayloadError, match=r"\$\.author "):
                 await route(kind)
     assert await bench.value("SELECT count(*) FROM rota.jobs") == 0
 

@@ -328,7 +328,7 @@ def _time(when: Any, row: JobRow) -> str | None:
 
 
 def _as_json(row: JobRow, waits: Sequence[Waiting], substate: Substate | None, *, whole: bool) -> dict[str, Any]:
-    values = dataclasses.asdict(row)
+    values = {name: value for name, value in dataclasses.asdict(row).items() if not name.startswith("_")}
     values.update(run_after=due_at(row), waiting_for=timeline.plain(waits), substate=substate)
     for name in ("progress", "payload", "result"):
         if values[name] is not None:

@@ -87,7 +87,7 @@ def rules_checksum(*rules: Any) -> int:
 
 
 def key_of(cls: type, name: str, stored: Mapping[str, Any]) -> str | None:
-    """Returns the key under which a field is stored, which may be its alias."""
+    """Returns the key under which a field is stored, which may be its alias or its index."""
     if name in stored:
         return name
     return alias if (alias := _aliases(cls).get(name)) in stored else None
@@ -96,6 +96,8 @@ def key_of(cls: type, name: str, stored: Mapping[str, Any]) -> str | None:
 @functools.lru_cache(maxsize=1024)
 def _aliases(cls: Any) -> Mapping[str, str]:
     if issubclass(cls, msgspec.Struct):
+        if (config := cls.__struct_config__).array_like:
+            return {name: str(index) for index, name in enumerate(cls.__struct_fields__, config.tag is not None)}
         return dict(zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True))
     return {name: field.serialization_alias for name, field in getattr(cls, "model_fields", {}).items()}
 
@@ -104,6 +106,8 @@ def as_object(cls: type, stored: Any) -> dict[str, Any]:
     """Returns the stored fields of a record by key. There are none if its class writes another form."""
     if getattr(cls, "__pydantic_root_model__", False):
         return {"root": stored}
+    if isinstance(stored, list):
+        return {str(index): item for index, item in enumerate(stored)}
     return stored if isinstance(stored, dict) else {}
 
 

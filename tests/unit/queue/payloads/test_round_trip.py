@@ -259,7 +259,7 @@ def test_a_payload_is_converted_to_the_handlers_type(annotation, value, expected
         (str, lazystr("text"), "text"),
         (Level, "high", Level.HIGH),
         (datetime, "2026-01-02T12:00:00+00:00", NOON),
-        (datetime, REPEATED, datetime(2026, 10, 25, 1, 30, tzinfo=UTC)),
+        (datetime, REPEATED, REPEATED),
         (dict[str, UUID], {1: str(ID)}, {"1": ID}),
         (Size, {"width": 1}, Size(1)),
         (dict, Size(1), {"width": 1, "tags": []}),
