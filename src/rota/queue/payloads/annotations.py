@@ -22,10 +22,9 @@ def cached(function: Callable[[Any], T]) -> Callable[[Any], T]:
 
     def call(annotation: Any) -> T:
         try:
-            hash(annotation)
+            return remembered(annotation)
         except TypeError:
             return function(annotation)
-        return remembered(annotation)
 
     return call
 

@@ -150,8 +150,8 @@ def encode(
         raise _cannot_store(what, "$", _TOO_DEEP)
     # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
     if "\\u0000" in text or ("null" in text and not is_plain(value, text)):
-        fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable))
-        if fault is not None:
+        builtins = msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable)
+        if ("\\u0000" in text or not is_plain(builtins, text)) and (fault := _find_fault(builtins)) is not None:
             raise _cannot_store(what, *fault)
     return numbers.write_out_large(text) if has_exponent else text
 

@@ -40,6 +40,8 @@ def note_on_json(value: Any, depth: int = 0) -> Note:
 
 def text_in_order(text: str, note: Note) -> str:
     """Returns JSON text with its keys in the noted order. Its numbers keep all their digits."""
+    if not (note.order or note.parts or note.each):
+        return text
     return msgspec.json.encode(in_order(msgspec.Raw(text), note)).decode()
 
 

@@ -124,6 +124,8 @@ class _Reader:
 
     def _corrected(self, record: Any, note: Note, json: Any, *, keep: bool, is_same_class: bool) -> Any:
         cls: Any = type(record)
+        if not (note.parts or note.each or note.rules):
+            return _with_unset(record, note, records.as_object(cls, json))
         stored, declared, is_corrected = records.as_object(cls, json), annotations.of_fields(cls), False
         for name, got in (fields_of(record) or {}).items():
             if (key := records.key_of(cls, name, stored)) is None:

@@ -28,7 +28,8 @@ def note_on(value: Any, text: str, *, in_jsonb: bool, valid_as: Any = Any, is_fi
     except (msgspec.DecodeError, RecursionError):
         return NO_NOTE
     writer, may_expire = _Writer(in_jsonb), records.runs_code(valid_as)
-    note = writer.note(value, stored, 0, in_full=may_expire, is_valid=may_expire and is_final)
+    is_valid = is_final if may_expire else type(value) is valid_as and _has_no_inner_records(valid_as)
+    note = writer.note(value, stored, 0, in_full=may_expire, is_valid=is_valid)
     if not (may_expire or writer.has_rules):
         return NO_NOTE if type(value) is valid_as and note == Note(type=note.type) else note
     rules = records.rules_checksum(valid_as) if may_expire and not writer.inexact else None
@@ -96,7 +97,7 @@ class _Writer:
         note, inexact, invalid_models = Note(), self.inexact, self.invalid_models
         self.invalid_models += is_model and again is None
         for name, item in fields.items():
-            if (key := records.key_of(cls, name, stored)) is None:
+            if (type(item) in ATOMS and not in_full) or (key := records.key_of(cls, name, stored)) is None:
                 continue
             part = self.note(item, stored[key], depth + 1, in_full=in_full, is_valid=name not in changed)
             if part is not NO_NOTE:
@@ -149,6 +150,11 @@ def _model_bases(cls: type) -> list[type]:
 @functools.lru_cache(maxsize=1024)
 def _is_own_record(cls: type) -> bool:
     return annotations.is_record(cls) and cls.__module__.partition(".")[0] not in ("msgspec", "pydantic", "rota")
+
+
+@functools.lru_cache(maxsize=1024)
+def _has_no_inner_records(cls: type) -> bool:
+    return not any(map(annotations.is_record, annotations.classes_in(cls) - {cls}))
 
 
 @functools.lru_cache(maxsize=1024)
