@@ -9,6 +9,7 @@ from pydantic import BaseModel, FutureDatetime
 
 import rota
 from rota import testing
+from tests.integration.console.sites import serving
 from tests.integration.queue.sent_values import CASES, COLUMNS, DRAFT, PRICE, Message, Patch, Price, Upload, edit, shown
 
 
@@ -198,3 +199,20 @@ async def test_values_reach_a_child_process_and_return(migrated_dsn):
         await testing.drain(app, for_s=61)
         assert await app.result(joining, timeout_s=5) == shown(DRAFT)
         assert len(await app.steps(job)) == 3
+
+
+@pytest.mark.ci
+async def test_the_console_keeps_the_typed_order_and_the_notes_of_a_copy(migrated_dsn):
+    app = rota.App(dsn=migrated_dsn)
+
+    @app.task
+    async def save(price: Price, columns: dict[str, str]) -> str:
+        return shown([price, columns])
+
+    async with app, serving(app) as site:
+        client, original = await site.client("operator"), await save.aenqueue(PRICE, COLUMNS)
+        for cents, copy in ((12.5, {}), (1250, {"hidden_from": str(original.id)})):
+            body = {"kind": "save", "payload": {"price": {"cents": cents}, "columns": COLUMNS}, **copy}
+            job = (await client.post("/api/jobs", json=body)).json()["id"]
+            await testing.drain(app)
+            assert await app.result(job, timeout_s=5) == shown([PRICE, COLUMNS])

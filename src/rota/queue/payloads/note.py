@@ -86,10 +86,12 @@ def note_on_parts(own: Note, container: Any, notes: list[Note]) -> Note:
     """Returns the note on a JSON object or array, given that on its keys and those on its items."""
     if notes.count(NO_NOTE) == len(notes):
         return own
-    if notes.count(notes[0]) == len(notes) > 1:
-        return Note(own.order, each=notes[0])
+    usual = notes[len(notes) // 2]
+    if notes.count(usual) <= max(1, len(notes) // 2):
+        usual = NO_NOTE
     keys = map(str.__str__, container) if isinstance(container, dict) else map(str, range(len(notes)))
-    return Note(own.order, {key: note for key, note in zip(keys, notes, strict=True) if note is not NO_NOTE})
+    parts = {key: note for key, note in zip(keys, notes, strict=True) if note != usual}
+    return Note(own.order, parts, None if usual is NO_NOTE else usual)
 
 
 def checksum_of(stored: Any) -> int:

@@ -154,12 +154,14 @@ class _Reader:
                 if values[name] is INVALID:
                     raise ValueError(name)
             else:
-                unchecked[name] = stored[key]
-        for name, item in unchecked.items():
+                unchecked[name] = key
+        for name, key in unchecked.items():
             # This runs the model's own validators too, which must not change the other fields.
-            trial = records.construct(cls, unchecked | values)
-            cls.__pydantic_validator__.validate_assignment(trial, name, item)
-            values[name] = getattr(trial, name)
+            trial = records.construct(cls, {other: stored[at] for other, at in unchecked.items()} | values)
+            cls.__pydantic_validator__.validate_assignment(trial, name, stored[key])
+            values[name] = self.value(
+                note.part(key), stored[key], getattr(trial, name), [declared.get(name, Any)], keep=False
+            )
         self.has_constructed = True
         return _with_unset(records.construct(cls, values), note, stored)
 
@@ -253,14 +255,15 @@ def _has_same_rules(cls: Any, note: Note) -> bool:
 
 def _find_class(name: str | None, decoded_as: type, declared: tuple[Any, ...]) -> type | None:
     """Returns the noted class. One that is declared may have moved to another module."""
-    # A generic model is often created without its type arguments.
-    if name is None or name in (own := records.name_of(decoded_as), own.partition("[")[0]):
+    if name is None or name == records.name_of(decoded_as):
         return None if name is None else decoded_as
     known = [decoded_as, *_classes(declared)]
     subclasses = [one for cls in known if annotations.is_record(cls) for one in descendants(cls)]
     # The last subclass of a name counts, because `slots=True` replaces a class.
     found = [cls for cls in (*known, *reversed(subclasses)) if records.name_of(cls) == name]
-    return next(iter(found or (cls for cls in known if cls.__name__ == name.partition(":")[2])), None)
+    return next(
+        iter(found or (cls for cls in known if records.bare_name(cls.__name__) == records.bare_name(name))), None
+    )
 
 
 @annotations.cached

@@ -34,6 +34,11 @@ def name_of(cls: type) -> str:
     return f"{'__main__' if cls.__module__.startswith('__') else cls.__module__}:{cls.__name__}"
 
 
+def bare_name(name: str) -> str:
+    """Returns a class's name without its module and type arguments. A generic model is often created without those."""
+    return name.partition("[")[0].rpartition(":")[2]
+
+
 @annotations.cached
 def runs_code(annotation: Any) -> bool:
     """Returns whether decoding this type may call a validator or a default factory, whose outcome can vary."""
@@ -81,7 +86,7 @@ def rules_checksum(*rules: Any) -> int:
         if isinstance(rule, str | int):
             words.add(str(rule))
         elif not typing.get_args(rule):
-            words.add(getattr(getattr(rule, "func", rule), "__name__", ""))
+            words.add(bare_name(getattr(getattr(rule, "func", rule), "__name__", "")))
             words |= {f"{key}={getattr(rule, key)}" for key in _CONSTRAINTS if getattr(rule, key, None) is not None}
     return zlib.crc32(" ".join(sorted(words)).encode()) & 0xFFFF
 

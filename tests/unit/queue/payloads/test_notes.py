@@ -65,8 +65,11 @@ def test_generic_models_unions_and_private_attributes_are_restored():
 
     class Page(BaseModel, Generic[T]):
         first: T
+        total: int = 1
 
-    assert decoder(Page[Price])(sent(Page(first=Price(net=1)), Page[Price])).first._label == "100 cents"
+    for page in (Page(first=Price(net=1)), Page.model_construct(first=Price(net=1), total=None)):
+        got = decoder(Page[Price])(sent(page, Page[Price]))
+        assert (got.first._label, got.total) == ("100 cents", page.total)
     credit, debit = model("Credit", net=int), model("Debit", net=int)
     assert type(decoder(credit | debit)(sent(debit(net=1), credit | debit))) is debit
 

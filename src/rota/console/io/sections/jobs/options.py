@@ -1,6 +1,5 @@
 """The options of a job or a schedule that a user enters: their inputs, who may set them, and their errors."""
 
-import json
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any, Final, Literal, NamedTuple, get_args, get_origin
@@ -15,6 +14,9 @@ from rota.model.stored_options import LEFT_OUT
 from rota.queue.job import NewJob
 from rota.queue.new_job import build_job, with_merge_rules, with_payload
 from rota.queue.option_fields import FIELDS, Field, as_options
+from rota.queue.payloads.codec import readable
+from rota.queue.payloads.dict_order import note_on_json
+from rota.queue.payloads.noted import noted, notes_of
 
 _CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
 """So can `delay_s`, but release 0.3.0 accepts that for a copy."""
@@ -75,5 +77,6 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     if isinstance(built := build(), str):
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
-    job = with_payload(built, payload)
-    return job if job.dedupe is None else with_merge_rules(job, rules.payload_type(), json.loads(payload))
+    value = readable(str(payload))
+    job = with_payload(built, noted(payload, notes_of(payload) or note_on_json(value)))
+    return job if job.dedupe is None else with_merge_rules(job, rules.payload_type(), value)
