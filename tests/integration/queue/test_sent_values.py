@@ -2,10 +2,11 @@
 
 import asyncio
 from datetime import UTC, datetime, timedelta
+from typing import Annotated
 
 import asyncpg
 import pytest
-from pydantic import BaseModel, FutureDatetime
+from pydantic import BaseModel, BeforeValidator, FutureDatetime
 
 import rota
 from rota import testing
@@ -101,27 +102,29 @@ async def test_each_round_of_a_job_gets_its_own_defaults(program):
     assert len(set(ids)) == 2
 
 
-async def test_a_time_that_was_in_the_future_stays_valid(program):
-    app, start = program
+async def test_a_value_that_was_valid_stays_valid(program):
+    (app, start), free_seats = program, {"A1": "A1"}
 
     class Reminder(BaseModel):
         at: FutureDatetime
 
-    @app.task(max_tries=1)
-    async def remind(model: Reminder, converted: Reminder, bare: FutureDatetime) -> list[datetime]:
-        signal = await rota.current().wait("signal", type=Reminder)
-        await rota.current().sleep("until", 60)
-        return [model.at, converted.at, bare, signal.at]
+    class Booking(BaseModel):
+        seat: Annotated[str, BeforeValidator(lambda seat: free_seats.get(seat, 0))]
 
-    drain = start()
-    await remind.aenqueue(*[{"at": "2999-01-01T00:00:00Z"}] * 2, "2999-01-01T00:00:00Z")
-    at = datetime.now(UTC) + timedelta(seconds=1)
-    job = await remind.aenqueue(Reminder(at=at), {"at": at.isoformat()}, at)
-    await app.signal(job, "signal", Reminder(at=at))
+    @app.task(max_tries=1)
+    async def remind(model: Reminder, bare: FutureDatetime, booking: Booking) -> tuple[str, set[datetime]]:
+        signal = await rota.current().wait("signal", type=Reminder)
+        await rota.current().step("book", free_seats.clear)
+        await rota.current().sleep("until", 60)
+        return booking.seat, {model.at, bare, signal.at}
+
+    drain, reminder = start(), Reminder(at=datetime.now(UTC) + timedelta(seconds=1))
+    job = await remind.aenqueue(reminder, reminder.at, {"seat": "A1"})
+    await app.signal(job, "signal", reminder)
     await drain()
-    await asyncio.sleep((at - datetime.now(UTC)).total_seconds())
+    await asyncio.sleep((reminder.at - datetime.now(UTC)).total_seconds())
     await drain(for_s=61)
-    assert await app.result(job, timeout_s=5) == [at] * 4
+    assert await app.result(job, timeout_s=5) == ("A1", {reminder.at})
 
 
 async def test_arguments_survive_every_way_to_enqueue(program):

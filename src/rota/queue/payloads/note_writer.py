@@ -152,7 +152,7 @@ def _is_own_record(cls: type) -> bool:
     return annotations.is_record(cls) and cls.__module__.partition(".")[0] not in ("msgspec", "pydantic", "rota")
 
 
-@functools.lru_cache(maxsize=1024)
+@annotations.cached
 def _has_no_inner_records(cls: type) -> bool:
     return not any(map(annotations.is_record, annotations.classes_in(cls) - {cls}))
 
