@@ -74,7 +74,7 @@ class SelfDecoding(str):
 
     def decoded(self, decode: Callable[[str], Any], annotation: Any) -> Any:
         """Returns the value, given the decoder for plain text."""
-        raise NotImplementedError
+        return decode(str(self))
 
 
 def is_model(value: Any) -> bool:
