@@ -26,7 +26,7 @@ ONLY_OPEN = {
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs",
 }  # fmt: skip
-ONLY_ENDED = {"finished_at", "result", "runs_until"}
+ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until"}
 SET_BY_RETRIES = {"state", "run_after", "tries"}
 
 
@@ -38,12 +38,13 @@ class Ending(NamedTuple):
     sets: tuple[str, ...] = ()
 
 
-FORGOTTEN = ("compensates", "baggage")
+FORGOTTEN = ("compensates", "baggage", "received_notes")
 """The shortest paths of a success drop these columns, which matter only to a retry."""
+FROM_DUPLICATE = ("tenant", "payload", "payload_notes", "dedupe_key", "dedupe_scope")
 ENDINGS = {
     "success": Ending("succeed", "done", FORGOTTEN),
     "success alone": Ending("finish_each", "done", FORGOTTEN),
-    "result alone": Ending("finish_each", "done", ("baggage",)),
+    "result alone": Ending("finish_each", "done", ("baggage", "received_notes")),
     "success in the handler's transaction": Ending("finish_one.sql", "done"),
     "pending success": Ending("apply_successes", "done"),
     "failure": Ending("finish.sql", "failed"),
@@ -51,6 +52,7 @@ ENDINGS = {
     "cancel": Ending("cancel.sql", "cancelled", ("last_error",)),
     "cancel and release": Ending("release.sql", "cancelled", ("last_error", "tries")),
     "cancelled dependency": Ending("start_or_cancel_dependents", "cancelled", ("last_error", "run_after")),
+    "cancelled duplicate": Ending("end_with_duplicates", "cancelled", ("last_error", "run_after", *FROM_DUPLICATE)),
     "deadline": Ending("expire.sql", "expired", ("last_error", "run_after")),
     "success on a runner": Ending("end_jobs.sql", "done"),
 }
@@ -101,7 +103,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     if ending == "deadline":
         await store.database.fetch("UPDATE rota.open_jobs SET expires_at = now() WHERE id = $1", job_id)
         return
-    if ending == "cancelled dependency":
+    if ending in ("cancelled dependency", "cancelled duplicate"):
         await store.database.fetch(
             "UPDATE rota.open_jobs SET own_run_after = now(), run_after = $2 WHERE id = $1", job_id, NEVER
         )
@@ -109,7 +111,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     await store.database.fetch(
         """UPDATE rota.open_jobs
            SET state = $2, place = $3, leased_by = $4, lease_epoch = 1, tries = 1, own_run_after = NULL,
-               compensates = true,
+               compensates = true, received_notes = '{}',
                started_at = now() - interval '2 s', heartbeat_at = now() - interval '1 s', progress = '{"done": 1}',
                lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run'
            WHERE id = $1 AND set_config('rota.program', '9999', true) <> ''""",
@@ -149,13 +151,14 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:
         case "cancel and release":
             await store.cancel([lease.job_id], force=True)
             await store.release([Release(lease)])
-        case "cancelled dependency":
+        case "cancelled dependency" | "cancelled duplicate":
             awaited = await store.enqueue(NewJob("awaited"))
             await store.database.fetch(
                 "INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, cancels) "
-                "VALUES ($1, $2, 1000, 'after', '', true)",
+                "VALUES ($1, $2, $3, $4, '', $5)",
                 lease.job_id,
                 awaited.id,
+                *((1000, "after", True) if ending == "cancelled dependency" else (0, "duplicate", False)),
             )
             await store.cancel([awaited.id])
         case "success on a runner":

@@ -40,7 +40,7 @@ async def test_every_column_survives_every_path(store):
     for batch_id in (None, uuid4()):
         for path in PATHS:
             job = structs.replace(JOB, dedupe=forever_key(str(uuid4())), parent_id=uuid4(), batch_id=batch_id)
-            job = structs.replace(job, _tenant_from=uuid4(), _baggage="a=b")
+            job = structs.replace(job, _tenant_from=uuid4(), _baggage="a=b", _payload_notes="{}")
             added = await store.enqueue(structs.replace(job, conditions=Conditions("q", None, 60, "a", "b", 2, 3, 4)))
             await follow(store, added.id, path)
     unset = {name for name, value in (await stored_row(store, added.id)).items() if value is None}
