@@ -9,6 +9,7 @@ import pytest
 import rota
 from rota.queue.steps import NEVER
 from rota.steps import idle
+from rota.steps.io.scheduler import Scheduler
 from rota.testing import drain, in_memory
 from rota.worker import eviction
 from rota.worker.io.execution import idle_runs
@@ -17,6 +18,12 @@ from tests.integration.steps.waiting_program import behind_a_future
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 
 __all__ = ["bench"]  # a fixture
+
+
+@pytest.fixture
+def constant_polls(monkeypatch):
+    """Makes a run check its calls in every iteration of the event loop, as it does on an overloaded machine."""
+    monkeypatch.setattr(Scheduler, "_poll_s", lambda *_: 0)
 
 
 async def count_is(bench, rows, count):
@@ -105,7 +112,7 @@ async def test_runs_continue_within_the_limit(bench):
 
 @pytest.mark.matrix
 @pytest.mark.parametrize("case", ["limit", "process", "thread", "fleet_limit", "tenant_limit", "key", "no slot"])
-async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch):
+async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch, constant_polls):
     if case == "no slot":
         monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
     handler = program.works_on_its_own_loop if case == "thread" else program.works_after_waiting
@@ -165,7 +172,7 @@ async def test_a_signal_that_comes_in_time_waits_for_a_slot_beyond_the_timeout(b
 
 
 @pytest.mark.ci
-async def test_a_timeout_that_gets_no_slot_does_not_start_again(bench, monkeypatch):
+async def test_a_timeout_that_gets_no_slot_does_not_start_again(bench, monkeypatch, constant_polls):
     monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
     app, freed = bench.app, asyncio.Event()
 

@@ -229,7 +229,11 @@ class Scheduler:
 
     def _decide(self, now: float) -> None:
         if self.idler is not None and self.idler.is_timing_out:
-            if self.idler.eviction is not None and len(self.parked) == len(self.calls):
+            if (
+                self.idler.eviction is not None
+                and not self.idler.timers.are_paused
+                and len(self.parked) == len(self.calls)
+            ):
                 # Without its sleep, the timeout would start again, and might never fire in a busy worker.
                 activity = Activity(timers=[timer for timer in self._activity(now).timers if timer.is_active()])
                 if not self._update_timeouts(activity, suspends=True):
@@ -250,7 +254,7 @@ class Scheduler:
 
     def _continue_if_idle(self, first: Call | None, now: float) -> bool:
         """With all calls parked, acts if the handler cannot continue by itself. Returns whether it has acted."""
-        if any(call.is_waking for call in self.parked.values()):
+        if (self.idler and self.idler.timers.are_paused) or any(call.is_waking for call in self.parked.values()):
             return False
         quiet_s, activity = max(self._quiet_s(now), 0.0), self._activity(now)
         if activity.work is not Work.BUSY and self._update_timeouts(activity, suspends=False):

@@ -29,9 +29,15 @@ class SlotTimers:
 
     def __init__(self) -> None:
         self.unstored: list[Timer] = []
+        self._paused: list[Timer] = []
         self._moved: dict[tuple[int, float], Timer] = {}
         """The timeouts after a pause, by the key with which they are found."""
         self._alarm_calls: set[Call] = set()
+
+    @property
+    def are_paused(self) -> bool:
+        """Whether any is stopped. A suspension would not find it, so the job would wait without a timeout."""
+        return any(not timer.task.done() for timer in self._paused)
 
     def after_pauses(self, found: Timer) -> Timer:
         """Returns a timeout with its first key and its current timer."""
@@ -57,6 +63,7 @@ class SlotTimers:
             elif timer.waiter is not None:
                 timer.handle.cancel()
             left_s = timer.when - timer.task.get_loop().time()
+            self._paused.append(timer)
             asyncio.wrap_future(slot).add_done_callback(partial(self._continue, timer, left_s))
 
     def _pending(self) -> list[Timer]:
@@ -64,6 +71,7 @@ class SlotTimers:
         return [timer for timer in timers if timer.left_s <= HOLD_S and timer.is_active()]
 
     def _continue(self, timer: Timer, left_s: float, slot: asyncio.Future[Evict | None]) -> None:
+        self._paused.remove(timer)
         loop, waiter = slot.get_loop(), timer.waiter
         when = loop.time() + left_s + (0 if slot.result() is None else SUSPENSION_S)
         if isinstance(timer.handle, asyncio.Timeout):
