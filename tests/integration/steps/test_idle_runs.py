@@ -112,7 +112,7 @@ async def test_runs_continue_within_the_limit(bench):
 
 @pytest.mark.matrix
 @pytest.mark.parametrize("case", ["limit", "process", "thread", "fleet_limit", "tenant_limit", "key", "no slot"])
-async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch, constant_polls):
+async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch):
     if case == "no slot":
         monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
     handler = program.works_on_its_own_loop if case == "thread" else program.works_after_waiting
