@@ -363,3 +363,13 @@ async def test_both_test_queues_suspend_an_idle_run_and_replay_it_on_changed_cod
     await check(lambda **options: drain(app, **options))
     with in_memory(app) as queue:
         await check(queue.drain)
+
+
+@pytest.mark.ci
+async def test_a_run_is_not_suspended_just_as_its_race_ends(bench, constant_polls):
+    @bench.app.job(max_tries=1)
+    def flow(ctx):
+        return asyncio.run(program.against_a_timer(ctx, 0.8)) or "late"
+
+    async with working(bench.app):
+        assert await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S) == "late"

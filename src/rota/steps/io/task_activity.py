@@ -180,7 +180,10 @@ def _awaited_by(waiter: Any, chain: list[Any], *, has_parked_threads: bool) -> A
         case "__aexit__" | "_aexit":  # A `TaskGroup`, whose tasks are all among the created ones.
             return []
         case "_wait":
-            futures = [future for future in in_asyncio[0].f_locals["fs"] if not future.done()]
+            given = in_asyncio[0].f_locals
+            futures = [future for future in given["fs"] if not future.done()]
+            if len(futures) < len(given["fs"]) and given.get("return_when") == asyncio.FIRST_COMPLETED:
+                return None  # The next iteration of the loop wakes it.
         case "wait_for" if asyncio.isfuture(awaited := in_asyncio[0].f_locals["fut"]):
             futures = [awaited]
     while futures:
