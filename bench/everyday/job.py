@@ -5,6 +5,7 @@ Each run appends one record to a file that all processes share. A write in appen
 
 import asyncio
 import functools
+import json
 import os
 import struct
 import time
@@ -20,6 +21,8 @@ STYLE: Final = os.environ.get("BENCH_STYLE", "thread")
 VARIANT: Final = os.environ.get("BENCH_VARIANT", "")
 """Selects among the forms of a program that has several."""
 SLEEP_S: Final = float(os.environ.get("BENCH_SLEEP_S", "0"))
+CALLS: Final[dict[str, int]] = json.loads(os.environ.get("BENCH_CALLS", "{}"))
+"""The jobs of each selected workload that waits for results. With any, the Celery program has a result backend."""
 SLOTS: Final = 10
 """Rota's default limit, which the peers are given too."""
 PROCESSES: Final = 2

@@ -6,16 +6,17 @@ import contextlib
 import sys
 from collections.abc import Iterator, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from bench import machine, report, rounds
 from bench.everyday.redis_server import private_redis
 from bench.everyday.systems import PEERS, SYSTEMS, install_peers
-from bench.everyday.workloads import Drain, Workloads
+from bench.everyday.workloads import CALLS, ENQUEUES, Drain, Workloads
 from bench.machine import BackgroundLoad
 from bench.queue.peers import NotInstalled
-from bench.report import Line, Target
-from bench.rounds import BACKGROUND_LOAD_MAX, Measurement, Rounds
+from bench.report import Line, NotMeasured, Sample, Target
+from bench.rounds import BACKGROUND_LOAD_MAX, Rounds
 from bench.server import private_server
 
 QUICK_JOBS: Final = 200
@@ -38,6 +39,8 @@ WORKLOADS: Final = {
         "rota", "bare_same", "bare_commit", "bare_minimal", "rota_psycopg", "rota_django", "procrastinate", "celery",
         "dramatiq",
     ),
+    "tasks": ("switched", "celery_tasks", "rota_tasks", "rota_tasks_pool"),
+    **dict.fromkeys(("delay", *CALLS), ("switched", "celery_tasks")),
 }  # fmt: skip
 """The systems that take part in each workload."""
 UNUSED: Final = {"rota_timeout": "an unused timeout", "rota_middleware": "a pass-through middleware"}
@@ -70,6 +73,16 @@ def _enqueue(label: str, name: str, base: str, target: Target | None = None) -> 
     return Line("enqueue", label, f"enqueue.{name}", f"enqueue.{base}", target=target)
 
 
+def _switched(workload: str, label: str, bound: float) -> Line:
+    key, base = f"{workload}.switched", f"{workload}.celery_tasks"
+    return Line(workload, f"{label} : Celery on Redis", key, base, target=Target(f"{workload} / Celery", bound))
+
+
+def _tasks_cpu(name: str, target: Target | None = None) -> Iterator[Line]:
+    yield Line("tasks", "… worker's CPU : Celery on Redis", f"tasks_cpu.{name}", "tasks_cpu.celery_tasks", "ms/job", 2)
+    yield Line("tasks", "… PostgreSQL's CPU", f"tasks_database_cpu.{name}", None, "ms/job", 2, target)
+
+
 LINES: Final = (
     *_drain("async", "coroutines", 3.5),
     *_drain("thread", "plain functions in threads", 2),
@@ -89,6 +102,17 @@ LINES: Final = (
     _enqueue("with conn=, psycopg : INSERT into Rota's table", "rota_psycopg", "bare_same"),
     _enqueue("with conn=, Django : INSERT into Rota's table", "rota_django", "bare_same"),
     Line("enqueue", "caller's CPU : INSERT into Rota's table", "enqueue_cpu.rota", "enqueue_cpu.bare_same", "µs/job"),
+    _switched("tasks", "40 Celery tasks", 1),
+    *_tasks_cpu("switched", Target("tasks: PostgreSQL's CPU in ms", 0.8, of_ratio=False, below=True)),
+    Line("tasks", "40 Rota tasks, threads : Celery on Redis", "tasks.rota_tasks", "tasks.celery_tasks"),
+    *_tasks_cpu("rota_tasks"),
+    Line("tasks", "40 Rota tasks, --pool process : Celery on Redis", "tasks.rota_tasks_pool", "tasks.celery_tasks"),
+    *_tasks_cpu("rota_tasks_pool"),
+    _switched("delay", "delay() in a loop", 0.6),
+    Line("delay", "… caller's CPU : Celery on Redis", "delay_cpu.switched", "delay_cpu.celery_tasks", "µs/job"),
+    _switched("get", "delay().get() in a loop", 0.6),
+    _switched("chain", "tasks of a chain", 0.5),
+    _switched("chord", "tasks of a chord", 0.8),
 )  # fmt: skip
 
 
@@ -102,26 +126,41 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
         "--systems", nargs="+", choices=SYSTEMS, metavar="NAME", help=f"run only some of {' '.join(SYSTEMS)}"
     )
     parser.add_argument("--jobs", type=int, metavar="N", help="jobs in each measurement (default: by system)")
+    parser.add_argument("--source", type=Path, metavar="FOLDER", help="measure the Rota in another checkout's src")
     options = rounds.parse_args(parser, args, list(WORKLOADS), 3)
+    if options.source is not None:
+        options.source = options.source.absolute()
+        if not (options.source / "rota" / "__init__.py").is_file():
+            parser.error(f"--source {options.source} has no package rota: give the src folder of a checkout")
     if options.jobs is not None and options.jobs < 2:
         parser.error("--jobs must be at least 2")
     options.jobs = options.jobs or (QUICK_JOBS if options.quick else None)
-    chosen = set(options.systems or SYSTEMS.keys() - PEERS.keys())
+    peers = {*PEERS, "celery_tasks"}
+    chosen = set(options.systems or SYSTEMS.keys() - peers)
     if options.peers or not (options.quick or options.systems):
-        chosen |= PEERS.keys()
-    options.steps = [
-        (workload, name) for workload in options.workloads for name in WORKLOADS[workload] if name in chosen
-    ]
+        chosen |= peers
+    # These workloads take less time than a worker's start, so the step of the first one runs them all.
+    options.calls = [workload for workload in CALLS if workload in options.workloads]
+    separate = [workload for workload in options.workloads if workload not in options.calls[1:]]
+    options.steps = [(workload, name) for workload in separate for name in WORKLOADS[workload] if name in chosen]
     if not options.steps:
         parser.error("none of these systems takes part in these workloads")
     return options
 
 
-def measurement(workloads: Workloads, workload: str, name: str) -> Measurement:
-    """Returns the measurement of one system in one workload."""
-    if workload in DRAINS:
-        return partial(workloads.drain, workload, name, DRAINS[workload])
-    return partial(workloads.enqueue, name)
+async def measure(workloads: Workloads, workload: str, name: str, calls: Sequence[str]) -> list[Sample]:
+    """Measures one system in one workload, or in all of `calls` if it is one of them."""
+    try:
+        if workload in DRAINS:
+            return await workloads.drain(workload, name, DRAINS[workload])
+        if workload in ENQUEUES:
+            return await workloads.enqueue(workload, name)
+        if workload in calls:
+            return await workloads.call(calls, name)
+        return await workloads.drain_tasks(name)
+    except NotMeasured as error:
+        label = ", ".join(calls) if workload in calls else workload
+        raise NotMeasured(f"{label}: {name}: {error}") from None
 
 
 async def measure_all(workloads: Workloads, options: argparse.Namespace) -> Rounds:
@@ -129,7 +168,7 @@ async def measure_all(workloads: Workloads, options: argparse.Namespace) -> Roun
     results = Rounds(options.rounds, workloads.load)
     for number in range(1, options.rounds + 1):
         for workload, name in options.steps if number % 2 else reversed(options.steps):
-            await results.run(number, measurement(workloads, workload, name))
+            await results.run(number, partial(measure, workloads, workload, name, options.calls))
     for workload in DRAINS:
         results.samples += report.best(
             results.samples, [f"{workload}.{peer}" for peer in PEERS], name=f"{workload}.best"
@@ -155,7 +194,7 @@ def main(args: Sequence[str]) -> int:
             print(error, file=sys.stderr)
             return 1
         facts = machine.facts(server.folder)
-        results = asyncio.run(measure_all(Workloads(server, redis, load, options.jobs), options))
+        results = asyncio.run(measure_all(Workloads(server, redis, load, options.jobs, options.source), options))
     if options.json is not None:
         results.write(options.json, LINES, machine=facts)
     known = {sample.key for sample in results.samples}

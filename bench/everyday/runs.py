@@ -37,6 +37,11 @@ def rate(runs: Sequence[Run]) -> float:
     return (len(timed) - 1) / (timed[-1].started_at - timed[0].started_at)
 
 
+def overall_rate(runs: Sequence[Run]) -> float:
+    """Returns the jobs per second from the first start to the last end."""
+    return len(runs) / (max(run.ended_at for run in runs) - runs[0].started_at)
+
+
 def busy_slots(runs: Sequence[Run]) -> float:
     """Returns the mean number of handlers that were running."""
     timed = _timed(runs)

@@ -38,7 +38,7 @@ class System:
     @property
     def on_redis(self) -> bool:
         """Whether its jobs are in Redis instead of PostgreSQL."""
-        return self.program in ("celery", "dramatiq")
+        return self.program in ("celery", "dramatiq") or self.variant == "redis"
 
     @property
     def module(self) -> str:
@@ -68,10 +68,15 @@ PEERS: Final = {
 }
 
 _ROTA: Final = System("rota", "rota worker {module}:app", "SELECT count(*) FROM rota.open_jobs", 20_000)
+_ROTA_TASKS: Final = replace(_ROTA, program="rota_tasks", worker=_ROTA.worker + " --concurrency={slots}")
+_CELERY: Final = System("celery", "celery --app={module} worker --concurrency={slots}", "LLEN celery", 2000)
 _RAW_JOBS: Final = "SELECT count(*) FROM raw_jobs"
 SYSTEMS: Final = {
     "rota": _ROTA,
     **{f"rota_{name}": replace(_ROTA, variant=name) for name in ("timeout", "middleware", "psycopg", "django")},
+    "rota_tasks": _ROTA_TASKS,
+    "rota_tasks_pool": replace(_ROTA_TASKS, worker=f"{_ROTA_TASKS.worker} --pool=process"),
+    "switched": replace(_ROTA_TASKS, program="celery_tasks", variant="rota"),
     "bare_same": System("bare", "", _ROTA.queued, 0, "same"),
     "bare_minimal": System("bare", "", _RAW_JOBS, 0, "minimal"),
     "bare_commit": System("bare", "", _RAW_JOBS, 0, "commit"),
@@ -80,7 +85,8 @@ SYSTEMS: Final = {
         "procrastinate", "procrastinate --app={module}.app worker --concurrency={slots}",
         "SELECT count(*) FROM procrastinate_jobs WHERE status <> 'succeeded'", 1000,
     ),
-    "celery": System("celery", "celery --app={module} worker --concurrency={slots}", "LLEN celery", 2000),
+    "celery": _CELERY,
+    "celery_tasks": replace(_CELERY, program="celery_tasks", variant="redis"),
     "dramatiq": System(
         "dramatiq", "dramatiq {module} --processes=1 --threads={slots}", "HLEN dramatiq:default.msgs", 6000
     ),

@@ -7,4 +7,6 @@ one job type, whose handler passes the job's number to `job.run` or `job.arun`, 
 - `enqueue(number)` adds one job and blocks until it is stored.
 - `fill(count)` adds the jobs 0 to `count - 1`. Without it, they are added one by one.
 - `work()` runs the worker, if the system has no command for that.
+
+`celery_tasks` and `rota_tasks` have the 40 tasks of `tasks.py` instead, and both run in Rota's environment.
 """

@@ -1,9 +1,11 @@
 """Smoke tests of the benchmark at default settings, without its peers."""
 
 import json
+import sys
 import time
 
 import psycopg
+import pytest
 
 from bench.everyday import relay
 from tests.integration.project.test_bench import run
@@ -22,6 +24,18 @@ def test_a_drain_the_busy_slots_and_enqueueing_are_measured(tmp_path):
     assert [bar["bar"] for bar in results["bars"]] == [0.95, 90, 0.8]
     assert "| thread  | plain functions in threads" in process.stdout
     assert "Dramatiq" not in process.stdout
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reading the CPU time needs Linux")
+def test_the_programs_with_40_tasks_are_measured(tmp_path):
+    json_file = tmp_path / "bench.json"
+    workloads = ["tasks", "delay", "get", "chain", "chord"]
+    systems = ["--systems", "switched", "rota_tasks_pool"]
+    process = run("everyday", *workloads, *systems, "--quick", "--jobs", "10", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())["medians"]
+    assert all(results[f"{key}.switched"] > 0 for key in (*workloads, "tasks_cpu", "tasks_database_cpu"))
+    assert results["tasks.rota_tasks_pool"] > 0
 
 
 def test_the_relay_delays_both_directions(dsn, fast_place, monkeypatch):
