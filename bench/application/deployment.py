@@ -115,6 +115,7 @@ class Deployment:
             # The project's own URL, redis+socket://, would override the transport.
             command[1:1] = ["CELERY_CONFIG_MODULE=bench.application.switch", "CELERY_BROKER_URL=redis://"]
         settings = {"SYSTEM": name, "QUEUE": SYSTEMS[name].queue, "DSN": dsn, "PANDAS": "1" if self.with_pandas else ""}
+        settings["PERSISTENT"] = "1" if SYSTEMS[name].persistent else ""
         if self.redis is not None:
             settings["REDIS"] = str(self.redis.path)
         source = processes.REPOSITORY / "src"

@@ -92,7 +92,7 @@ async def measure_all(deployment: Deployment, options: argparse.Namespace) -> Ro
 def main(args: Sequence[str]) -> int:
     """Runs the benchmark. Returns 1 if a measurement failed and 0 otherwise, even if a target was missed."""
     options = parse(args)
-    installs = not options.quick or options.systems != ["rota"]
+    installs = not options.quick or any(SYSTEMS[name].queue != "rota" for name in options.systems)
     load = BackgroundLoad(limit=BACKGROUND_LOAD_MAX, patience_s=0 if options.quick else 2, patience_left_s=10)
     with contextlib.ExitStack() as stack:
         try:

@@ -25,6 +25,7 @@ class System:
         workloads: The workloads in which it takes part.
         needs_restarts: Whether it relies on a service manager after a crash.
         switched: Whether it is the Celery project with Rota as its broker and worker.
+        persistent: Whether Django keeps its connections open between jobs.
     """
 
     queue: str
@@ -34,6 +35,7 @@ class System:
     workloads: tuple[str, ...] = ("backlog", "crash", "timeouts", "idle", "import")
     needs_restarts: bool = False
     switched: bool = False
+    persistent: bool = False
 
 
 QUEUES: Final = ("rota", "celery", "procrastinate")
@@ -44,7 +46,7 @@ _ROTA: Final = System(
     "SELECT count(*) FROM rota.open_jobs",
     "SELECT (payload->'kwargs'->>'number')::int FROM rota.jobs WHERE state = 'done'",
 )
-SYSTEMS: Final = {
+_SYSTEMS: Final = {
     "rota": _ROTA,
     "rota_pool": replace(
         _ROTA, worker=f"{_ROTA.worker} --pool=process --concurrency={CONCURRENCY}", workloads=("backlog",)
@@ -73,6 +75,10 @@ SYSTEMS: Final = {
         workloads=("backlog", "crash", "idle"),
         needs_restarts=True,
     ),
+}
+SYSTEMS: Final = _SYSTEMS | {
+    f"{name}_persistent": replace(_SYSTEMS[name], workloads=("backlog",), persistent=True)
+    for name in ("rota", "rota_pool", "celery", "switched")
 }
 
 

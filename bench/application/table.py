@@ -38,6 +38,7 @@ class Row(NamedTuple):
 
 
 _switched: Final = partial(Row, variant="celery", rota="switched")
+_persistent: Final = partial(Row, digits=1, base="celery", variant="celery_persistent")
 ROWS: Final = (
     Row("failed", "Healthy jobs that fail", target=("=", 0), combine=max),
     Row("repeated", "Jobs that succeed twice", target=("=", 0), combine=max),
@@ -86,16 +87,32 @@ ROWS: Final = (
     _switched("urgent_p50", "… an urgent job's wait, p50 (ms)", 0, "celery"),
     _switched("backlog_mb", "… memory under the backlog (MB)", 0, "celery", ("≤", 1)),
     _switched("idle_mb", "… idle memory (MB)", 0, "celery", ("≤", 1)),
+    *(
+        row
+        for label, name in (
+            ("Persistent connections", "rota_persistent"),
+            ("Persistent connections, `--pool process`", "rota_pool_persistent"),
+            ("Persistent connections, the Celery project on Rota", "switched_persistent"),
+        )
+        for row in (
+            _persistent("rate", f"{label}: jobs a second", rota=name),
+            _persistent("job_database_cpu", "… PostgreSQL CPU per job (ms)", rota=name),
+            _persistent("connections", "… peak connections to PostgreSQL", digits=0, combine=max, rota=name),
+            _persistent("failed", "… healthy jobs that fail", digits=0, base=None, combine=max, rota=name),
+        )
+    ),
 )
 
 
 def table(samples: Sequence[Sample]) -> str:
     """Returns the table of the measures that have samples."""
     lines = [["Measure", *(name.title() for name in QUEUES), "Ratio", "Target", "Met"]]
-    by_key, celeries = (
-        medians(samples),
-        [name for name, system in SYSTEMS.items() if system.queue == "celery" and not system.switched],
-    )
+    by_key = medians(samples)
+    celeries = [
+        name
+        for name, system in SYSTEMS.items()
+        if system.queue == "celery" and not (system.switched or system.persistent)
+    ]
     fastest = max(celeries, key=lambda name: by_key.get(f"rate.{name}", 0))
     for row in ROWS:
         variant = fastest if row.variant == FASTEST else row.variant

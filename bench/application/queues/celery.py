@@ -12,6 +12,9 @@ from bench.application.plan import TIMEOUT_S, TRIES, Job, Priority, Task
 REDIS_PRIORITIES: Final = {Priority.URGENT: 0, Priority.HIGH: 3, Priority.NORMAL: 6, Priority.LOW: 9}
 
 app = Celery(broker=f"redis+socket://{os.environ['BENCH_REDIS']}")
+if os.environ["BENCH_PERSISTENT"]:
+    # Without this, Celery closes Django's connections around each task, regardless of CONN_MAX_AGE.
+    app.conf.CELERY_DB_REUSE_MAX = 1_000_000
 app.autodiscover_tasks()
 if os.environ["BENCH_SYSTEM"] == "celery_frozen":
     signals.worker_before_create_process.connect(lambda **_: gc.freeze(), weak=False)

@@ -1,4 +1,4 @@
-"""Django's settings. All others keep their defaults, so each job opens its own connection."""
+"""Django's settings. Unless the system has persistent connections, each job opens its own, as by default."""
 
 import os
 
@@ -6,6 +6,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 QUEUE = os.environ["BENCH_QUEUE"]
 WITH_PANDAS = bool(os.environ["BENCH_PANDAS"])
+PERSISTENT = bool(os.environ["BENCH_PERSISTENT"])
 
 SECRET_KEY = "benchmark"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
@@ -16,6 +17,7 @@ DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": _options["dbname"],
+        "CONN_MAX_AGE": 600 if PERSISTENT else 0,
         **{name.upper(): _options.get(name, "") for name in ("host", "port", "user", "password")},
     }
 }

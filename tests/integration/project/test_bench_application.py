@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from bench.application import measures, plan
+from bench.application.main import POSTGRES_DEFAULTS
 from bench.application.table import table
 from bench.report import NotMeasured, Sample
 from rota.worker.claiming.budget import DEFAULT_RESERVE
@@ -15,12 +16,15 @@ from tests.integration.project.test_bench import run
 @pytest.mark.skipif(sys.platform != "linux", reason="the benchmark needs Linux")
 def test_no_healthy_job_fails_under_a_backlog_or_beside_a_crash(tmp_path):
     json_file = tmp_path / "bench.json"
-    process = run("application", "backlog", "crash", "--quick", "--jobs", "100", "--json", str(json_file))
+    systems = ["--systems", "rota", "rota_persistent"]
+    process = run("application", "backlog", "crash", *systems, "--quick", "--jobs", "100", "--json", str(json_file))
     assert process.returncode == 0, process.stdout + process.stderr
     results = json.loads(json_file.read_text())["medians"]
     assert results["failed.rota"] == results["repeated.rota"] == results["crash_failed.rota"] == 0
     assert 1 < results["at_once.rota"] <= plan.CONCURRENCY + DEFAULT_RESERVE
     assert 0 < results["connections.rota"] <= 2 * plan.CONCURRENCY
+    assert results["failed.rota_persistent"] == 0
+    assert 0 < results["connections.rota_persistent"] < int(POSTGRES_DEFAULTS["max_connections"])
     assert "| Healthy jobs that fail | 0 |" in process.stdout
 
 
@@ -29,6 +33,13 @@ def test_both_pools_are_compared_with_the_fastest_setting_of_celery():
     *_, threads, processes = table([Sample(f"rate.{name}", rate) for name, rate in rates.items()]).splitlines()
     assert "| 90.0 | 75.0 |" in threads and threads.endswith("| yes |")
     assert "| 60.0 | 75.0 |" in processes and processes.endswith("| NO |")
+
+
+def test_persistent_connections_are_compared_only_with_each_other():
+    rates = {"rota": 90, "celery": 50, "rota_persistent": 120, "celery_persistent": 100}
+    *_, best, persistent = table([Sample(f"rate.{name}", rate) for name, rate in rates.items()]).splitlines()
+    assert "best setting | 90.0 | 50.0 |" in best
+    assert "| Persistent connections: jobs a second | 120.0 | 100.0 |" in persistent
 
 
 def test_a_job_counts_only_with_the_right_result_and_state():
