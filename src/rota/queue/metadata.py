@@ -16,6 +16,9 @@ from rota.queue.payloads.round_trip import UNTYPED, describe
 
 METADATA_BYTES_MAX: Final = 8 * 1024
 """The most JSON in one job's metadata. It is meant for IDs and headers, and is read with every claim."""
+REVOKED: Final = "celery_revoked"
+"""The key that makes the next run of a Celery task announce its revocation, instead of calling the task."""
+_read: Final = msgspec.json.Decoder(dict[str, Any]).decode
 _write: Final = partial(encode, bytes_max=METADATA_BYTES_MAX, as_text=True)
 
 
@@ -28,7 +31,7 @@ def metadata_of(trace: str | None) -> dict[str, Any]:
     """Returns the metadata in a job's `trace`. It is empty if SQL has stored something else there."""
     text = (trace or "").partition("\n")[2]
     try:
-        return msgspec.json.decode(text, type=dict[str, Any]) if text else {}
+        return _read(text) if text else {}
     except (msgspec.DecodeError, RecursionError):
         return {}
 
@@ -54,6 +57,11 @@ def with_metadata(trace: str | None, metadata: object) -> str | None:
     if difference is not None:
         warn_once(describe("metadata", difference))
     return f"{context or ''}\n{text}"
+
+
+def as_revoked(trace: str | None) -> str:
+    """Returns a job's `trace` with `REVOKED` in its metadata."""
+    return f"{trace_context_of(trace) or ''}\n{msgspec.json.encode(metadata_of(trace) | {REVOKED: True}).decode()}"
 
 
 def with_trace_context(trace: str | None, context: str) -> str:

@@ -12,12 +12,10 @@ from typing import Any, Final, Literal, TypeVar
 import msgspec
 
 from rota.app import App
-from rota.contrib.celery.messages import as_revoked
 from rota.errors import DatabaseAway, SettingsError
 from rota.io.importing import import_app
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
-from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.job import NewJob, throttle_key
 from rota.settings.loading import django_settings_module
 from rota.worker.io.execution.current import CURRENT
@@ -79,18 +77,13 @@ class Broker:
 
         return _through_outage(lambda: self.app._backend.wait_for(with_statements))
 
-    def fetch(self, name: str, *args: Any, conn: Any = None) -> list[Any]:
+    def fetch(self, name: str, *args: Any, is_poll: bool = False) -> list[Any]:
         """Runs a file in `sql/`, and returns its rows."""
-        if conn is None:
-            return self.run(lambda sql: sql.fetch(name, *args))
-        schema = self.app.settings.schema
-        return fetch_on_sync(conn, statement(_SQL, name, schema), args, schema=schema)
+        text = statement(_SQL, name, self.app.settings.schema)
+        return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args, is_poll=is_poll))
 
     def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
         """Adds a job, unless the call is repeated and the first one has lost only its reply."""
-        # An ID can be revoked before its message exists, as for the later tasks of a chain.
-        if self.fetch("get.sql", [f"revoked:{job._execution_id}"], conn=conn):
-            job = msgspec.structs.replace(job, run_after=None, trace=as_revoked(job.trace))
         if (keys := _KEYS.get()) is not None:
             job = msgspec.structs.replace(job, dedupe=throttle_key(next(keys), window_s=ONCE_S))
         calls, queue = itertools.count(repeated), job.conditions and job.conditions.queue

@@ -10,10 +10,10 @@ from celery.backends.base import DisabledBackend
 from celery.utils.functional import maybe_list
 
 from rota.contrib.celery.broker import Broker
-from rota.contrib.celery.messages import as_revoked
 from rota.errors import SettingsError
 from rota.io.postgres.statements import Statements
 from rota.queue.io.statements import queue_statements
+from rota.queue.metadata import as_revoked
 from rota.queue.servers import SEEN_EVERY_S
 
 REVOKED_S: Final = 3 * 3600.0

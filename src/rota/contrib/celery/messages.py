@@ -10,6 +10,7 @@ import re
 import warnings
 from contextlib import suppress
 from datetime import datetime
+from functools import lru_cache
 from typing import Any, Final
 
 from celery.utils.time import maybe_iso8601, maybe_make_aware
@@ -19,7 +20,6 @@ from msgspec import UNSET, Struct, UnsetType, field, structs
 
 from rota.errors import EnqueueError, PayloadError
 from rota.queue.job import NewJob
-from rota.queue.metadata import metadata_of, with_metadata
 from rota.queue.new_job import build_job
 from rota.queue.payloads.codec import SEALED, cut_text, encode
 
@@ -28,14 +28,14 @@ Envelope = dict[str, Any]
 
 JSON: Final = "application/json"
 ID: Final = "celery_id"
-REVOKED: Final = "celery_revoked"
-"""Keys of a job's metadata, which a correction keeps and a copy drops."""
+"""A key of a job's metadata, which a correction keeps and a copy drops."""
 READABLE_BYTES_MAX: Final = 64 * 1024
 """Larger arguments are not stored a second time."""
 UNKNOWN_ORDER: Final = (
     "Rota ignores Celery's priorities, because broker_url does not show which come first. In broker_transport_options, "
     'set priority_order to "lowest_first", as on Redis, or to "highest_first", as on RabbitMQ.'
 )
+_canonical: Final = json.JSONEncoder(sort_keys=True).encode
 
 
 class Call(Struct, frozen=True, forbid_unknown_fields=True):
@@ -48,6 +48,7 @@ class Call(Struct, frozen=True, forbid_unknown_fields=True):
     message: str | UnsetType = field(default=UNSET, name=SEALED)
 
 
+@lru_cache(maxsize=256)
 def queue_name(name: str) -> str:
     """Returns Rota's name for a Celery queue, which may have any characters."""
     name = re.sub(r"[^a-z0-9_.:@/-]", "_", name.lower())
@@ -73,11 +74,6 @@ def job_of(envelope: Envelope, queue: str, *, priority_order: str | None) -> New
     return structs.replace(job, _execution_id=task_id)
 
 
-def as_revoked(trace: str | None) -> str | None:
-    """Marks the `trace` of a job, whose next run then announces the revocation instead of calling the task."""
-    return with_metadata(trace, metadata_of(trace) | {REVOKED: True})
-
-
 def task_id_of(envelope: Envelope) -> str:
     """Returns the Celery ID of a message. Raises `EnqueueError` if it is not a task's."""
     if not {"task", "id"} <= envelope["headers"].keys():
@@ -88,26 +84,42 @@ def task_id_of(envelope: Envelope) -> str:
 def message_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: int) -> tuple[Any, Any]:
     """Returns the kombu message of a job, and its body. Raises `ContentDisallowed` unless `accept` has its type."""
     headers, properties = {"lang": "py", "task": task, "id": task_id, "root_id": task_id}, {}
-    shown, body = {}, list[Any]([[], {}, {}])
+    envelope, body = None, list[Any]([[], {}, {}])
     if call.message is not UNSET:
         envelope = kombu_json.loads(call.message)
-        shown, content_type = _arguments(envelope), envelope["content-type"]
+        content_type = envelope["content-type"]
         body = list(serialization.loads(_body(envelope), content_type, envelope["content-encoding"], accept=accept))
         if task_id_of(envelope) == task_id:
             headers, properties = envelope["headers"], envelope["properties"]
         else:
             # A copy of the job is a task of its own, outside the original's chain or chord.
             body[2] = {}
+    if not _has_arguments(call, body):
+        _correct(body, call, {} if envelope is None else _arguments(envelope), accept)
+    headers.pop("compression", None)
+    delivery_info = {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
+    # Without a content type, kombu takes the body as it is.
+    return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
+
+
+def _has_arguments(call: Call, body: list[Any]) -> bool:
+    """Returns whether the copy has exactly the body's arguments, which saves decoding the body a second time."""
+    copy = [call.args, call.kwargs]
+    try:
+        # Python finds 1, 1.0 and True equal, and JSON does not tell a tuple from a list.
+        return copy == body[:2] and _canonical(copy) == _canonical(body[:2])
+    except Exception:  # A serializer can return any object.
+        return False
+
+
+def _correct(body: list[Any], call: Call, shown: dict[str, Any], accept: set[str]) -> None:
+    """Replaces the arguments whose copy differs from the one that the sender has stored."""
     for index, name in enumerate(("args", "kwargs")):
         typed = getattr(call, name)
         if typed is UNSET and (call.message is UNSET or (name in shown and not getattr(call, f"{name}repr"))):
             typed = ([], {})[index]
         if typed is not UNSET and (name not in shown or _canonical(typed) != _canonical(shown[name])):
             body[index] = serialization.loads(json.dumps(typed), JSON, "utf-8", accept=accept)
-    headers.pop("compression", None)
-    delivery_info = {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
-    # Without a content type, kombu takes the body as it is.
-    return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
 
 
 def readable(text: str | bytes) -> Any:
@@ -123,10 +135,6 @@ def readable(text: str | bytes) -> Any:
 def _float(token: str) -> float | str:
     # jsonb has neither a negative zero nor exponents, without which a large number would become an integer.
     return float(token) + 0.0 if abs(float(token)) < 1e15 else token
-
-
-def _canonical(value: Any) -> str:
-    return json.dumps(value, sort_keys=True)
 
 
 def _arguments(envelope: Envelope) -> dict[str, Any]:

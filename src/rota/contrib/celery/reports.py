@@ -16,7 +16,7 @@ from celery.exceptions import WorkerLostError
 from rota.contrib.celery.messages import Call
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.running import Delivery
-from rota.contrib.celery.settings import time_limits
+from rota.contrib.celery.settings import hard_limit
 from rota.io.logs.log import get_logger
 
 POLL_S: Final = 1.0
@@ -58,7 +58,7 @@ def _report(node: Node, job: Mapping[str, Any]) -> None:
     elif job["state"] == "cancelled":
         request._announce_revoked("revoked", False, None, False)
     elif (job["error_class"] or "").endswith("JobTimeout"):
-        request.on_timeout(False, time_limits(request.task, request.time_limits)[0])
+        request.on_timeout(False, hard_limit(request.task, request.time_limits[0]))
     else:
         try:
             raise WorkerLostError(job["last_error"])

@@ -8,7 +8,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from typing import Any, NoReturn
+from functools import cache
+from typing import Any, Final, NoReturn
 
 from celery import signals, states
 from celery.app import trace
@@ -20,13 +21,22 @@ from kombu.utils.imports import symbol_by_name
 
 from rota.contrib.celery import messages, transport
 from rota.contrib.celery.node import Node
-from rota.contrib.celery.settings import time_limits
+from rota.contrib.celery.settings import hard_limit, soft_limit
 from rota.queue.job import NewJob
+from rota.queue.metadata import REVOKED
 from rota.queue.new_job import payload_of
 from rota.queue.outcomes import Cancelled, Fail, Retry
 from rota.worker.io.execution.context import Context
 from rota.worker.reported import Reported
 from rota.worker.transitions import describe_error
+
+# Celery's worker also looks these up only once. Reading one of its settings takes about twenty Python calls.
+_class_named: Final = cache(symbol_by_name)
+
+
+@cache
+def _accepted(node: Node) -> Any:
+    return prepare_accept_content(node.app.conf.accept_content)
 
 
 class Delivery:
@@ -38,10 +48,10 @@ class Delivery:
     """
 
     def __init__(self, node: Node, kind: str, task_id: str, call: messages.Call, *, tries: int = 1) -> None:
-        task, accept = node.app.tasks[kind], prepare_accept_content(node.app.conf.accept_content)
+        task, accept = node.app.tasks[kind], _accepted(node)
         message, body = messages.message_of(call, task=kind, task_id=task_id, accept=accept, tries=tries)
         self.requeued = False
-        self.request = symbol_by_name(task.Request)(
+        self.request = _class_named(task.Request)(
             message, body=body, decoded=True, app=node.app, task=task, hostname=node.hostname, on_reject=self._reject
         )
         self.request.request_dict.update(body[2] or {}, is_eager=False)
@@ -60,7 +70,7 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
     request = delivery.request
     # Rota's own deadline applies only to the first start.
     expired = bool(request.request_dict.get("retries") and request.expires and request.expires < datetime.now(UTC))
-    if expired or messages.REVOKED in metadata:
+    if expired or REVOKED in metadata:
         request._announce_revoked("expired" if expired else "revoked", False, None, expired)
         _end(Cancelled("Expired" if expired else "Revoked"), states.REVOKED)
     signals.task_received.send(sender=node, request=request)
@@ -85,7 +95,7 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
 def _trace(node: Node, request: Any) -> tuple[Any, Any]:
     """Calls the task. Returns its result, and for any other outcome Celery's `TraceInfo`."""
     request.on_accepted(os.getpid(), time.monotonic())
-    with denied_join_result(), _soft_limit(request):
+    with denied_join_result(), _soft_timeout(request):
         value, info, runtime_s, text = trace.trace_task(
             request.task, request.id, request.args, request.kwargs, request.request_dict,
             app=node.app, hostname=node.hostname,
@@ -101,13 +111,14 @@ def _trace(node: Node, request: Any) -> tuple[Any, Any]:
 def _holding_retry(node: Node, request: Any) -> Iterator[list[NewJob]]:
     """Holds back the message of `Task.retry`, so that it can become the job's next try. One that is left is sent."""
     held: list[NewJob] = []
-    limit_s = time_limits(request.task)[0]
-    # A job cannot change these between its tries.
-    fixed = (request.type, request.delivery_info["priority"] or 0, request.time_limits[0] or limit_s)
+    priority = request.delivery_info["priority"] or 0
 
     def takes(envelope: messages.Envelope, job: NewJob) -> bool:
         if messages.task_id_of(envelope) != str(request.id):
             return False
+        limit_s = hard_limit(request.task)
+        # A job cannot change these between its tries.
+        fixed = (request.type, priority, request.time_limits[0] or limit_s)
         is_retry = envelope["headers"].get("retries") == request.request_dict.get("retries", 0) + 1
         if is_retry and (job.kind, envelope["properties"]["priority"], job.timeout_s or limit_s) == fixed:
             held.append(job)
@@ -126,9 +137,9 @@ def _holding_retry(node: Node, request: Any) -> Iterator[list[NewJob]]:
 
 
 @contextmanager
-def _soft_limit(request: Any) -> Iterator[None]:
+def _soft_timeout(request: Any) -> Iterator[None]:
     """Raises `SoftTimeLimitExceeded` in the block with Celery's signal, which leaves SIGALRM to the task."""
-    if not (limit_s := time_limits(request.task, request.time_limits)[1]):
+    if not (limit_s := soft_limit(request.task, request.time_limits[1])):
         yield
         return
 

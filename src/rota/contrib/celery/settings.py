@@ -109,7 +109,7 @@ def kind_options(task: Any) -> dict[str, Any]:
         queue = task.app.amqp.router.route(own, task.name)["queue"].name
     role = queue_name(queue or "")
     options = {
-        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": time_limits(task)[0],
+        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": hard_limit(task),
         "rate": _rate(task), "role": role if is_role(role) else "celery",
         **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
     }  # fmt: skip
@@ -119,11 +119,14 @@ def kind_options(task: Any) -> dict[str, Any]:
     return options | {"retry": Fixed(1), "fail_on": Exception if acks_timeout else None}
 
 
-def time_limits(task: Any, of_call: Sequence[float | None] = (None, None)) -> tuple[float | None, float | None]:
-    """Returns the hard and the soft limit: the call's, or else the task's, or else the app's."""
-    hard = of_call[0] or task.time_limit or task.app.conf.task_time_limit
-    soft = of_call[1] or task.soft_time_limit or task.app.conf.task_soft_time_limit
-    return float(hard or 0) or None, float(soft or 0) or None
+def hard_limit(task: Any, of_call: float | None = None) -> float | None:
+    """Returns the hard time limit in seconds: the call's, or else the task's, or else the app's."""
+    return float(of_call or task.time_limit or task.app.conf.task_time_limit or 0) or None
+
+
+def soft_limit(task: Any, of_call: float | None) -> float | None:
+    """Like `hard_limit`, for the soft time limit."""
+    return float(of_call or task.soft_time_limit or task.app.conf.task_soft_time_limit or 0) or None
 
 
 def _rate(task: Any) -> Rate | None:

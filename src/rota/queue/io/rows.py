@@ -17,6 +17,7 @@ from rota.model.lease import Lease
 from rota.queue.capacity_report import decode_facts
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
+from rota.queue.metadata import as_revoked
 from rota.queue.new_job import values_of
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
@@ -58,6 +59,8 @@ def enqueue_statement(job: NewJob, *, now: datetime | None = None) -> tuple[str,
     """Returns the name of the .sql file that adds this job fastest, and its parameters."""
     if structs.astuple(job)[_AFTER_TIMEOUT] == _UNSET:
         return "enqueue.sql", one_job(job, now=now)
+    if job._execution_id is not None:
+        return "enqueue_celery.sql", (_as_json(job), job.payload, job._execution_id, as_revoked(job.trace), now)
     return "enqueue_many.sql", many_jobs([job], now=now)
 
 

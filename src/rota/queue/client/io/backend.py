@@ -314,9 +314,10 @@ class DatabaseBackend:
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in a new one."""
         if conn is None:
-            # Only the database can find that a job of `after` does not exist, and `enqueue_many` translates its error.
+            # Only the database can find that a job of `after` does not exist, and `fetch_on` translates its error.
             if job.after:
-                return (await self.enqueue_many([job], conn=None))[0]
+                async with (await self._database()).acquire() as own:
+                    return await self.enqueue(job, conn=own)
             return await (await self.asked()).enqueue(job)
         name, args = enqueue_statement(job)
         return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
@@ -346,10 +347,7 @@ class DatabaseBackend:
         if job.after or not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
-        text = self._sql(name)
-        with sync_bridge.running_loop() as loop:
-            bursts = self._bursts.of(loop)
-            rows = None if bursts is None else bursts.fetch(text, args)
+        rows = self._fetch_directly(self._sql(name), args)
         return self.wait_for(lambda: self._enqueue_and_count(job)) if rows is None else _enqueued(rows[0])
 
     async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
@@ -357,6 +355,25 @@ class DatabaseBackend:
         enqueued = await Store(database).enqueue(job)
         self._bursts.get().count(database)
         return enqueued
+
+    def fetch_sync(self, text: str, args: Sequence[Any], *, is_poll: bool = False) -> list[Any]:
+        """Runs an adapter's statement on the connection that `enqueue_sync` would use. Polls do not begin a burst."""
+        if (is_direct := may_run_directly()) and (rows := self._fetch_directly(text, args)) is not None:
+            return rows
+
+        async def in_pool() -> list[Any]:
+            database = await self._database()
+            rows = await database.fetch(text, *args)
+            if is_direct and not is_poll:
+                self._bursts.get().count(database)
+            return rows
+
+        return self.wait_for(in_pool)
+
+    def _fetch_directly(self, text: str, args: Sequence[Any]) -> list[Any] | None:
+        with sync_bridge.running_loop() as loop:
+            bursts = self._bursts.of(loop)
+            return None if bursts is None else bursts.fetch(text, args)
 
     def enqueue_many_sync(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """The synchronous version of `enqueue_many`."""
