@@ -138,6 +138,15 @@ class Setup(bootsteps.Step):
 class Probe(bootsteps.StartStopStep): ...
 
 app.steps["worker"] |= {Setup, Probe}
+
+from rota.contrib.celery import Backend
+
+class OwnBackend(Backend):
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
+        note("backend", billiard.current_process().name)
+
+app.conf.result_backend = "shop:OwnBackend"
 """
 
 
@@ -149,6 +158,7 @@ def test_bootsteps_the_root_logger_and_the_index_of_a_child(tmp_path, migrated_d
         assert sorted(shop.events(result)[0] for result in results) == [0, 1, 2]
         (warning,) = [line for line in worker.err.splitlines() if "not honoured" in line]
         assert "shop.Probe" in warning
+        assert set(shop.events("backend")) == {"MainProcess"}
 
 
 def test_settings_apply_or_are_named(tmp_path, migrated_dsn):
