@@ -20,9 +20,9 @@ from kombu.utils.encoding import bytes_to_str, ensure_bytes
 from rota.contrib.celery.broker import Broker, broker_of, sent_once
 from rota.errors import DatabaseAway
 
-POLL_S_MIN: Final = 0.01
+POLL_S_MIN: Final = 0.002
 POLL_S_MAX: Final = 0.5
-"""Between these, a waiting caller polls after a fifth of the time that it has waited."""
+"""Between these, a waiting caller polls after a tenth of the time that it has waited."""
 
 log = get_logger("celery.backends.rota")
 
@@ -42,12 +42,13 @@ class Backend(KeyValueStoreBackend):
 
     def get(self, key: bytes) -> bytes | None:
         """Returns a value, or None."""
-        return self.mget([key])[0]
+        rows = self._broker.fetch("get.sql", [bytes_to_str(key)])
+        return rows[0]["value"] if rows else None
 
     def mget(self, keys: Iterable[bytes]) -> list[bytes | None]:
         """Returns the value of each key, or None."""
         names = list(map(bytes_to_str, keys))
-        found = dict(self._broker.fetch("get.sql", names))
+        found = dict(self._broker.fetch("get.sql", names, is_poll=True))
         return list(map(found.get, names))
 
     def set(self, key: bytes, value: str | bytes) -> None:
@@ -75,15 +76,21 @@ class Backend(KeyValueStoreBackend):
         task_ids: Iterable[str],
         timeout: float | None = None,
         *,
+        interval: float | None = None,
         on_message: Callable[[Any], None] | None = None,
         on_interval: Callable[[], None] | None = None,
         max_iterations: float | None = None,
         **_: Any,
     ) -> Iterator[tuple[str, Any]]:
-        """Yields each task's result when it is ready. `on_message` gets every state that a poll finds."""
+        """Yields each task's result when it is ready. `on_message` gets every state that a poll finds.
+
+        `on_interval` is not called for each poll, because Celery's own callback reads every earlier task of a workflow.
+        """
         seen: dict[str, bytes | None] = dict.fromkeys(task_ids)
         began, polls_left = time.monotonic(), max_iterations or inf
+        callback_at = began
         while True:
+            has_failure = False
             with suppress(DatabaseAway):
                 for task_id, value in zip(list(seen), self.mget(map(self.get_key_for_task, seen)), strict=True):
                     if value in (None, seen[task_id]):
@@ -93,15 +100,19 @@ class Backend(KeyValueStoreBackend):
                         on_message(meta)
                     if meta["status"] in states.READY_STATES:
                         del seen[task_id]
+                        has_failure |= meta["status"] != states.SUCCESS
                         yield task_id, meta
-            # Also after the last poll: it raises the error of a chord's part, which comes before the `ChordError`.
-            if on_interval is not None:
+            waited_s = time.monotonic() - began
+            is_late = timeout is not None and waited_s >= timeout
+            # It raises the error of an earlier task, which comes before a `ChordError` or a timeout.
+            if on_interval is not None and (has_failure or is_late or time.monotonic() >= callback_at):
                 on_interval()
+                callback_at = time.monotonic() + (POLL_S_MAX if interval is None else interval)
             if not seen or not (polls_left := polls_left - 1):
                 return
-            if (waited_s := time.monotonic() - began) >= (inf if timeout is None else timeout):
+            if is_late:
                 raise exceptions.TimeoutError("The operation timed out.")
-            time.sleep(min(max(waited_s / 5, POLL_S_MIN), POLL_S_MAX))
+            time.sleep(min(max(waited_s / 10, POLL_S_MIN), POLL_S_MAX))
 
     def apply_chord(self, header_result_args: tuple[str, Any], body: Any, **_: Any) -> None:
         """Saves a header that has nested groups, whose shape the callback's argument must have."""

@@ -1,0 +1,133 @@
+"""The statements that a sender and the result backend send, without a worker."""
+
+from functools import partial
+from types import SimpleNamespace
+
+import psycopg
+import pytest
+from celery import chain, exceptions
+
+from rota.contrib.celery import backend
+from rota.contrib.celery.broker import broker_of, sent_once
+from rota.contrib.celery.messages import JSON, Call, message_of
+from rota.io import sync_bridge
+from rota.io.postgres import bursts
+from rota.io.postgres.database import Database
+from rota.io.postgres.direct import DirectConnection
+from rota.queue.metadata import metadata_of
+from tests.integration.celery_apps.rig import Shop
+from tests.integration.programs import WAIT_S, until
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
+
+@pytest.fixture
+def shop(tmp_path, any_migrated_dsn, monkeypatch):
+    monkeypatch.setattr(bursts, "WINDOW_S", 3600)
+    monkeypatch.setattr(sync_bridge, "IDLE_S", 3600)
+    with Shop(tmp_path, any_migrated_dsn) as shop:
+        yield shop
+    sync_bridge._Process.at_exit()
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    """Lists the class of the connection that runs each statement with parameters."""
+    classes = []
+    for owner in (Database, DirectConnection):
+
+        def fetch(self, text, *args, original=owner.fetch, **options):
+            if "$1" in text:
+                classes.append(type(self))
+            return original(self, text, *args, **options)
+
+        monkeypatch.setattr(owner, "fetch", fetch)
+    return classes
+
+
+def begin_burst(shop, sent):
+    until(lambda: shop.app.AsyncResult("unknown").state and DirectConnection in sent, "a direct connection")
+    sent.clear()
+
+
+def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(shop, sent):
+    send = partial(shop.s("echo", {"b": 1, "a": 2}).apply_async, task_id="same", priority=3, queue="mail")
+    send()
+    assert sent == [Database]
+    begin_burst(shop, sent)
+    send()
+    assert sent == [DirectConnection]
+    first, second = shop.sql(
+        "SELECT (to_jsonb(job) - '{id,created_at,run_after,key_xact}'::text[]) #- '{payload,__sealed__}' AS stored "
+        "FROM rota.open_jobs AS job"
+    )
+    assert first == second
+
+
+@pytest.mark.parametrize("is_expired", [False, True])
+def test_every_way_to_send_marks_an_id_while_it_is_revoked(shop, sent, is_expired):
+    other, signature = shop.s("echo").delay(), shop.s("echo")
+    result = signature.freeze()
+    result.revoke()
+    if is_expired:
+        shop.sql("UPDATE rota.celery_values SET expires_at = now() RETURNING key")
+    signature.delay()
+    begin_burst(shop, sent)
+    signature.delay()
+    with sent_once("key"):
+        signature.apply_async(countdown=3600)
+    assert [job.run_after > job.created_at for job in shop.jobs(result)] == [False, False, is_expired]
+
+    @broker_of(shop.app.connection_for_write()).app.enqueue_middleware
+    def after_the_other(job):
+        job.after = [shop.jobs(other)[0].id]
+        yield
+
+    signature.delay()
+    expected = {"celery_id": result.id} | ({} if is_expired else {"celery_revoked": True})
+    assert [metadata_of(job.trace) for job in shop.jobs(result)] == [expected] * 4
+
+
+def test_a_send_notifies_an_idle_worker_even_if_it_has_muted_the_task(shop, sent):
+    begin_burst(shop, sent)
+    with psycopg.connect(shop.dsn, autocommit=True) as listener:
+        listener.execute("LISTEN rota_wake")
+        listener.execute(
+            "INSERT INTO rota.waiting (holder, kinds, until, muted, muted_until) "
+            "VALUES ('w', '{idle}', now() + '1 hour', '{muted}', now() + '1 hour')"
+        )
+        for name in ("other", "muted", "idle", "idle"):
+            shop.s(name).delay()
+        assert [note.payload for note in listener.notifies(timeout=WAIT_S, stop_after=2)][:2] == ["muted", "idle"]
+
+
+def test_polls_open_no_connection_and_call_on_interval_at_its_own_interval(shop, monkeypatch):
+    slept, called_at = [], []
+    monkeypatch.setattr(backend, "time", SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append))
+    monkeypatch.setattr(bursts.Bursts, "count", None)
+    with pytest.raises(exceptions.TimeoutError):
+        list(shop.app.backend.get_many(["unknown"], 2.5, interval=1, on_interval=lambda: called_at.append(sum(slept))))
+    assert list(map(int, called_at)) == [0, 1, 2, 2]
+
+
+@pytest.mark.parametrize("has_last_failed", [False, True])
+def test_the_error_of_an_earlier_task_precedes_a_timeout_and_a_later_error(shop, monkeypatch, has_last_failed):
+    result, slept = chain(shop.s("echo"), shop.s("echo"), app=shop.app).delay(), []
+
+    def sleep(seconds):
+        slept.append(seconds)
+        shop.app.backend.mark_as_failure(result.parent.id, ValueError("no stock"))
+        if has_last_failed:
+            shop.app.backend.mark_as_failure(result.id, KeyError())
+
+    monkeypatch.setattr(backend, "time", SimpleNamespace(monotonic=lambda: sum(slept), sleep=sleep))
+    with pytest.raises(ValueError, match="no stock"):
+        result.get(timeout=0.01)
+
+
+@pytest.mark.parametrize("argument", [1.0, True])
+def test_a_correction_applies_even_if_python_finds_it_equal(shop, argument):
+    result = shop.s("echo", 1).delay()
+    call = Call([argument], {}, message=shop.jobs(result)[0].payload["__sealed__"])
+    _, body = message_of(call, task="echo", task_id=result.id, accept={JSON}, tries=1)
+    assert repr(body[0]) == repr([argument])
