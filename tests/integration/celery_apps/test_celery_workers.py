@@ -158,6 +158,8 @@ def test_bootsteps_the_root_logger_and_the_index_of_a_child(tmp_path, migrated_d
         assert sorted(shop.events(result)[0] for result in results) == [0, 1, 2]
         (warning,) = [line for line in worker.err.splitlines() if "not honoured" in line]
         assert "shop.Probe" in warning
+        shop.release(results[0])
+        assert outcome(results[0]) == 0
         assert set(shop.events("backend")) == {"MainProcess"}
 
 

@@ -34,7 +34,9 @@ def test_statement_is_rewritten_in_both_styles(text: str, as_numbered: str, as_n
     assert named(text) == as_named
 
 
-@pytest.mark.parametrize(("name", "count"), [("enqueue.sql", 15), ("enqueue_many.sql", 3), ("wake.sql", 3)])
+@pytest.mark.parametrize(
+    ("name", "count"), [("enqueue.sql", 15), ("enqueue_many.sql", 3), ("enqueue_celery.sql", 5), ("wake.sql", 3)]
+)
 def test_real_statements_are_equivalent_in_both_styles(name: str, count: int) -> None:
     text = statement("rota.queue.io.sql", name, "rota")
     assert numbered(text).startswith("SELECT")
