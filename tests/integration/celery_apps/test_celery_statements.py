@@ -14,6 +14,7 @@ from rota.io import sync_bridge
 from rota.io.postgres import bursts
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
+from rota.queue.io.rows import enqueue_statement
 from rota.queue.metadata import metadata_of
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import WAIT_S, until
@@ -46,13 +47,16 @@ def sent(monkeypatch):
 
 
 def begin_burst(shop, sent):
-    until(lambda: shop.app.AsyncResult("unknown").state and DirectConnection in sent, "a direct connection")
+    until(lambda: shop.s("filler").delay() and DirectConnection in sent, "a direct connection")
+    shop.sql("DELETE FROM rota.open_jobs WHERE kind = 'filler' RETURNING id")
     sent.clear()
 
 
-def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(shop, sent):
+def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(shop, sent, monkeypatch):
     send = partial(shop.s("echo", {"b": 1, "a": 2}).apply_async, task_id="same", priority=3, queue="mail")
-    send()
+    with monkeypatch.context() as general:
+        general.setattr("rota.queue.client.io.backend.statement_for", enqueue_statement)
+        send()
     assert sent == [Database]
     begin_burst(shop, sent)
     send()

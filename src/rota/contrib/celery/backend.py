@@ -42,13 +42,12 @@ class Backend(KeyValueStoreBackend):
 
     def get(self, key: bytes) -> bytes | None:
         """Returns a value, or None."""
-        rows = self._broker.fetch("get.sql", [bytes_to_str(key)])
-        return rows[0]["value"] if rows else None
+        return self.mget([key])[0]
 
     def mget(self, keys: Iterable[bytes]) -> list[bytes | None]:
         """Returns the value of each key, or None."""
         names = list(map(bytes_to_str, keys))
-        found = dict(self._broker.fetch("get.sql", names, is_poll=True))
+        found = dict(self._broker.fetch("get.sql", names))
         return list(map(found.get, names))
 
     def set(self, key: bytes, value: str | bytes) -> None:

@@ -77,10 +77,10 @@ class Broker:
 
         return _through_outage(lambda: self.app._backend.wait_for(with_statements))
 
-    def fetch(self, name: str, *args: Any, is_poll: bool = False) -> list[Any]:
+    def fetch(self, name: str, *args: Any) -> list[Any]:
         """Runs a file in `sql/`, and returns its rows."""
         text = statement(_SQL, name, self.app.settings.schema)
-        return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args, is_poll=is_poll))
+        return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args))
 
     def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
         """Adds a job, unless the call is repeated and the first one has lost only its reply."""

@@ -347,26 +347,23 @@ class DatabaseBackend:
         if job.after or not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
-        rows = self._fetch_directly(self._sql(name), args)
-        return self.wait_for(lambda: self._enqueue_and_count(job)) if rows is None else _enqueued(rows[0])
+        text = self._sql(name)
+        rows = self._fetch_directly(text, args) or self.wait_for(lambda: self._fetch_and_count(text, args))
+        return _enqueued(rows[0])
 
-    async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
+    async def _fetch_and_count(self, text: str, args: Sequence[Any]) -> list[Any]:
         database = await self._database()
-        enqueued = await Store(database).enqueue(job)
+        rows = await database.fetch(text, *args)
         self._bursts.get().count(database)
-        return enqueued
+        return rows
 
-    def fetch_sync(self, text: str, args: Sequence[Any], *, is_poll: bool = False) -> list[Any]:
-        """Runs an adapter's statement on the connection that `enqueue_sync` would use. Polls do not begin a burst."""
-        if (is_direct := may_run_directly()) and (rows := self._fetch_directly(text, args)) is not None:
+    def fetch_sync(self, text: str, args: Sequence[Any]) -> list[Any]:
+        """Runs an adapter's statement. It uses the connection of a burst of enqueues, but never opens one."""
+        if may_run_directly() and (rows := self._fetch_directly(text, args)) is not None:
             return rows
 
         async def in_pool() -> list[Any]:
-            database = await self._database()
-            rows = await database.fetch(text, *args)
-            if is_direct and not is_poll:
-                self._bursts.get().count(database)
-            return rows
+            return await (await self._database()).fetch(text, *args)
 
         return self.wait_for(in_pool)
 
