@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from tests.budgets.virtual_time import VirtualTime
 from tests.budgets.workloads import WORKLOADS, Workload
 
-SETTINGS = {"ROTA_CONCURRENCY": "10", "ROTA_POLL_S": "60"}
-"""All kinds compete for these slots, and each workload ends before the second poll."""
+SETTINGS = {"ROTA_POLL_S": "60"}
+"""Each workload ends before the second poll."""
 INLINED = {"<listcomp>", "<setcomp>", "<dictcomp>"}
 """These are calls only in Python 3.11."""
 FLUSH_S = 0.1
@@ -44,7 +44,7 @@ def counting(clock: VirtualTime) -> Iterator[None]:
 async def run(workload: Workload, clock: VirtualTime) -> None:
     import rota  # It must find the virtual clocks.
 
-    os.environ.update(SETTINGS)
+    os.environ.update(SETTINGS, ROTA_CONCURRENCY=str(workload.slots))
     app = rota.App()
     left, drained = workload.jobs, asyncio.Event()
 
@@ -53,6 +53,8 @@ async def run(workload: Workload, clock: VirtualTime) -> None:
 
     async def plain(number: int) -> None:
         nonlocal left
+        if workload.run_s:
+            await asyncio.sleep(workload.run_s)
         left -= 1
         if not left:
             drained.set()

@@ -15,8 +15,9 @@ class Work(NamedTuple):
 RECORDED = {
     "enqueue": Work(calls=83.75, statements=1.0, buffers=4.22, wal_bytes=410.0),
     "plain job": Work(calls=34.22, statements=0.036, buffers=27.37, wal_bytes=956.4),
-    "job among 200 kinds": Work(calls=81.62, statements=0.09, buffers=33.74, wal_bytes=991.0),
-    "step": Work(calls=197.4, statements=1.01, buffers=9.793, wal_bytes=402.6),
+    "job among 200 kinds": Work(calls=78.47, statements=0.084, buffers=33.74, wal_bytes=991.0),
+    "refill among 100 kinds": Work(calls=405.0, statements=1.036, buffers=61.74, wal_bytes=1069.0),
+    "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6),
 }
 """The counts on Python 3.11 and PostgreSQL 15."""
 ROOM = 0.03
@@ -32,6 +33,8 @@ class Workload(NamedTuple):
     kinds: int = 1
     steps: int = 0
     backlog: bool = True
+    slots: int = 10
+    run_s: float = 0.0
 
     @property
     def units(self) -> int:
@@ -43,5 +46,6 @@ WORKLOADS = {
     "enqueue": Workload(jobs=500, backlog=False),
     "plain job": Workload(jobs=2000),
     "job among 200 kinds": Workload(jobs=1000, kinds=200),
+    "refill among 100 kinds": Workload(jobs=500, kinds=100, slots=1, run_s=0.01),
     "step": Workload(jobs=1, steps=1000),
 }

@@ -31,6 +31,7 @@ from rota.queue.memory.conditions import may_start
 from rota.queue.memory.leases import PREFETCH_MARK, MemoryLeases, is_before, lease_end
 from rota.queue.memory.rows import after
 from rota.queue.servers import CLOCK_AHEAD_S
+from rota.worker.claiming.capacity import at_least
 
 LAST_TRY: Final = "The lease ran out on the last try"
 LEASE_EXPIRED: Final = Failure("LeaseExpired")
@@ -46,10 +47,12 @@ class ReferenceLeases(MemoryLeases):
         places: int,
         holder: Holder,
         marks: Sequence[ClaimCursor] = (),
+        arrivals_s: float | None = None,
         now: datetime | None = None,
     ) -> SharedClaim:
         """Like `claim` and `claim_turns` together, for kinds that compete for `places` free slots."""
         at, in_turns = self._rows.time(now), {one.kind for one in requests if one.limits.by_turns}
+        requests, arrivals = self._behind_arrivals(requests, arrivals_s)
         kind_marks = [mark for mark in marks if mark.kind not in in_turns]
         first = self.next_priorities([one.kind for one in requests], marks=kind_marks, now=at)
         due = [one for one in requests if one.kind in first]
@@ -58,7 +61,25 @@ class ReferenceLeases(MemoryLeases):
         jobs = self.claim_turns([one for one in asks if one.limits], holder=holder, marks=marks, now=at)
         jobs += self.claim([one for one in asks if not one.limits], holder=holder, marks=marks, now=at)
         shares = {one.kind: one.free for one in asks if one.free}
-        return SharedClaim(sorted(jobs, key=lambda job: job.order), shares, priorities)
+        return SharedClaim(sorted(jobs, key=lambda job: job.order), shares, priorities, arrivals)
+
+    def refill(self, requests, *, kinds, places, holder, number, queues=(), arrivals_s=None) -> SharedClaim:
+        """Fills requests in order or, without any, claims by queue. It records no starts."""
+        at, (requests, arrivals) = self._rows.time(None), self._behind_arrivals(requests, arrivals_s)
+        terms = {name: ClaimRequest(name, 0, kind.lease_s, kind.max_tries) for name, kind in kinds.by_name.items()}
+        rows = [row for one in requests for row in self._due(one, at)[: one.free]]
+        if not requests:
+            rows = [row for one in terms.values() for row in self._due(one, at) if row.queue in queues]
+            rows.sort(key=lambda row: (-row.priority, queues.index(row.queue), row.run_after, row.id))
+        jobs = [self._lease(row, terms[row.kind], holder, at) for row in rows[:places]]
+        return SharedClaim(sorted(jobs, key=lambda job: job.order), {}, {}, arrivals)
+
+    def _behind_arrivals(self, requests, age_s):
+        at = self._rows.time(None)
+        rows = [] if age_s is None else sorted(self._rows.queued(), key=lambda row: row.priority)
+        new = [row for row in rows if row.run_after <= at <= row.created_at + timedelta(seconds=age_s)]
+        arrivals = {row.kind: row.priority for row in new}
+        return [at_least(one, new[-1].priority) for one in requests] if new else requests, arrivals
 
     def next_priorities(
         self, kinds: Sequence[str], *, marks: Sequence[ClaimCursor] = (), now: datetime | None = None

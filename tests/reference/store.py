@@ -55,6 +55,7 @@ class ReferenceStore(MemoryStore):
         self.claim_shared = leases.claim_shared
         self.next_priorities = leases.next_priorities
         self.finish_each = leases.finish_each
+        self.refill = leases.refill
         self.disown = leases.disown
         self.sweep = leases.sweep
         self.set_back = leases.set_back

@@ -7,6 +7,8 @@ from rota.errors import DatabaseAway
 from rota.worker.claiming import events
 from rota.worker.claiming.subscription import SUBSCRIPTION_S
 
+CLAIMS = ("claim", "claim_turns", "claim_shared", "refill")
+
 
 class ClaimDriver:
     """The base of simulated workers.
@@ -49,8 +51,12 @@ class ClaimDriver:
         match statement:
             case events.Claim(requests, None):
                 self._call("claim_turns" if requests[0].limits else "claim", requests, holder=self.holder)
-            case events.Claim(requests, places):
-                self._call("claim_shared", requests, places=places, holder=self.holder)
+            case events.Claim(requests, places, refill=kinds):
+                options = {"places": places, "holder": self.holder, "arrivals_s": statement.arrivals_s}
+                if kinds:
+                    self._call("refill", requests, kinds=kinds, number=0, queues=["default"], **options)
+                else:
+                    self._call("claim_shared", requests, **options)
             case events.Subscribe(kinds):
                 self._call("wait", self.holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S)
             case events.Disown():
@@ -63,7 +69,7 @@ class ClaimDriver:
             elif then is not None:
                 self._on_loop(0, partial(then, result))
             else:
-                self._on_loop(0, partial(self._finish, events.Replied(result if name.startswith("claim") else None)))
+                self._on_loop(0, partial(self._finish, events.Replied(result if name in CLAIMS else None)))
 
         self.world.call(name, *args, answer=answered, **options)
 

@@ -4,7 +4,7 @@
 - wake-ups: a worker with a free slot learns of each job. Only kinds with fleet-wide limits are polled for.
 - idle: no slot stays free while a job may start in it.
 - priority: the budget's last free place does not go to a job while a more urgent one could have it.
-- starvation: a kind that runs nothing gets its turn among equally urgent ones.
+- starvation: a kind that runs nothing gets its turn among equally urgent ones, unless the oldest job comes first.
 - spinning: a worker to which nothing happens stops sending statements.
 
 The checks count from the simulated runs and the database's rows, not from the planner's own numbers.
@@ -14,7 +14,10 @@ from collections import Counter
 from functools import partial
 from random import Random
 
+from msgspec import structs
+
 from rota.model.ids import Holder
+from rota.queue.conditions import Conditions
 from rota.queue.job import Finish, NewJob, Outcome, SharedClaim
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
@@ -25,7 +28,7 @@ from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.claiming.planner import Planner
 from tests.simulation.checks import InvariantViolation
-from tests.simulation.claim_driver import ClaimDriver
+from tests.simulation.claim_driver import CLAIMS, ClaimDriver
 from tests.simulation.history import Summary
 from tests.simulation.world import Network, World
 
@@ -62,7 +65,7 @@ class Worker(ClaimDriver):
         for name in (name for name, kind in self.kinds.items() if kind.exec):
             room = partial(lambda name, held: max(0, 2 - held.get(name, 0)), name)
             slots.allowances[name] = ExecShare(name, slots.running, room, tuple)
-        self.planner = Planner(slots, running_jobs=self.runs.values, random=self.world.random)
+        self.planner = Planner(slots, running_jobs=self.runs.values, random=self.world.random, has_queues=True)
         self._on_loop = self.world.after
         self.pause(())
 
@@ -196,7 +199,7 @@ class Worker(ClaimDriver):
                 continue
             if row.priority > lowest:
                 raise InvariantViolation(f"priority: {self.holder} claimed priority {lowest} before {row}")
-            if row.priority == lowest and not running[name]:
+            if row.priority == lowest and not running[name] and not self.budget.in_order:
                 self._passed_over[name] = passed_over[name] + 1
                 if passed_over[name] > len(self.kinds):
                     raise InvariantViolation(f"starvation: {self.holder} keeps passing over {name}")
@@ -205,7 +208,7 @@ class Worker(ClaimDriver):
 class Fleet:
     """Random kinds, one or two workers, and the notifications between them."""
 
-    def __init__(self, random):
+    def __init__(self, random, *, in_order=False):
         loss = random.choice((0, 0, 0.03))
         self.world = World(random, Network(loss, loss, repeated=0, slow=0, fast_s=0.001, timeout_s=0.01))
         options = random.choice((OPTIONS, OPTIONS, [{}, *random.sample(OPTIONS[-6:], 2)]))
@@ -217,6 +220,9 @@ class Fleet:
         self.duration_s = {name: random.choice(durations_s) for name in self.kinds}
         sharing = frozenset(name for name in self.kinds if random.random() < 0.85)
         self.budget = Budget(random.randint(1, 8), sharing, random.choice((0, 2, 5)))
+        if in_order:
+            celery = frozenset(name for name in sharing if not self.kinds[name].exec)
+            self.budget = Budget(random.randint(1, 3), sharing, in_order=celery)
         self.lends = random.random() < 0.2
         self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2)))]
         self.world.watchers.append(self._executed)
@@ -255,19 +261,21 @@ class Fleet:
         for worker in self.workers:
             if name == "wait" and args[0] == worker.holder:
                 worker.subscribed = worker.statement.kinds
-            elif name.startswith("claim") and args[0] is getattr(worker.statement, "requests", None):
+            elif name in CLAIMS and args[0] is getattr(worker.statement, "requests", None):
                 worker.check_claim(result.jobs if isinstance(result, SharedClaim) else result)
 
 
 def run(seed):
     """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     random = Random(seed)
-    fleet = Fleet(random)
+    fleet = Fleet(random, in_order=seed % 4 == 3)
     world, priorities, at = fleet.world, random.choice(((0,), (0, 0, 0, 1, URGENT))), 0.0
     for size in (random.choice((30, 150)), 30, 15, 5, 5, *[1] * 10):
         kind = random.choice(list(fleet.kinds))
         count = min(size, 30 if fleet.kinds[kind].limits else size, int(4 / fleet.duration_s[kind]))
         jobs = [NewJob(kind, priority=random.choice(priorities), tenant=random.choice("xy")) for _ in range(count)]
+        if kind in fleet.budget.in_order:
+            jobs = [structs.replace(job, conditions=Conditions("default")) for job in jobs]
         world.after(at, partial(fleet.enqueue, jobs))
         if random.random() < 0.5:  # It arrives during the claim for these.
             world.after(at + random.uniform(0, 0.002), partial(fleet.enqueue, jobs[:1]))

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest
@@ -47,6 +47,7 @@ class ClaimCursor(Struct, frozen=True, gc=False):
     """Where to start in one level: after a given job, or at the jobs that became due `age_s` seconds ago.
 
     Where tenants take turns, a cursor applies to the jobs of its `tenant`. "" stands for the jobs without one.
+    With `queues`, it must be the only cursor of its kind, and the claim skips the other queues at this level.
     """
 
     kind: str
@@ -55,6 +56,11 @@ class ClaimCursor(Struct, frozen=True, gc=False):
     job_id: JobId | None = None
     age_s: float | None = None
     tenant: str = ""
+    queues: tuple[str, ...] = ()
+
+    def in_queue(self, kind: str, queue: str, *, role: str) -> "ClaimCursor":
+        """Returns a copy for one kind and queue. The queue `role` includes the jobs that name none, written as ""."""
+        return structs.replace(self, kind=kind, queues=(queue, "") if queue == role else (queue,))
 
 
 @dataclass(slots=True)

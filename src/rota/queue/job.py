@@ -324,6 +324,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     `solo_crashes` count the leases that it has lost, if any; see `rota.queue.crashes`. `_has_steps` is true if an
     earlier run has stored a step, and `_key_stage` is set if the job has an order key or a key limit. `_pausing_job` is
     the ancestor that has paused the tenant which this job has inherited. `_queue` and `_baggage` are for its span.
+    `_start_recorded` is true if the claim has done the work of `record_start`.
     """
 
     lease: Lease
@@ -348,6 +349,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     _queue: str | None = None
     _baggage: str | None = None
     _payload_notes: str | None = None
+    _start_recorded: bool = False
 
     @property
     def id(self) -> JobId:
@@ -377,11 +379,15 @@ class SharedClaim(Struct, frozen=True):
         jobs: The claimed jobs, in queue order. Those beyond the share of their kind are prefetched.
         shares: The number of places of each kind that was given any. It may have had fewer jobs.
         priorities: For each kind that had a due job before the claim, the priority of its first, up to its `ceiling`.
+        arrivals: The highest priority among the new jobs of each kind.
+        ended: The jobs whose successes the claim has written.
     """
 
     jobs: list[ClaimedJob]
     shares: dict[str, int]
     priorities: dict[str, int]
+    arrivals: dict[str, int] = {}
+    ended: list[JobId] = []
 
 
 class Outcome(StrEnum):

@@ -16,6 +16,7 @@ DELAY_S_MAX: Final = 3_155_760_000
 FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
 LAST: Final = datetime(9998, 12, 31, tzinfo=UTC)
 """The range of `run_after`. It keeps the time within Python's years 1 to 9999 in every time zone."""
+PRIORITY_MIN: Final = -(2**31)
 PRIORITY_MAX: Final = int(CHECKS["priority"].highest)
 """Priorities range from `-PRIORITY_MAX` to `PRIORITY_MAX`."""
 

@@ -37,6 +37,29 @@ BEGIN
     END IF;
 END $function$;
 
+-- Like succeed, with results, as part of a claim. Returns the ids that it has written. A claim must not wait or fail for
+-- a completion, so this leaves out a locked row, and a job whose end affects other jobs. As a strict function, it costs
+-- nothing in a claim without completions.
+CREATE FUNCTION :"schema".succeed_with_claim(ids uuid[], results jsonb[], holder text, OUT written uuid[])
+    RETURNS uuid[] LANGUAGE plpgsql STRICT
+AS $function$
+BEGIN
+    WITH ended AS (
+        DELETE FROM :"schema".open_jobs AS j
+        WHERE j.id = ANY (ARRAY(
+            SELECT o.id FROM :"schema".open_jobs AS o
+            WHERE o.id = ANY (ids) AND o.lease_epoch = 1 AND o.state || '' = 'leased' AND o.leased_by = holder
+              AND o.awaited IS NOT TRUE AND num_nonnulls(o.batch_id, o.order_key, o.limit_key) = 0
+            FOR UPDATE SKIP LOCKED))
+        RETURNING run_after, tries, last_error, progress, :carried_columns
+    ), kept AS (
+        INSERT INTO :"schema".ended_jobs (run_after, tries, last_error, progress, :carried_columns, finished_at, state, result)
+        SELECT ended.*, now(), 'done', results[array_position(ids, ended.id)] FROM ended
+        RETURNING id
+    )
+    SELECT array_agg(id) INTO written FROM kept;
+END $function$;
+
 -- Ends jobs with one commit for each. finish_each.sql describes the parameters.
 CREATE PROCEDURE :"schema".finish_each(IN ids uuid[], IN epochs bigint[], IN outcomes text[], IN errors text[], IN
     results jsonb[], IN moved jsonb[], IN over_at timestamptz, IN hows text[], IN held_by text, INOUT refused integer[]

@@ -132,4 +132,5 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".announce_step, :"schema".can_move_job, :"schema".defer_success, :"schema".apply_successes,
     :"schema".as_done, :"schema".may_notify, :"schema".merged_by_rules, :"schema".depends_on, :"schema".continuing_job,
     :"schema".wait_for_duplicate, :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal,
-    :"schema".offer_message, :"schema".is_outcome_needed TO PUBLIC;
+    :"schema".offer_message, :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals,
+    :"schema".refill TO PUBLIC;

@@ -70,6 +70,7 @@ CREATE TABLE :"schema".open_jobs (
     redeliveries          integer,  -- the retries that an adapter has added: see worker/reported.py; null: none
     payload_notes         text,  -- what the JSON cannot show: see queue/payloads/note.py
     received_notes        text,  -- the same with a snapshot of what the handler has received, until rota.Again
+    start_claim           bigint,  -- the holder's number for the claim that has set once_epoch: see disown.sql
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -86,6 +87,9 @@ CREATE TABLE :"schema".open_jobs (
 -- What a claim walks: one kind, highest priority first, oldest first. Literal states, so that a plan can use it.
 CREATE INDEX open_jobs_next ON :"schema".open_jobs (kind, priority DESC, run_after, id)
     WHERE state = 'queued' AND place = 'worker';
+-- The same for one queue, whatever the kinds. Jobs that name no queue pay nothing for it.
+CREATE INDEX open_jobs_queue_next ON :"schema".open_jobs (queue COLLATE "C", priority DESC, run_after, id)
+    WHERE state = 'queued' AND place = 'worker' AND queue IS NOT NULL;
 -- What the sweep walks.
 CREATE INDEX open_jobs_lease ON :"schema".open_jobs (lease_until) WHERE state = 'leased';
 -- The few jobs that somebody asked to cancel while they run.

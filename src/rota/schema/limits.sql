@@ -150,10 +150,8 @@ BEGIN
         IF ids <> '{}' AND (NOT by_turns OR room <= 0 OR (tour = 4 AND waiting = '{}')) THEN
             RETURN QUERY
             UPDATE :"schema".open_jobs AS j
-            SET state = 'leased', leased_by = holder, lease_epoch = j.lease_epoch + 1,
-                lease_until = clock + make_interval(secs => lease_s), heartbeat_at = clock, started_at = clock,
-                tries = j.tries + 1, max_tries = coalesce(j.max_tries, kind_tries), counted = counts,
-                lease_generation = generation
+            SET :lease_terms(holder, clock, lease_s), heartbeat_at = clock, tries = j.tries + 1,
+                max_tries = coalesce(j.max_tries, kind_tries), counted = counts, lease_generation = generation
             WHERE j.id = ANY (ids)
             RETURNING j.*;
             GET DIAGNOSTICS started = ROW_COUNT;

@@ -282,3 +282,75 @@ BEGIN
           LIMIT most) AS next;
 END
 $$;
+
+-- Of the newest hundred jobs that were added within so many seconds and are due: the highest priority, and that of each
+-- kind. An id begins with its time in milliseconds. Of a kind's entries in the object, the last one counts.
+CREATE FUNCTION :"schema".arrivals(age_s double precision, OUT priority integer, OUT kinds json)
+    RETURNS record LANGUAGE plpgsql STABLE STRICT
+AS $$
+DECLARE
+    since uuid := rpad(lpad(to_hex(((date_part('epoch', now()) - age_s) * 1000)::bigint), 12, '0'), 32, '0');
+BEGIN
+    SELECT max(o.priority), json_object_agg(o.kind, o.priority ORDER BY o.priority) INTO priority, kinds
+    FROM (SELECT o.kind, o.priority, o.state = 'queued' AND o.place = 'worker' AND o.run_after <= now() AS is_due
+          FROM :"schema".open_jobs AS o WHERE o.id >= since ORDER BY o.id DESC LIMIT 100) AS o
+    WHERE o.is_due;
+END
+$$;
+
+-- Leases the jobs of refill.sql, which describes the parameters. No requested job has a priority below `arrived`. As a
+-- function, it starts only the plans that it needs.
+CREATE FUNCTION :"schema".refill(queues text[], guests text[], kinds text[], groups integer[], leases_s double precision[],
+    kind_tries integer[], once boolean[], requested text[], most integer[], lowest integer[], places integer, holder text,
+    number bigint, arrived integer)
+    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql
+AS $$
+DECLARE
+    ids uuid[];
+BEGIN
+    IF requested <> '{}' THEN
+        ids := ARRAY(SELECT id FROM (
+            SELECT job.id, :fits_claim(job.bytes) AS fits FROM (
+                SELECT job.* FROM generate_subscripts(requested, 1) AS n CROSS JOIN LATERAL (
+                    SELECT o.id, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+                    WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = requested[n] AND o.run_after <= now()
+                      AND o.priority >= greatest(lowest[n], arrived) AND :may_claim(queues, guests, now())
+                    ORDER BY o.priority DESC, o.run_after, o.id LIMIT most[n]
+                    FOR UPDATE SKIP LOCKED
+                ) AS job LIMIT places
+            ) AS job) AS job WHERE fits);
+    ELSE
+        ids := ARRAY(SELECT id FROM (
+            WITH RECURSIVE level(priority) AS (
+                SELECT 2147483648
+                UNION ALL
+                SELECT (SELECT max((SELECT o.priority FROM :"schema".open_jobs AS o
+                                    WHERE :queued_in(name) AND o.priority < level.priority ORDER BY 1 DESC LIMIT 1))
+                        FROM unnest(queues) AS name)
+                FROM level WHERE level.priority IS NOT NULL
+            )
+            SELECT job.id, :fits_claim(job.bytes) AS fits FROM (
+                SELECT job.* FROM (SELECT priority, unnest(queues) AS name FROM level WHERE priority < 2147483648) AS q
+                CROSS JOIN LATERAL (
+                    SELECT o.id, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+                    WHERE :queued_in(q.name) AND o.priority = q.priority AND o.run_after <= now()
+                      AND array_position(kinds, o.kind) IS NOT NULL AND :may_claim(NULL, NULL, now())
+                    ORDER BY o.run_after, o.id LIMIT places
+                    FOR UPDATE SKIP LOCKED
+                ) AS job LIMIT places
+            ) AS job) AS job WHERE fits);
+    END IF;
+    IF ids <> '{}' AND :state_program IS NOT NULL THEN
+        RETURN QUERY
+        UPDATE :"schema".open_jobs AS j
+        SET :lease_terms(holder, now(), leases_s[(:kind_group)]), heartbeat_at = now(), counted = false,
+            (once_epoch, start_claim, tries, max_tries) = (
+                SELECT CASE WHEN starts THEN j.lease_epoch + 1 ELSE j.once_epoch END, CASE WHEN starts THEN number END,
+                       CASE WHEN starts THEN :last_try ELSE j.tries + 1 END,
+                       CASE WHEN starts THEN :last_try ELSE coalesce(j.max_tries, kind_tries[(:kind_group)]) END
+                FROM (SELECT once[(:kind_group)] AND j.crashes IS NULL AND j.once_epoch IS NULL OFFSET 0) AS job(starts))
+        WHERE j.id = ANY (ids)
+        RETURNING j.*;
+    END IF;
+END
+$$;

@@ -22,7 +22,7 @@ HOLDER = Holder("paths:1:aa")
 ONLY_OPEN = {
     "lease_until", "cancel_asked_at", "counted", "awaited", "own_run_after", "crashes", "solo_crashes", "solo_epoch",
     "lease_generation", "released_as", "released_epoch", "expires_at", "key_stage", "parked_at", "has_turn",
-    "once_epoch", "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
+    "once_epoch", "start_claim", "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs",
 }  # fmt: skip
@@ -43,6 +43,7 @@ FORGOTTEN = ("compensates", "baggage", "received_notes")
 FROM_DUPLICATE = ("tenant", "payload", "payload_notes", "dedupe_key", "dedupe_scope")
 ENDINGS = {
     "success": Ending("succeed", "done", FORGOTTEN),
+    "success with a claim": Ending("succeed_with_claim", "done"),
     "success alone": Ending("finish_each", "done", FORGOTTEN),
     "result alone": Ending("finish_each", "done", ("baggage", "received_notes")),
     "success in the handler's transaction": Ending("finish_one.sql", "done"),
@@ -121,13 +122,21 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
         HOLDER,
         timedelta(hours=-1 if ending == "expired lease" else 1),
     )
+    if ending == "success with a claim":  # It leaves out the jobs whose ends affect others.
+        await store.database.fetch(
+            "UPDATE rota.open_jobs SET awaited = NULL, batch_id = NULL, order_key = NULL, limit_key = NULL, "
+            "key_stage = NULL WHERE id = $1",
+            job_id,
+        )
 
 
-async def _end(store: Store, lease: Lease, ending: str) -> None:
+async def _end(store: Store, lease: Lease, ending: str) -> None:  # noqa: PLR0912 - one case for each ending
     done = Finish(lease, Outcome.DONE)
     match ending:
         case "success":
             await store.finish([done])
+        case "success with a claim":
+            await store.claim_shared((), places=0, holder=HOLDER, successes=[done])
         case "success alone":
             await store.finish_each([done])
         case "result alone":

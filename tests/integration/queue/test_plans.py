@@ -28,7 +28,7 @@ ARGUMENTS = {
     "claim": "ARRAY['k', 'l'], ARRAY[{n}, 1], ARRAY[300.0, 300.0], ARRAY[3, 3], ARRAY[NULL, 1], {marks}, 'h', NULL, "
     "ARRAY['q'], ARRAY['l']",
     "claim_shared": "ARRAY['k', 'l'], ARRAY[{n}, 1], ARRAY[300.0, 300.0], ARRAY[3, 3], NULL, {marks}, 'h', NULL, "
-    "ARRAY['q'], ARRAY['l'], '{{}}', " + "NULL, " * 10 + "{n}",
+    "ARRAY['q'], ARRAY['l'], '{{}}', " + "NULL, " * 10 + "{n}, false, NULL, NULL, NULL",
     "admit": "NULL",
     "expire": "NULL",
     "renew": "{ids}, {ones}, {floats}, {nulls}::jsonb[], NULL, 'nobody'",
@@ -44,7 +44,7 @@ ARGUMENTS = {
     "watch_steps": "{ids}, {ones}, {nulls}, true",
     "blocking_jobs": "{ids}, ARRAY['k']",
     "cancel": "{ids}, 'reason', NULL, false",
-    "disown": "'h', {ids}, now(), NULL",
+    "disown": "'h', {ids}, now(), NULL, NULL",
     "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], false",
     "poll": "ARRAY['k', 'l'], 'h', 30.0, ARRAY['k'], ARRAY[-1], ARRAY[10], {marks}, NULL, NULL, ARRAY['k'], "
     "ARRAY['q'], ARRAY['l']",

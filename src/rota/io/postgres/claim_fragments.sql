@@ -29,12 +29,25 @@
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS due LIMIT 1)))[1] END
 
+-- Whether o is a queued job that names this queue.
+:queued_in(queue) =
+    o.state = 'queued' AND o.place = 'worker' AND o.queue IS NOT NULL AND o.queue COLLATE "C" = {queue}
+
+-- The queues to which a cursor confines the kind k at its priority, as a JSON array, or null. '' stands for no queue.
+:cursor_queues =
+    ($6::jsonb -> k.kind -> 2)
+
+-- Whether the request k may take the job o at this level.
+:due_at_level =
+    o.run_after <= :claim_time AND :queued_at_level($8, $9, $10, $13, $14, :claim_time)
+    AND CASE WHEN level.mark IS NULL THEN true ELSE (:cursor_queues ? coalesce(o.queue, '')) IS NOT FALSE END
+
 -- Locks the next `count` due jobs o of the request k, and returns these columns in queue order.
 :lock_next(count, columns) =
     SELECT due.*
     FROM :priority_levels($6::jsonb -> k.kind, $7, k.lowest) CROSS JOIN LATERAL (
         SELECT {columns} FROM :"schema".open_jobs AS o
-        WHERE o.run_after <= :claim_time AND :queued_at_level($8, $9, $10, $13, $14, :claim_time)
+        WHERE :due_at_level
         ORDER BY o.run_after, o.id
         LIMIT {count}
         FOR UPDATE SKIP LOCKED
@@ -65,11 +78,21 @@
     ) AS next
     WHERE next.ids IS NOT NULL
 
--- The new values of a claimed job j, except heartbeat_at.
+-- The new values that every claim gives a job j.
+:lease_terms(holder, now, lease_s) =
+    state = 'leased', leased_by = {holder}, lease_epoch = j.lease_epoch + 1, started_at = {now},
+    lease_until = {now} + make_interval(secs => {lease_s})
+
+-- The tries and max_tries of the at-most-once job j from its start.
+:last_try =
+    1 + coalesce(j.redeliveries, 0)
+
+:kind_lease_s =
+    :of_kind($3::double precision[], array_position($1, j.kind))
+
+-- The new values of a job j in claim.sql, except heartbeat_at.
 :new_lease =
-    state = 'leased', leased_by = $11, lease_epoch = j.lease_epoch + 1, started_at = :claim_time,
-    lease_until = :claim_time + make_interval(secs => :of_kind($3::double precision[], array_position($1, j.kind))),
-    tries = j.tries + 1, counted = false,
+    :lease_terms($11, :claim_time, :kind_lease_s), tries = j.tries + 1, counted = false,
     max_tries = coalesce(j.max_tries, :of_kind($4::integer[], array_position($1, j.kind)))
 
 -- Leases the jobs in the table found.
@@ -93,39 +116,14 @@
         ($21::double precision[])[k.n], $11, $12::timestamptz,
         ($22::text[])[k.first:k.last], ($7::integer[])[k.first:k.last],
         ARRAY(SELECT :cursor_time(mark, $8, $10, :claim_time) FROM generate_series(k.first, k.last) AS mark),
-        ($9::uuid[])[k.first:k.last], $13::text[], $14::text[]) AS j
+        ($9::uuid[])[k.first:k.last],
+        CASE WHEN :cursor_queues IS NULL THEN $13::text[] ELSE ARRAY[:cursor_queues ->> 0] END,
+        CASE WHEN NOT :cursor_queues ? '' THEN ARRAY[k.kind] ELSE coalesce($14::text[], '{}') END) AS j
 
--- The first tables of a claim whose kinds compete: due has each kind with a job, and the priority of its first one.
--- The cursors of a kind whose tenants take turns do not say where that job is.
-:due_kinds =
-    request AS (
-        SELECT *, CASE WHEN ($18::boolean[])[array_position($15::text[], kind)] IS NOT TRUE THEN $6::jsonb -> kind
-                  END AS marks
-        FROM unnest($1::text[]) WITH ORDINALITY AS k(kind, number)
-    ), head AS MATERIALIZED (
-        SELECT k.kind, k.marks, k.number::integer,
-               :first_priority(k.marks, $7, $8, $9, $10, $13, $14, :claim_time) AS first
-        FROM request AS k
-    ), due AS NOT MATERIALIZED (
-        SELECT *, least(first, ($25::integer[])[number]) AS priority FROM head WHERE first IS NOT NULL
-    )
+-- In refill(): the position of the options for the job j.
+:kind_group =
+    width_bucket(array_position(kinds, j.kind), groups)
 
--- The rest of that claim. The table line has the kinds by priority, and place the kind that gets each place.
--- Only a kind's first job is known. The following ones must not overtake another kind's waiting job.
-:claim_places =
-    divided AS MATERIALIZED (
-        SELECT *, cardinality(array_positions(ARRAY(SELECT place.number FROM place), number)) AS share FROM line
-    ), asked AS MATERIALIZED (
-        SELECT kind, number, prefetch, share AS free, :state_program, greatest(-2147483648, ($5::integer[])[number], (
-            SELECT priority FROM divided WHERE number <> own.number AND (share < free OR free + prefetch = 0) LIMIT 1
-        )) AS lowest
-        FROM divided AS own WHERE share + prefetch > 0
-    ), unlimited AS (
-        SELECT * FROM asked WHERE array_position($15::text[], kind) IS NULL
-    ), found AS MATERIALIZED (:lock_with_prefetch(unlimited)), leased AS (:lease_found)
-    SELECT *
-    FROM (:claim_limited UNION ALL SELECT * FROM leased) AS job FULL JOIN (
-        SELECT json_build_array((SELECT coalesce(json_object_agg(kind, free), '{}') FROM asked WHERE free > 0),
-                                coalesce(json_object_agg(kind, priority), '{}'))::text
-        FROM due
-    ) AS summary ON false
+-- The last two fields of a SharedClaim. The table arrived has the row of arrivals().
+:arrived_and_ended(ids, results, holder) =
+    (SELECT coalesce(kinds, '{}') FROM arrived), coalesce(:"schema".succeed_with_claim({ids}, {results}, {holder}), '{}')

@@ -1,6 +1,5 @@
 -- Signals and messages have notes too. A migration of their own locks fewer tables at once.
 -- oldest program: 74
--- routines: 99c653b645
 
 ALTER TABLE :"schema".pending_signals ADD COLUMN notes text;
 ALTER TABLE :"schema".pending_messages ADD COLUMN notes text;

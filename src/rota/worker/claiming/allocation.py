@@ -17,12 +17,13 @@ from rota.worker.claiming.capacity import Slots, at_least
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Claim
 
-FRESH_S: Final = 0.01
-"""While jobs are very short, claims rely on the last survey for this long, and include only the best kinds."""
-FRESH_KINDS: Final = 50
-"""If more kinds than this have due jobs, a survey is slow, and is relied on for longer in proportion."""
-BACK_TO_BACK_S: Final = 0.004
-"""Jobs count as very short while each claim follows the previous reply within this time."""
+FRESH_S_PER_KIND: Final = 0.002
+"""Claims rely on the last survey for this long for each of its kinds, so surveys take a fixed share of the time."""
+FRESH_S_MAX: Final = 1.0
+ARRIVAL_S: Final = 0.05
+"""Between surveys, a claim notices the new jobs of all kinds, if their transactions have committed within this time."""
+SPARE_KINDS: Final = 3
+"""It includes this many more kinds than it has places, in case some have run out of jobs."""
 
 
 @dataclass(slots=True)
@@ -37,7 +38,10 @@ class Allocator:
     due: DueJobs
     batch: int = 0
     _fresh_until: float = -inf
-    _replied_at: float = -inf
+    _looked_at: float = -inf
+    """When a claim last looked for new jobs."""
+    _gave_way: bool = False
+    """Whether such a job may have kept a place empty. It may be for another worker, so the next claim does not look."""
     _skipped: set[str] = field(default_factory=set)
     """The kinds that won a place and could not use it, because of a fleet-wide limit or a row lock."""
     _searching: bool = False
@@ -66,27 +70,28 @@ class Allocator:
             self._ceilings = {name: ceiling for name, ceiling in self._ceilings.items() if name not in kinds}
 
     def claim(self, *, without: Collection[str], may_shorten: bool, now: float) -> Claim:
-        """Returns the claim for the free places. A busy worker learns of an urgent job only from a survey."""
+        """Returns the claim for the free places. Between surveys, it includes only the best kinds."""
         slots, highest = self.slots, self.due.highest
         if self._skipped and not (self._searching and self.wanted(enough=1, without={*self._skipped, *without})):
             self._skipped = {name for name in self._skipped if name not in highest and slots.kinds[name].limits}
         competing = slots.sharing.difference(self._skipped, without) if self._skipped or without else slots.sharing
         names, places = [name for name in slots.line if name in competing], slots.places_for_claim(highest)
-        is_fresh = now < min(self._fresh_until, self._replied_at + BACK_TO_BACK_S) and not slots.budget.in_order
+        is_fresh = now < self._fresh_until and not slots.budget.in_order
         if is_fresh:
             names = [name for name in names if name in highest]
-        requests = self._best(names, places) if is_fresh and may_shorten else slots.requests(names)
+        requests = self._best(names, places + SPARE_KINDS) if is_fresh and may_shorten else slots.requests(names)
         if self._ceilings:
             requests = [structs.replace(one, ceiling=self._ceilings.get(one.kind)) for one in requests]
         if len(slots.cpu_bound) > 1:
             requests = self._within_cpus(requests, places)
-        return Claim(requests, places, is_survey=not is_fresh, in_order=slots.budget.in_order)
+        arrivals_s = now - self._looked_at + ARRIVAL_S if is_fresh and not self._gave_way else None
+        return Claim(requests, places, not is_fresh, bool(slots.budget.in_order), arrivals_s=arrivals_s)
 
     def _best(self, names: list[str], places: int) -> list[ClaimRequest]:
         """Returns requests for the kinds that can win a place. None may overtake a kind that is left out."""
         highest, running = self.due.highest, self.slots.running
         best: dict[str, ClaimRequest] = {}
-        for name in sorted(names, key=lambda name: (-highest[name], running.get(name, 0))):
+        for *_, name in sorted([(-highest[name], running.get(name, 0), n, name) for n, name in enumerate(names)]):
             if (request := self.slots.request(name)) and self.due.may_fill(request):
                 if places <= 0:
                     return [at_least(best[one], int(highest[name])) for one in names if one in best]
@@ -125,10 +130,21 @@ class Allocator:
         skipped = reply.shares.keys() - jobs.keys()
         self._skipped = (self._skipped | skipped) - jobs.keys()
         self._searching = bool(skipped) or (self._searching and not jobs and bool(reply.priorities))
-        self.batch, self._replied_at = min(len(reply.jobs), claim.places or 0), now
+        self.batch = min(len(reply.jobs), claim.places or 0)
+        self._gave_way = bool(reply.arrivals) and self.batch != claim.places
         if claim.is_survey:
-            self._fresh_until = sent_at + FRESH_S * max(1, len(reply.priorities) / FRESH_KINDS)
+            self._fresh_until = sent_at + min(FRESH_S_PER_KIND * len(claim.requests), FRESH_S_MAX)
+        elif claim.refill and reply.priorities and not (jobs or reply.arrivals):
+            # These kinds' next jobs have unknown priorities, if there are any.
+            self._fresh_until = -inf
+        if claim.is_survey or claim.arrivals_s is not None:
+            self._looked_at = sent_at
         for name, own in jobs.items():
             if self.slots.kinds[name].limits.by_turns and own[-1].priority < reply.priorities.get(name, -inf):
                 self._ceilings[name] = own[-1].priority
         return skipped
+
+    def record_arrivals(self, priorities: Mapping[str, int]) -> None:
+        """Records the priorities of new jobs. A skipped kind could not start them, and would be tried in a loop."""
+        for name in self.slots.sharing.intersection(priorities) - self._skipped:
+            self.due.record_priorities({name: max(priorities[name], self.due.highest.get(name, -inf))})

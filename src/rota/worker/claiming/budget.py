@@ -26,8 +26,8 @@ class Budget:
     size: int = 0
     kinds: frozenset[str] = frozenset()
     reserve: int = 0
-    in_order: bool = False
-    """Whether the oldest job of a queue gets the next place, whatever its kind."""
+    in_order: frozenset[str] = frozenset()
+    """The tasks of a Celery app. If there are any, the oldest job of a queue gets the next place, whatever its kind."""
 
 
 NO_BUDGET: Final = Budget()
@@ -47,9 +47,8 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, child
     else:
         kinds = frozenset(name for name, one in enabled.items() if one.kind.limit <= LIMIT and _has_thread(one))
         budget = Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
-    if any(hasattr(one.function, PREFORK) for one in enabled.values()):
-        budget = replace(budget, in_order=True)
-    return budget if budget.kinds else NO_BUDGET
+    celery = frozenset(name for name, one in enabled.items() if hasattr(one.function, PREFORK))
+    return replace(budget, in_order=celery) if budget.kinds else NO_BUDGET
 
 
 def _has_thread(handler: Handler) -> bool:

@@ -5,7 +5,7 @@ a new job removes that bound, and only the reply to a claim lowers it.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Hashable, Iterable
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from math import inf
 from random import Random
@@ -97,7 +97,7 @@ class DueJobs:
             state.not_before = now + state.interval_s * self._random.uniform(0.5, 1)
         state.unmatched = max(-EARLY_MAX, min(0, state.unmatched - got))
 
-    def record_priorities(self, priorities: dict[str, int]) -> None:
+    def record_priorities(self, priorities: Mapping[str, float]) -> None:
         """Records the priorities of the first jobs that a claim has seen."""
         self.highest.update(priorities)
 

@@ -7,6 +7,7 @@ from msgspec import Struct
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.kind import Kind
+from rota.queue.kind_groups import KindGroups
 from rota.queue.pause import Paused
 
 
@@ -14,13 +15,18 @@ class Claim(Struct, frozen=True):
     """Run one claim statement. With `places`, the kinds compete for that many free slots.
 
     `is_survey` means that it includes every competing kind with a free slot, even those without known jobs.
-    `in_order` means that the oldest jobs get the places.
+    `in_order` means that the oldest jobs get the places. With `refill`, it is a `Store.refill` for
+    these kinds. `arrivals_s` is as in `Store.claim_shared`, and `completes` means that it also writes the pending
+    successes.
     """
 
     requests: Sequence[ClaimRequest]
     places: int | None = None
     is_survey: bool = False
     in_order: bool = False
+    refill: KindGroups | None = None
+    arrivals_s: float | None = None
+    completes: bool = False
 
 
 class Subscribe(Struct, frozen=True):

@@ -18,6 +18,7 @@ from msgspec import structs
 
 from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
+from rota.queue.limits import NO_LIMITS
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming import events, overtaking
 from rota.worker.claiming.allocation import Allocator
@@ -26,6 +27,7 @@ from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Admit, Claim, Command, Disown, Event, GiveBack, Start, Statement, Subscribe
 from rota.worker.claiming.muting import Muting
 from rota.worker.claiming.prefetch import Prefetcher
+from rota.worker.claiming.refill import Refills, as_shared
 from rota.worker.claiming.subscription import Subscription
 
 COALESCE_S: Final = 0.002
@@ -45,6 +47,7 @@ class Planner:
         random: The source of jitter.
         listens: Whether the worker can receive notifications.
         prefetch: Whether short jobs may be claimed before they have a slot.
+        has_queues: Whether the worker names its queues, as a claim by queue needs.
 
     Attributes:
         wake_at: When the planner needs `TimerFired`. Until that event, it only ever moves earlier.
@@ -58,6 +61,7 @@ class Planner:
         random: Random,
         listens: bool = True,
         prefetch: bool = True,
+        has_queues: bool = False,
     ) -> None:
         self.slots = slots
         self.prefetcher = Prefetcher(slots, enabled=prefetch)
@@ -67,6 +71,10 @@ class Planner:
         self._listens = listens
         self._due = DueJobs(slots.kinds, random)
         self._allocator = Allocator(slots, self._due)
+        self._refills = Refills(slots, listens=listens)
+        self._by_queue = has_queues and bool(slots.budget.in_order)
+        self._completes = False
+        """Whether the last shared claim was full, and could write completions."""
         self._subscription = Subscription()
         self._keyed: set[str] = set()
         """The kinds of which a job with an order key or a key limit was claimed."""
@@ -152,6 +160,10 @@ class Planner:
         self._in_flight = statement
         return statement
 
+    def completes_soon(self, kinds: Collection[str]) -> bool:
+        """Returns whether the end of these kinds' jobs probably leads to a claim that writes their completions."""
+        return self._completes and self.slots.sharing.issuperset(kinds)
+
     def _wake_by(self, at: float) -> None:
         self.wake_at = min(self.wake_at, at)
 
@@ -221,10 +233,20 @@ class Planner:
             prefetcher.runs_low(kind, now=now) for kind in short
         ):
             return None
+        due = self._due.highest
+        if self._by_queue and slots.places and not (returning or prefetcher.waiting):
+            prefetches = prefetcher.may_spread(due, now=now) or any(prefetcher.is_short(one, now=now) for one in short)
+            if not prefetches and (claim := self._refills.by_queue(due, now=now)):
+                return claim
         claim = self._allocator.claim(without=returning, may_shorten=not short, now=now)
         if short:
-            return structs.replace(claim, requests=prefetcher.extend(claim.requests, among=short, now=now))
-        return structs.replace(claim, requests=prefetcher.spread(claim.requests, self._due.highest, now=now))
+            requests: Sequence[ClaimRequest] = prefetcher.extend(claim.requests, among=short, now=now)
+        else:
+            requests = prefetcher.spread(claim.requests, due, now=now)
+        # Prefetched jobs end in batches anyway, and a claim for fleet-wide limits may wait for a lock.
+        completes = not any([one.prefetch or (one.limits is not NO_LIMITS and one.limits) for one in requests])
+        claim = structs.replace(claim, requests=requests, completes=completes)
+        return self._refills.by_kind(claim, due, now=now) if completes and not claim.is_survey else claim
 
     def _reserve_claim(self, now: float) -> Claim | None:
         if self.slots.places or not self.slots.reserve_left:
@@ -302,6 +324,15 @@ class Planner:
         self, claim: Claim, reply: SharedClaim, by_kind: dict[str, list[ClaimedJob]], now: float
     ) -> Sequence[ClaimRequest]:
         """Returns the requests that got places or ran out of jobs, each with its share as its free slots."""
+        self._completes = claim.completes and len(reply.jobs) == claim.places
+        if claim.refill or claim.is_survey:
+            self._refills.record(claim, reply, sent_at=self._sent_at, now=now)
+        # A refill has priorities only if it had to run as a shared claim.
+        if is_refill := claim.refill and not reply.priorities:
+            claim, reply = as_shared(claim, reply, self._due.highest)
+            if self._by_queue and claim.requests and not reply.jobs:
+                # The job of which the worker has heard may name no queue. One due kind is enough to start the survey.
+                self._due.mark_at(self._refills.survey_at, claim.requests[0].kind, "survey")
         shares, priorities, due = reply.shares, reply.priorities, self._due.highest
         requests = [
             structs.replace(one, free=shares.get(one.kind, 0))
@@ -314,12 +345,14 @@ class Planner:
             skipped = set()
         for request in requests:
             own = by_kind.get(request.kind, ())
-            left = own[-1].priority if own else None if request.kind in skipped else priorities.get(request.kind)
-            self._record(request, got=len(own), highest=left, now=now)
+            left = None if request.kind in skipped else priorities.get(request.kind)
+            self._record(request, got=len(own), highest=own[-1].priority if own and not is_refill else left, now=now)
+        self._allocator.record_arrivals(reply.arrivals)
         if len(reply.jobs) < (claim.places or 0):
             self._at_once = True
         elif not self._for_reserve:
-            self._subscription.record_full(self.slots.sharing, now=now)
+            # A claim by queue does not see the other kinds' jobs, so these need their notifications.
+            self._subscription.record_full(self._refills.kinds.names if self._by_queue else self.slots.sharing, now=now)
         return requests
 
     def _record(self, request: ClaimRequest, *, got: int, highest: float | None, now: float) -> None:

@@ -169,6 +169,10 @@ class Prefetcher:
             for name, request in by_kind.items()
         ]
 
+    def may_spread(self, due: Collection[str], *, now: float) -> bool:
+        """Returns whether `spread` would prefetch, if these kinds have due jobs of equal priority."""
+        return bool(self._quick) and self.is_short(_COMPETING, now=now) and self._quick.issuperset(due)
+
     def spread(
         self, requests: Sequence[ClaimRequest], highest: Mapping[str, float], *, now: float
     ) -> Sequence[ClaimRequest]:

@@ -6,10 +6,10 @@ the lease was lost in the meantime. A completion that is blocked, invalid or ref
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import nullcontext
 from random import Random
-from typing import Any, Final, TypeGuard
+from typing import Any, Final, TypeGuard, TypeVar
 
 import asyncpg
 
@@ -21,10 +21,13 @@ from rota.io.postgres.error_classes import is_data_error, is_outage
 from rota.queue.failures import from_message
 from rota.queue.io.rows import has_outcome_already
 from rota.queue.io.store import Store
+from rota.queue.io.store.claims import fits_claim
 from rota.queue.io.store.completions import REQUEUE_OUTCOMES
-from rota.queue.job import Finish, Release, State
+from rota.queue.job import Finish, Release, SharedClaim, State
 from rota.queue.key_order import has_keys
 from rota.worker.transitions import INVALID_RESULT, Write, failed
+
+T = TypeVar("T")
 
 BATCH_MAX: Final = 1000
 """The most completions in one statement; equal to the largest claim."""
@@ -32,7 +35,10 @@ PENDING_MAX: Final = 10_000
 """The worker stops claiming while this many completions are unwritten."""
 
 LINGER_S: Final = 0.005
-"""How long the completions of short jobs wait for others. A statement costs far more than one of its rows."""
+"""How long completions wait for others, or for a claim. A statement costs far more than one of its rows."""
+
+WITH_CLAIM_MAX: Final = 50
+"""The most completions that a claim writes. More are worth a statement that runs beside it."""
 
 KEYED_AT_ONCE: Final = 2
 """The most connections used for writes that may block on a key held by another transaction."""
@@ -138,14 +144,34 @@ class Completer:
         elif self._linger is None:
             self._linger = asyncio.get_running_loop().call_later(LINGER_S, self._has_work.set)
 
+    async def write_with(self, claim: Callable[[Sequence[Finish]], Awaitable[T]]) -> T:
+        """Runs a claim with the pending successes that it can write. Those that it leaves take the usual path."""
+        taken = list(filter(fits_claim, self._pending[:WITH_CLAIM_MAX]))
+        if len(taken) < len(self._pending):
+            self._has_work.set()
+            return await claim(())
+        self._stop_lingering()
+        self._pending, self._writing = [], self._writing + len(taken)
+        try:
+            reply = await claim(taken)
+        except BaseException:
+            self._spawn(self._write_all([*taken], maybe_written=True))
+            raise
+        ended = set(reply.ended if isinstance(reply, SharedClaim) else ())
+        self._writing -= len(taken)
+        self.add([one for one in taken if one.lease.job_id not in ended])
+        if ended:
+            self.on_written([(one, State.DONE) for one in taken if one.lease.job_id in ended])
+        if not self.waiting:
+            self._idle.set()
+        return reply
+
     async def run(self) -> None:
         """Writes completions until cancelled."""
         while True:
             await self._has_work.wait()
             self._has_work.clear()
-            if self._linger is not None:
-                self._linger.cancel()
-                self._linger = None
+            self._stop_lingering()
             if self._pending:
                 batch, self._pending = self._pending[:BATCH_MAX], self._pending[BATCH_MAX:]
                 if self._pending:
@@ -180,6 +206,11 @@ class Completer:
         except TimeoutError:
             return False
         return True
+
+    def _stop_lingering(self) -> None:
+        if self._linger is not None:
+            self._linger.cancel()
+            self._linger = None
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)

@@ -97,7 +97,7 @@ class PendingCompletions:
         # Only now, so that the heartbeat thread always finds a completion in at least one of the two.
         self._new = []
         more_soon = all(prefetcher.is_active(kind) and not self._handlers[kind].kind.ends_alone for kind in ends)
-        self._completer.add(writes, more_soon=more_soon)
+        self._completer.add(writes, more_soon=more_soon or self._claim_loop.planner.completes_soon(ends))
         if returned:
             self._claim_loop.claimer.returned(returned)
         self._claim_loop.waiting_handlers.forget_ended()

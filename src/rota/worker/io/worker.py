@@ -105,6 +105,8 @@ POLL_LATE_S: Final = 2.0
 """The event loop may be blocked if no poll has started for this long plus twice the poll interval."""
 CLAIM_WAIT_S: Final = 5.0
 """How long a stopping worker waits for a claim in flight. If no reply comes, the claimed jobs' leases expire."""
+DISOWN_WAIT_S: Final = 1.0
+"""How long it then tries to withdraw the starts that a failed claim may have recorded."""
 CANCEL_WAIT_S: Final = 5.0
 """How long a stopping worker waits for handlers to clean up."""
 FLUSH_S: Final = 10.0
@@ -204,7 +206,7 @@ class Worker:
         self._leases = LockedLeaseTable()
         self._claimer = Claimer(
             self._store, holder=self.holder, holds_expired=self._leases.has_expired, built_in=built_in,
-            skips_queues=options.served.queues is not None,
+            queues=options.served.queues, roles={name: handler.kind.role for name, handler in handlers.items()},
         )  # fmt: skip
         self._slots = Slots(
             {name: handler.kind for name, handler in handlers.items()},
@@ -265,7 +267,7 @@ class Worker:
         self._stopped_at: float | None = None
         planner = Planner(
             self._slots, running_jobs=self._executor.jobs_in_slots, random=self._random, listens=target.listens,
-            prefetch=options.prefetch,
+            prefetch=options.prefetch, has_queues=options.served.queues is not None,
         )  # fmt: skip
         self._claim_loop = ClaimLoop(
             planner,
@@ -750,6 +752,8 @@ class Worker:
         """Shuts down in three phases: stop claiming, wait for running jobs, then give back the rest without a try."""
         # A claim in flight may return jobs that must be given back. On a dead connection it may never return.
         await asyncio.wait({claim_task}, timeout=CLAIM_WAIT_S)
+        with contextlib.suppress(RotaError, OSError):
+            await asyncio.wait_for(self._claimer.disown(), DISOWN_WAIT_S)
         if len(self._executor):
             log.info(
                 "worker stops: waiting for its jobs", jobs=len(self._executor), at_most_s=self._options.stop_grace_s

@@ -1,10 +1,10 @@
 """The methods of `Store` that claim jobs."""
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 from uuid import UUID
 
 import msgspec
@@ -25,11 +25,19 @@ from rota.queue.job import (
     ClaimRequest,
     Finish,
     Outcome,
+    Release,
     SharedClaim,
 )
+from rota.queue.kind_groups import KindGroups
 from rota.queue.limits import NO_LIMITS
+from rota.queue.payloads.noted import NotedJson
+from rota.queue.validation import PRIORITY_MIN
 
+RESULT_LENGTH_MAX: Final = 10_000
+"""A longer result would delay the claim that writes it."""
 _CURSOR_ORDER: Final = attrgetter("kind", "tenant", "priority")
+_SUMMARY: Final = msgspec.json.Decoder(tuple[dict[str, int], dict[str, int], dict[str, int], list[JobId]])
+_REFILL_SUMMARY: Final = msgspec.json.Decoder(tuple[dict[str, int], list[JobId]])
 
 
 class Claims(StorePart):
@@ -75,6 +83,9 @@ class Claims(StorePart):
         places: int,
         holder: Holder,
         marks: Sequence[ClaimCursor] = (),
+        in_order: bool = False,
+        arrivals_s: float | None = None,
+        successes: Sequence[Finish] = (),
         now: datetime | None = None,
     ) -> SharedClaim:
         """Like `claim` and `claim_turns` together, for kinds that compete for `places` free slots.
@@ -82,16 +93,53 @@ class Claims(StorePart):
         Each place goes to the kind whose first job has the highest priority, then to the one with the fewest running
         jobs and places, then to the earliest request. A kind's further jobs do not overtake the first job of another
         kind that has room left, so a share may stay unfilled. A request for no jobs counts as such a kind.
-        """
-        rows = await self._sql.fetch("claim_shared.sql", *self._shared_parameters(requests, marks, holder, now), places)
-        return _shared_claim(rows)
 
-    async def claim_in_order(
-        self, requests: Sequence[ClaimRequest], *, places: int, holder: Holder, marks: Sequence[ClaimCursor] = ()
+        Args:
+            in_order: The places go to the oldest jobs of each queue instead, whatever their kinds.
+            arrivals_s: No job overtakes a more urgent one, of any kind, that was added within so many seconds.
+            successes: Completions to write in the same commit, if possible. Each must pass `fits_claim`.
+        """
+        parameters = (*self._shared_parameters(requests, marks, holder, now), places, in_order, arrivals_s)
+        jobs, summary = _split(await self._sql.fetch("claim_shared.sql", *parameters, *_success_columns(successes)))
+        return SharedClaim(jobs, *_SUMMARY.decode(summary))
+
+    async def refill(
+        self,
+        requests: Sequence[ClaimRequest],
+        *,
+        kinds: KindGroups,
+        places: int,
+        holder: Holder,
+        number: int,
+        queues: Sequence[str] = (),
+        arrivals_s: float | None = None,
+        successes: Sequence[Finish] = (),
     ) -> SharedClaim:
-        """Like `claim_shared`, but the places go to the oldest jobs of each queue, whatever their kinds."""
-        parameters = self._shared_parameters(requests, marks, holder, None)
-        return _shared_claim(await self._sql.fetch("claim_in_order.sql", *parameters, places))
+        """A cheap `claim_shared` that also records the starts of at-most-once jobs. It returns no shares or priorities.
+
+        Args:
+            requests: They are filled in order. If there are none, the first jobs that name one of `queues` are claimed.
+            kinds: The kinds to claim, which include those of the requests.
+            number: Identifies this call to `disown`, in case it raises.
+            queues: The worker's queues. At equal priority, an earlier one comes first.
+        """
+        lowest = [PRIORITY_MIN if one.lowest is None else one.lowest for one in requests]
+        wanted = (*kinds.parameters, [one.kind for one in requests], [one.free for one in requests], lowest, places)
+        served, others = self._served if requests else (queues, None), (holder, number, arrivals_s)
+        jobs, summary = _split(
+            await self._sql.fetch("refill.sql", *served, *wanted, *others, *_success_columns(successes))
+        )
+        return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
+
+    async def queue_heads(
+        self, roles: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
+    ) -> list[ClaimCursor]:
+        """Returns a cursor for each kind and queue with due jobs. queue_heads.sql describes the arguments."""
+        parameters = (list(roles), list(roles.values()), of_all, *cursor_columns(marks), *self._served)
+        return [
+            ClaimCursor(kind, priority, run_after).in_queue(kind, queue, role=roles[kind])
+            for kind, queue, priority, run_after in await self._sql.fetch("queue_heads.sql", *parameters)
+        ]
 
     def _claim_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
@@ -141,7 +189,8 @@ class Claims(StorePart):
     async def _warm_one(self, holder: Holder) -> None:
         async with self.database.acquire() as conn:
             await self._sql.fetch("claim.sql", *self._claim_parameters((), (), holder, None), conn=conn)
-            await self._sql.fetch("claim_shared.sql", *self._shared_parameters((), (), holder, None), 0, conn=conn)
+            shared = (*self._shared_parameters((), (), holder, None), 0, False, None, [], [])
+            await self._sql.fetch("claim_shared.sql", *shared, conn=conn)
             await self._sql.fetch("finish.sql", *finish_parameters([], holder=self.holder), conn=conn)
             await self._sql.fetch("succeed.sql", [], holder, None, conn=conn)
             # The procedure plans its two statements when it first reaches them. A nonexistent job reaches both.
@@ -191,9 +240,11 @@ def cursor_columns(marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
     if not marks:
         return (None,) * 5
     marks = sorted(marks, key=_CURSOR_ORDER)
-    positions: dict[str, list[int]] = {}
+    positions: dict[str, list[object]] = {}
     for number, mark in enumerate(marks, 1):
         positions.setdefault(mark.kind, [number, number])[1] = number
+        if mark.queues:
+            positions[mark.kind].append(mark.queues)
     columns = zip(*map(attrgetter("priority", "run_after", "job_id", "age_s"), marks), strict=True)
     return (msgspec.json.encode(positions).decode(), *[null_if_all(list(column), None) for column in columns])
 
@@ -203,6 +254,18 @@ def _one_if_equal(values: list[float]) -> list[float]:
     return values[:1] if len(set(values)) == 1 else values
 
 
-def _shared_claim(rows: Sequence[Any]) -> SharedClaim:
+def fits_claim(write: Finish | Release) -> TypeGuard[Finish]:
+    """Returns whether a claim can write this completion: a first run's success with at most a small, plain result."""
+    if type(write) is not Finish or type(result := write.result) is NotedJson or len(result or "") > RESULT_LENGTH_MAX:
+        return False
+    return write.lease.epoch == 1 and write == Finish(write.lease, Outcome.DONE, result=result)
+
+
+def _success_columns(successes: Sequence[Finish]) -> tuple[object, object]:
+    return [one.lease.job_id for one in successes] or None, [one.result for one in successes]
+
+
+def _split(rows: Sequence[Any]) -> tuple[list[ClaimedJob], Any]:
+    """Returns the jobs of a claim, and the last column of its one further row."""
     (summary,) = [row[-1] for row in rows if row[0] is None]
-    return SharedClaim(claimed_jobs([row[:-1] for row in rows if row[0]]), *msgspec.json.decode(summary))
+    return claimed_jobs([row[:-1] for row in rows if row[0]]), summary

@@ -61,7 +61,13 @@ class Leases(StorePart):
         return row["leases"], row["due"]
 
     async def disown(
-        self, holder: Holder, *, known: Sequence[JobId], before: datetime, now: datetime | None = None
+        self,
+        holder: Holder,
+        *,
+        known: Sequence[JobId],
+        before: datetime | None,
+        claims: Sequence[int] = (),
+        now: datetime | None = None,
     ) -> int:
         """Gives up, without counting a try, the jobs that `holder` leased in a claim whose response was lost.
 
@@ -69,10 +75,11 @@ class Leases(StorePart):
             holder: The calling process. It must not have a claim in progress.
             known: The jobs whose leases it knows that it holds.
             before: A time that `clock` returned after the lost claim. Later leases are left alone, so the statement is
-                harmless however late it arrives.
+                harmless however late it arrives. With None, only `claims` applies, and a claim may be in progress.
+            claims: The numbers of the calls of `refill` whose responses were lost.
             now: For tests.
 
         Returns:
             The number of jobs given up.
         """
-        return len(await self._sql.fetch("disown.sql", holder, list(known), before, now))
+        return len(await self._sql.fetch("disown.sql", holder, list(known), before, now, claims))

@@ -4,22 +4,26 @@ The rules are in `rota.queue.claim_cursor`, `rota.queue.turn_cursor` and `rota.q
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
+from itertools import count
 from typing import Final
 
 from msgspec import structs
 
 from rota.io.clock import lease_clock
-from rota.model.ids import Holder
+from rota.model.ids import Holder, JobId
 from rota.queue.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
 from rota.queue.io.store import Store
-from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Poll, SharedClaim
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, FullKind, Poll, SharedClaim
+from rota.queue.kind_groups import KindGroups
 from rota.queue.limits import last_turn
 from rota.queue.turn_cursor import TurnCursors
-from rota.queue.validation import DELAY_S_MAX
+from rota.queue.validation import DELAY_S_MAX, PRIORITY_MAX
 from rota.settings import WEBHOOK_KIND
-from rota.worker.claiming.capacity import may_be_cut_short
+from rota.worker.claiming.capacity import at_least, may_be_cut_short
 from rota.worker.claiming.events import Claim
+from rota.worker.claiming.queue_turns import QueueTurns
 from rota.worker.io.built_in import BuiltIn
 
 SWEEP_WAIT_S: Final = 5.0
@@ -28,6 +32,8 @@ SLOW_SCAN_S: Final = 0.05
 """A survey uses cursors only if it takes this long without them. Those of a hundred kinds are costly too."""
 FEW_KINDS: Final = 8
 """The cursors of this many competing kinds are cheap enough for any claim."""
+LOST_CLAIM_S: Final = 900.0
+"""How long a claim on an abandoned connection may still reach the database: about as long as TCP retransmits."""
 
 
 class Claimer:
@@ -38,7 +44,11 @@ class Claimer:
         holder: The worker's holder name.
         holds_expired: Returns whether the worker has a job with an expired lease and an unwritten completion.
         built_in: Claims the webhook deliveries, if this worker runs them.
-        skips_queues: Whether the worker leaves the jobs of some queues to others.
+        queues: The worker's queues, or None for all.
+        roles: The queue of each kind's jobs that name none.
+
+    Attributes:
+        on_due: Receives the kinds that may have more jobs than the claim in flight will show.
     """
 
     def __init__(
@@ -48,7 +58,8 @@ class Claimer:
         holder: Holder,
         holds_expired: Callable[[], bool] = lambda: False,
         built_in: BuiltIn | None = None,
-        skips_queues: bool = False,
+        queues: Sequence[str] | None = None,
+        roles: Mapping[str, str] | None = None,
     ) -> None:
         self.store = store
         self._built_in = built_in
@@ -56,7 +67,13 @@ class Claimer:
         self._holds_expired = holds_expired
         self._in_flight: tuple[Claim, float] | None = None
         self._sweeps_at: float | None = None
-        self._cursors = ClaimCursors(always=(0,) if skips_queues else ())
+        self.on_due: Callable[[list[str]], None] = lambda _: None
+        self._queues = queues or ()
+        self._queue_turns = QueueTurns(roles or {}, queues)
+        self._numbers = count(1)
+        self._lost: dict[int, float] = {}
+        """The refills that may have recorded starts although they failed, and the time of each failure."""
+        self._cursors = ClaimCursors(always=() if queues is None else (0,))
         self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
         self._last_tenant: dict[str, str | None] = {}
         self._full_scans = FullScans()
@@ -70,31 +87,68 @@ class Claimer:
         self._uncounted: set[str] = set()
         """The kinds whose running jobs may have been claimed before the kind had a concurrency limit."""
 
-    async def run(self, claim: Claim) -> SharedClaim | list[ClaimedJob]:
+    async def run(self, claim: Claim, successes: Sequence[Finish] = ()) -> SharedClaim | list[ClaimedJob]:
         """Runs a claim with the statement that its kinds need. The jobs are in queue order."""
-        self._in_flight = claim, lease_clock()
+        self._in_flight = claim, (now := lease_clock())
         try:
+            if not claim.requests and claim.refill:
+                return await self._refill(claim, claim.refill, successes)
             if self._built_in and claim.requests[0].kind == WEBHOOK_KIND:
                 return await self._built_in.claim(claim.requests[0].free)
             if self._uncounted:
                 kinds = set(self._uncounted)
                 self._uncounted -= kinds - await self.store.count_leases(kinds)
-            return await (self.take(claim.requests) if claim.places is None else self._share(claim, claim.places))
+            if (turns := self._queue_turns).needs_lookup(claim.requests, now=now):
+                marks = self._cursors.all(turns.roles, now=now) if self._queues else ()
+                heads = await self.store.queue_heads(turns.roles, of_all=claim.in_order, marks=marks)
+                turns.looked_up(heads, sent_at=now, took_s=lease_clock() - now)
+            if claim.places is None:
+                return await self.take(claim.requests)
+            if claim.refill and not turns.is_mixed(claim.requests):
+                return await self._refill(claim, claim.refill, successes)
+            return await self._share(claim, claim.places, successes)
         finally:
             self._in_flight = None
+
+    async def _refill(self, claim: Claim, kinds: KindGroups, successes: Sequence[Finish]) -> SharedClaim:
+        queues, number = self._queue_turns.in_turn(self._queues), next(self._numbers)
+        try:
+            reply = await self.store.refill(
+                claim.requests,
+                kinds=kinds,
+                places=claim.places or 0,
+                holder=self.holder,
+                number=number,
+                queues=queues,
+                arrivals_s=claim.arrivals_s,
+                successes=successes,
+            )
+        except BaseException:
+            self._lost[number] = lease_clock()
+            raise
+        self._queue_turns.refilled(reply.jobs, is_full=len(reply.jobs) == claim.places)
+        return reply
+
+    async def disown(self, known: Sequence[JobId] = (), before: datetime | None = None) -> None:
+        """Runs `Store.disown`. Without arguments, it only withdraws the starts that failed claims have recorded."""
+        if before is not None or self._lost:
+            await self.store.disown(self.holder, known=known, before=before, claims=list(self._lost))
+            self._lost = {number: at for number, at in self._lost.items() if lease_clock() < at + LOST_CLAIM_S}
 
     async def take(self, requests: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         """Claims jobs for kinds that do not compete."""
         sent_at = lease_clock()
         marks = self._cursors.of([one.kind for one in requests if not one.limits.by_turns], now=sent_at)
-        requests = self._continue_turns(requests, marks, now=sent_at)
-        self._last_marks = marks = self._rewound(requests, marks, now=sent_at) if self._rewinds else marks
+        requests, marks, in_queue = self._prepare(requests, marks, in_order=False, now=sent_at)
         claim = self.store.claim_turns if any(one.limits for one in requests) else self.store.claim
         jobs = await claim(requests, holder=self.holder, marks=marks)
-        self._advance(requests, jobs, marks=marks, sent_at=sent_at)
+        self._advance([one for one in requests if one.kind not in in_queue], jobs, marks=marks, sent_at=sent_at)
+        reply = SharedClaim(jobs, {one.kind: one.free for one in requests}, dict.fromkeys(in_queue, PRIORITY_MAX))
+        if unfinished := self._queue_turns.claimed(requests, in_queue, reply):
+            self.on_due(unfinished)
         return jobs
 
-    async def _share(self, claim: Claim, places: int) -> SharedClaim:
+    async def _share(self, claim: Claim, places: int, successes: Sequence[Finish]) -> SharedClaim:
         sent_at, is_slow = lease_clock(), self._slow_scans >= SLOW_SCANS
         kinds = (one.kind for one in claim.requests if not one.limits.by_turns)
         if claim.is_survey:
@@ -102,18 +156,37 @@ class Claimer:
         else:
             marks = self._cursors.of(kinds, now=sent_at) if is_slow or len(claim.requests) <= FEW_KINDS else []
         is_full_scan = claim.is_survey and not marks
-        requests = self._continue_turns(claim.requests, marks, now=sent_at)
-        self._last_marks = marks = self._rewound(requests, marks, now=sent_at) if self._rewinds else marks
-        statement = self.store.claim_in_order if claim.in_order else self.store.claim_shared
-        reply = await statement(requests, places=places, holder=self.holder, marks=marks)
+        requests, marks, in_queue = self._prepare(claim.requests, marks, in_order=claim.in_order, now=sent_at)
+        reply = await self.store.claim_shared(
+            requests,
+            places=places,
+            holder=self.holder,
+            marks=marks,
+            in_order=claim.in_order,
+            arrivals_s=claim.arrivals_s,
+            successes=successes,
+        )
         if is_full_scan:
             self._surveys.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
             self._slow_scans = self._slow_scans + 1 if self._surveys.took_s > SLOW_SCAN_S else 0
+        if unfinished := self._queue_turns.claimed(requests, in_queue, reply):
+            self.on_due(unfinished)
         # Another kind may have stopped the claim at any job, so each counts as full.
-        served = {job.kind for job in reply.jobs}
+        served = {job.kind for job in reply.jobs}.difference(in_queue)
         requests = [structs.replace(one, free=0) for one in requests if one.kind in served]
         self._advance(requests, reply.jobs, marks=marks, sent_at=sent_at)
         return reply
+
+    def _prepare(
+        self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, in_order: bool, now: float
+    ) -> tuple[Sequence[ClaimRequest], list[ClaimCursor], dict[str, ClaimCursor]]:
+        """Applies the turns of tenants and queues. The last value has the cursors that confine kinds to one queue."""
+        requests = self._continue_turns(requests, marks, now=now)
+        if in_queue := self._queue_turns.cursors(requests, in_order=in_order, now=now):
+            requests = [at_least(one, in_queue[one.kind].priority) if one.kind in in_queue else one for one in requests]
+            marks = [mark for mark in marks if mark.kind not in in_queue] + list(in_queue.values())
+        self._last_marks = marks = self._rewound(requests, marks, now=now) if self._rewinds else marks
+        return requests, marks, in_queue
 
     def _continue_turns(
         self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float
@@ -152,6 +225,7 @@ class Claimer:
         self, kinds: Sequence[str], *, full: Sequence[FullKind], grace_s: float, takes: Iterable[str] | None = None
     ) -> Poll:
         """Runs `Store.poll`, which documents the arguments. Most polls start at the cursors; a few scan everything."""
+        await self.disown()
         sent_at = lease_clock()
         full_scan = self._full_scans.due(sent_at)
         none_expired_s = None if full_scan or self._none_expired_at is None else sent_at - self._none_expired_at
@@ -184,7 +258,8 @@ class Claimer:
 
     def _is_claim_late(self, now: float) -> bool:
         claim, sent_at = self._in_flight or (Claim(()), now)
-        return any(now >= sent_at + request.lease_s for request in claim.requests)
+        kinds = claim.refill.by_name.values() if claim.refill and not claim.requests else claim.requests
+        return any(now >= sent_at + kind.lease_s for kind in kinds)
 
     def limited(self, kind: str) -> None:
         """Records that a kind has got a concurrency limit, against which its running jobs count from the next claim."""
@@ -210,5 +285,6 @@ class Claimer:
         """Resets the claim cursors of kinds whose jobs have returned to their old positions in the queue."""
         kinds = list(kinds)
         self._cursors.forget(kinds)
+        self._queue_turns.returned(kinds)
         for kind in kinds:
             self._turns.pop(kind, None)

@@ -3,6 +3,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Collection
+from functools import partial
 from math import inf
 from typing import assert_never
 
@@ -62,6 +63,7 @@ class ClaimLoop:
         self.conditions = ConditionLoop(claimer.store, on_admitted=self._admitted)
         self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
         executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
+        claimer.on_due = self.notify_due
         self._woken = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
@@ -141,7 +143,8 @@ class ClaimLoop:
         store, holder, sent_at = self.claimer.store, self.claimer.holder, lease_clock()
         match statement:
             case events.Claim():
-                result = await self.claimer.run(statement)
+                claim = partial(self.claimer.run, statement)
+                result = await (self._completer.write_with(claim) if statement.completes else claim())
                 if self._recorder is not None:
                     jobs = result.jobs if isinstance(result, SharedClaim) else result
                     self._recorder.claimed(jobs, took_s=lease_clock() - sent_at)
@@ -154,7 +157,7 @@ class ClaimLoop:
                 before = await store.clock()
                 with self._leases.lock:
                     known = [lease.job_id for lease in self._leases.table]
-                await store.disown(holder, known=[*known, *prefetched], before=before)
+                await self.claimer.disown([*known, *prefetched], before)
             case _:
                 assert_never(statement)
         return None

@@ -58,6 +58,9 @@ class Admission:
         job, kind, placement = run.job, run.handler.kind, self._place(run)
         if placement is None and not kind.at_most_once:
             return None
+        if placement is None and job._start_recorded:
+            run.job = transitions.as_started(job, kind=kind)
+            return None
         on_suspend()
         try:
             if placement is not None:

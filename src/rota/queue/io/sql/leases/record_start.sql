@@ -7,8 +7,8 @@
 -- Index: open_jobs_pkey.
 UPDATE :"schema".open_jobs AS j
 SET once_epoch = CASE WHEN $4::boolean THEN j.lease_epoch END,
-    tries = CASE WHEN $4 THEN 1 + coalesce(j.redeliveries, 0) ELSE j.tries END,
-    max_tries = CASE WHEN $4 THEN 1 + coalesce(j.redeliveries, 0) ELSE j.max_tries END,
+    tries = CASE WHEN $4 THEN :last_try ELSE j.tries END,
+    max_tries = CASE WHEN $4 THEN :last_try ELSE j.max_tries END,
     solo_epoch = CASE WHEN $5::boolean THEN j.lease_epoch END
 WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
   AND j.leased_by = coalesce($3::text, j.leased_by)
