@@ -14,18 +14,18 @@ WITH k AS MATERIALIZED (
 )
 SELECT k.kind, head.queue, k.priority, :clamped(head.run_after) AS run_after
 FROM k CROSS JOIN LATERAL (
-    (SELECT k.queue, o.run_after FROM :"schema".open_jobs AS o
+    (SELECT k.queue, o.run_after, o.id FROM :"schema".open_jobs AS o
      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.priority = k.priority
        AND o.run_after <= now() AND coalesce(o.queue, k.queue) = k.queue AND :may_claim($9, $10, now())
        AND (k.kind = ANY ($10)) IS NOT TRUE
      ORDER BY o.run_after, o.id LIMIT 1)
     UNION ALL
-    SELECT q.queue, first.run_after FROM :"schema".named_queues(k.kind) AS q CROSS JOIN LATERAL (
-        SELECT o.run_after FROM :"schema".open_jobs AS o
+    SELECT q.queue, first.* FROM :"schema".named_queues(k.kind) AS q CROSS JOIN LATERAL (
+        SELECT o.run_after, o.id FROM :"schema".open_jobs AS o
         WHERE :queued_in(q.queue) AND o.priority = k.priority AND o.run_after BETWEEN q.run_after AND now()
           AND o.kind || '' = k.kind AND :may_claim($9, $10, now())
         ORDER BY o.run_after, o.id LIMIT 1
     ) AS first
     WHERE (q.queue <> k.queue OR k.kind = ANY ($10)) AND (q.queue = ANY ($9)) IS NOT FALSE
 ) AS head
-ORDER BY run_after
+ORDER BY head.run_after, head.id
