@@ -108,7 +108,7 @@ class QueueTurns:
             kind, jobs = request.kind, by_kind.get(request.kind, ())
             is_short = len(jobs) < reply.shares.get(kind, 0) or not (jobs or reply.shares)
             if jobs:
-                self._took(kind, jobs)
+                self._took(kind, jobs, by_turns=request.limits.by_turns)
             if (cursor := cursors.get(kind)) is not None:
                 is_short |= reply.priorities.get(kind, -inf) < cursor.priority
                 if is_short and self._heads.get(kind):
@@ -120,12 +120,13 @@ class QueueTurns:
                 self._backlogged.add(kind)
         return unfinished
 
-    def _took(self, kind: str, jobs: Sequence[ClaimedJob]) -> None:
+    def _took(self, kind: str, jobs: Sequence[ClaimedJob], *, by_turns: bool) -> None:
         heads, role = self._heads.get(kind, {}), self.roles[kind]
         self._missed.discard(kind)
         self._last[_ALL] = queue = jobs[-1]._queue or role
         self._last[kind] = self.in_turn(heads, kind)[0] if len(heads) > 1 else queue
-        if (head := heads.get(queue)) and head.priority == jobs[-1].priority:
+        # Where tenants take turns, older jobs of the queue may still wait.
+        if not by_turns and (head := heads.get(queue)) and head.priority == jobs[-1].priority:
             heads[queue] = structs.replace(head, run_after=jobs[-1].run_after, job_id=jobs[-1].id)
 
     def _ran_out(self, request: ClaimRequest, queue: str, *, got: int) -> None:
