@@ -4,7 +4,7 @@ A claim reads a kind's jobs oldest first, whatever their queues. While a kind ha
 up where each of its queues begins. If there are several, each claim gets a cursor that confines it to the next one.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from math import inf
 from typing import Final
@@ -19,6 +19,8 @@ LOOKUP_S: Final = 0.05
 """The shortest time between two lookups. Slow ones follow the schedule of full scans."""
 UNUSED_LOOKUP_S: Final = 1.0
 """The same for a worker of all queues, until it has found a job that names one."""
+MISSES_MAX: Final = 2
+"""After so many empty claims in a turn, the next one is for any queue. The first may have preceded a completion."""
 _ALL: Final = ""
 """In place of a kind: all those of a budget that is `in_order`, which must serve the same queue to keep its order."""
 
@@ -40,8 +42,8 @@ class QueueTurns:
         """Where the due jobs of each kind and queue begin."""
         self._last: dict[str, str] = {}
         self._backlogged = set(self.roles)
-        self._missed: set[str] = set()
-        """The kinds with fleet-wide limits whose last turn brought no job."""
+        self._misses = Counter[str]()
+        """The empty claims of each kind with fleet-wide limits: either the limit is full or the queue is empty."""
 
     def needs_lookup(self, requests: Iterable[ClaimRequest], *, now: float) -> bool:
         """Returns whether `Store.queue_heads` should precede this claim."""
@@ -84,6 +86,7 @@ class QueueTurns:
         """Returns a cursor for each kind that this claim must confine to one queue."""
         if not self._heads:
             return {}
+        requests = [one for one in requests if self._misses[one.kind] < MISSES_MAX]
         known = {one.kind: self._heads[one.kind] for one in requests if one.kind in self._heads}
         mixed = {kind: heads for kind, heads in known.items() if len(heads) > 1}
         if not (in_order and mixed):
@@ -109,11 +112,16 @@ class QueueTurns:
             is_short = len(jobs) < reply.shares.get(kind, 0) or not (jobs or reply.shares)
             if jobs:
                 self._took(kind, jobs, by_turns=request.limits.by_turns)
+            if jobs or (is_short and kind not in cursors):
+                del self._misses[kind]
             if (cursor := cursors.get(kind)) is not None:
                 is_short |= reply.priorities.get(kind, -inf) < cursor.priority
                 if is_short and self._heads.get(kind):
                     unfinished.append(kind)
-                    self._ran_out(request, cursor.queues[0], got=len(jobs))
+                    if request.limits and kind in reply.shares:
+                        self._misses[kind] += not jobs
+                    else:
+                        self._heads[kind].pop(cursor.queues[0], None)
             elif is_short and not request.limits:
                 self._backlogged.discard(kind)
             elif jobs:
@@ -122,22 +130,11 @@ class QueueTurns:
 
     def _took(self, kind: str, jobs: Sequence[ClaimedJob], *, by_turns: bool) -> None:
         heads, role = self._heads.get(kind, {}), self.roles[kind]
-        self._missed.discard(kind)
         self._last[_ALL] = queue = jobs[-1]._queue or role
         self._last[kind] = self.in_turn(heads, kind)[0] if len(heads) > 1 else queue
         # Where tenants take turns, older jobs of the queue may still wait.
         if not by_turns and (head := heads.get(queue)) and head.priority == jobs[-1].priority:
             heads[queue] = structs.replace(head, run_after=jobs[-1].run_after, job_id=jobs[-1].id)
-
-    def _ran_out(self, request: ClaimRequest, queue: str, *, got: int) -> None:
-        if not request.limits:
-            self._heads[request.kind].pop(queue, None)
-        elif request.kind in self._missed:
-            self._missed.remove(request.kind)
-            del self._heads[request.kind]
-        elif not got:
-            # The limit may have been full only because a completion was on its way, so the queue tries once more.
-            self._missed.add(request.kind)
 
 
 def _start(head: ClaimCursor) -> float:
