@@ -348,7 +348,8 @@ BEGIN
                 SELECT CASE WHEN starts THEN j.lease_epoch + 1 ELSE j.once_epoch END, CASE WHEN starts THEN number END,
                        CASE WHEN starts THEN :last_try ELSE j.tries + 1 END,
                        CASE WHEN starts THEN :last_try ELSE coalesce(j.max_tries, kind_tries[(:kind_group)]) END
-                FROM (SELECT once[(:kind_group)] AND j.crashes IS NULL AND j.once_epoch IS NULL OFFSET 0) AS job(starts))
+                FROM (SELECT once[(:kind_group)] AND requested = '{}' AND j.crashes IS NULL AND j.once_epoch IS NULL
+                      OFFSET 0) AS job(starts))
         WHERE j.id = ANY (ids)
         RETURNING j.*;
     END IF;

@@ -9,6 +9,8 @@ from rota.queue.job import ClaimRequest, Conditions, Finish, Outcome, Release, S
 from rota.queue.kind import Kind
 from rota.queue.kind_groups import KindGroups
 from rota.queue.pause import PauseScope
+from rota.worker.claiming.events import Claim
+from rota.worker.claiming.io.claimer import Claimer
 from tests.integration import waiting
 from tests.integration.waiting import HOLDER
 
@@ -98,6 +100,24 @@ async def test_no_start_is_recorded_after_a_crash_or_an_earlier_start(jobs, hist
     (job,) = (await refill(jobs)).jobs
     assert not job._start_recorded
     assert await columns(jobs, job.id, "once_epoch, start_claim") == (once_epoch, None)
+
+
+async def test_a_claim_by_kind_records_no_start(jobs):
+    await add(jobs, "once")
+    (job,) = (await refill(jobs, ["once"])).jobs
+    assert (job._start_recorded, *await columns(jobs, job.id, "once_epoch")) == (False, None)
+
+
+async def test_a_lost_refill_does_not_withdraw_the_start_of_another_workers_job(jobs, monkeypatch):
+    await add(jobs, "once")
+    claim = Claim([], 1, refill=KindGroups(KINDS))
+    earlier, later = (Claimer(jobs.store, holder=HOLDER, queues=["first"]) for _ in range(2))
+    (job,) = (await earlier.run(claim)).jobs
+    monkeypatch.setattr(jobs.store, "refill", None)
+    with pytest.raises(TypeError):
+        await later.run(claim)
+    await later.disown()
+    assert await columns(jobs, job.id, "once_epoch") == (1,)
 
 
 async def test_successes_are_written_with_their_results(jobs):

@@ -115,10 +115,11 @@ class Claims(StorePart):
         arrivals_s: float | None = None,
         successes: Sequence[Finish] = (),
     ) -> SharedClaim:
-        """A cheap `claim_shared` that also records the starts of at-most-once jobs. It returns no shares or priorities.
+        """A cheap `claim_shared`, which returns no shares or priorities.
 
         Args:
-            requests: They are filled in order. If there are none, the first jobs that name one of `queues` are claimed.
+            requests: They are filled in order. If there are none, the first jobs that name one of `queues` are claimed,
+                and the starts of at-most-once jobs are recorded.
             kinds: The kinds to claim, which include those of the requests.
             number: Identifies this call to `disown`, in case it raises.
             queues: The worker's queues. At equal priority, an earlier one comes first.

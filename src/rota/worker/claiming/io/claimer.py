@@ -3,6 +3,7 @@
 The rules are in `rota.queue.claim_cursor`, `rota.queue.turn_cursor` and `rota.queue.limits`.
 """
 
+import secrets
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
@@ -70,7 +71,8 @@ class Claimer:
         self.on_due: Callable[[list[str]], None] = lambda _: None
         self._queues = queues or ()
         self._queue_turns = QueueTurns(roles or {}, queues)
-        self._numbers = count(1)
+        self._numbers = count(secrets.randbits(62))
+        """The numbers of refills. A requeued job keeps its number, so no two workers may use the same."""
         self._lost: dict[int, float] = {}
         """The refills that may have recorded starts although they failed, and the time of each failure."""
         self._cursors = ClaimCursors(always=() if queues is None else (0,))

@@ -1,7 +1,8 @@
--- Refills a worker's slots in one commit: ends its successful jobs, claims the next ones, and does the work of
--- record_start.sql for them. A job that has lost a lease may have to wait in the worker, so its start is not recorded.
+-- Refills a worker's slots in one commit: ends its successful jobs, and claims the next ones.
 -- With requests, it fills them one after another until no place is left. Without, it claims by queue: the order is then
 -- highest priority, position in $1, earliest run_after, oldest id, and only the jobs that name a queue are seen.
+-- A claim by queue also does the work of record_start.sql, because Celery's tasks go straight to child processes. Other
+-- jobs, and one that has lost a lease, may have to wait in the worker for a job that then crashes it.
 -- It uses no claim cursors. Most of its time goes into starting its plan, so every further part has a cost.
 -- Parameters: as in may_claim, $1 the worker's queues text[] and $2 its guest kinds text[]. $3 the kinds to claim text
 --   (an array literal, which costs the driver nothing per kind). Per group of kinds with equal options: $4 its first
