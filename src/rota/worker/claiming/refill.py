@@ -23,7 +23,7 @@ SURVEY_EVERY_S: Final = 2.0
 SURVEY_PAUSE_S: Final = 0.25
 """One also follows an empty claim by queue, at least this long after the last. Usually another worker was first."""
 SLOW_S: Final = 0.01
-"""A refill is slow if it takes this long, and longer than the last survey. It has no cursors to skip index entries."""
+"""A refill is slow if it takes this long, and twice as long as the last survey. On a busy machine, both vary."""
 
 
 class Refills:
@@ -93,7 +93,7 @@ class Refills:
             self._surveyed_at, self._survey_s = now, took_s
             self.survey_at = -inf if None in [job._queue for job in reply.jobs] else inf
             return
-        self._slow_refills = self._slow_refills + 1 if took_s > max(SLOW_S, self._survey_s) else 0
+        self._slow_refills = self._slow_refills + 1 if took_s > max(SLOW_S, 2 * self._survey_s) else 0
         if self._slow_refills >= SLOW_SCANS:
             self._retries.record(sent_at=sent_at, took_s=took_s)
         if not reply.jobs:
