@@ -103,6 +103,12 @@ class Claims(StorePart):
         jobs, summary = _split(await self._sql.fetch("claim_shared.sql", *parameters, *_success_columns(successes)))
         return SharedClaim(jobs, *_SUMMARY.decode(summary))
 
+    async def claim_in_order(
+        self, requests: Sequence[ClaimRequest], *, places: int, holder: Holder, marks: Sequence[ClaimCursor] = ()
+    ) -> SharedClaim:
+        """Runs `claim_shared` with `in_order`."""
+        return await self.claim_shared(requests, places=places, holder=holder, marks=marks, in_order=True)
+
     async def refill(
         self,
         requests: Sequence[ClaimRequest],
