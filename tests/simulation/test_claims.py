@@ -59,6 +59,7 @@ def test_invariants_hold_if_surveys_are_rare(monkeypatch):
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_each_mutation_violates_its_invariant(mutation, monkeypatch):
     mutation.patch(monkeypatch)
+    monkeypatch.setattr(allocation, "SPARE_KINDS", 0)  # Or a claim would include nearly all of the few kinds.
 
     def violates(seed):
         try:
