@@ -14,7 +14,6 @@ from rota.io import sync_bridge
 from rota.io.postgres import bursts
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
-from rota.queue.io.rows import enqueue_statement
 from rota.queue.metadata import metadata_of
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import WAIT_S, until
@@ -52,11 +51,9 @@ def begin_burst(shop, sent):
     sent.clear()
 
 
-def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(shop, sent, monkeypatch):
+def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(shop, sent):
     send = partial(shop.s("echo", {"b": 1, "a": 2}).apply_async, task_id="same", priority=3, queue="mail")
-    with monkeypatch.context() as general:
-        general.setattr("rota.queue.client.io.backend.statement_for", enqueue_statement)
-        send()
+    send()
     assert sent == [Database]
     begin_burst(shop, sent)
     send()

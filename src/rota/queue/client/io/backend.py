@@ -347,15 +347,14 @@ class DatabaseBackend:
         if job.after or not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
-        text = self._sql(name)
-        rows = self._fetch_directly(text, args) or self.wait_for(lambda: self._fetch_and_count(text, args))
-        return _enqueued(rows[0])
+        rows = self._fetch_directly(self._sql(name), args)
+        return self.wait_for(lambda: self._enqueue_and_count(job)) if rows is None else _enqueued(rows[0])
 
-    async def _fetch_and_count(self, text: str, args: Sequence[Any]) -> list[Any]:
+    async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
         database = await self._database()
-        rows = await database.fetch(text, *args)
+        enqueued = await Store(database).enqueue(job)
         self._bursts.get().count(database)
-        return rows
+        return enqueued
 
     def fetch_sync(self, text: str, args: Sequence[Any]) -> list[Any]:
         """Runs an adapter's statement. It uses the connection of a burst of enqueues, but never opens one."""
