@@ -69,7 +69,7 @@ def started(shop, count):
 def test_a_task_whose_refill_loses_its_reply_runs_once(tmp_path, migrated_dsn):
     with (
         Proxy(migrated_dsn) as proxy,
-        Shop(tmp_path, migrated_dsn, CODE) as shop,
+        Shop(tmp_path, migrated_dsn, CODE + "refill.SURVEY_PAUSE_S = 3600") as shop,
         shop.worker("-c", "1", ROTA_DSN=proxy.dsn, ROTA_POLL_S="0.1", ROTA_PREFETCH="false"),
     ):
         with slot_taken(shop) as previous:
