@@ -192,10 +192,16 @@ async def faults(conn: Connection, mode: str, count: int) -> list[str]:
 
 
 async def pages(conn: Connection, command: str) -> int:
-    """Returns the number of pages that a statement touches, and rolls it back."""
-    async with rolled_back(conn):
-        (plan,) = json.loads(await conn.fetchval(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {command}"))
-    return int(plan["Plan"]["Shared Hit Blocks"]) + int(plan["Plan"]["Shared Read Blocks"])
+    """Returns the number of pages that a statement touches, and rolls it back.
+
+    The lower of two counts applies, because the first can include the planning inside a function, as after a VACUUM.
+    """
+    counts = []
+    for _ in range(2):
+        async with rolled_back(conn):
+            (plan,) = json.loads(await conn.fetchval(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {command}"))
+        counts.append(plan["Plan"]["Shared Hit Blocks"] + plan["Plan"]["Shared Read Blocks"])
+    return min(counts)
 
 
 @pytest.mark.ci
@@ -227,8 +233,6 @@ async def test_plans_stay_good_with_many_future_or_leased_jobs(conn: Connection)
         await prepare(conn, mode)
         for count in BATCHES:
             assert await faults(conn, mode, count) == []
-        for name in ("claim", "poll"):
-            await conn.execute(call(name, mode, 1))  # the first call of a function reads the catalog
         assert await pages(conn, call("claim", mode, 100)) < 40
         assert await pages(conn, call("claim_shared", mode, 100)) < 40
         assert await pages(conn, call("poll", mode, 1)) < 70
