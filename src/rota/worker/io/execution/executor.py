@@ -385,6 +385,9 @@ class Executor:
     def _exit_write(self, run: JobRun, *, blamed: bool) -> Write:
         """Returns the completion of a run that ends with the process."""
         job = run.job
+        if not blamed and job._start_recorded and not run.started:
+            # It cannot begin any more: `run_in_child` checks the lease after `started` is set.
+            return transitions.give_back_unstarted(job, kind=run.handler.kind)
         if not blamed:
             return transitions.give_back(job, wait_s=FENCE_WAIT_S)
         if self._recorder is not None:

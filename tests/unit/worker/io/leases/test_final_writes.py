@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from uuid import UUID
 
 import pytest
+from msgspec import structs
 
 import rota
 from rota.io.clock import lease_clock
@@ -102,6 +103,22 @@ async def test_a_job_that_notices_its_abandoned_lease_early_is_still_given_back(
     final = await collecting
     assert [finish.lease for finish in final.finishes] == [stuck.lease]
     assert [release.lease for release in final.releases] == [innocent.lease]
+
+
+async def test_a_start_that_the_claim_recorded_is_withdrawn_only_if_the_job_has_not_begun():
+    async def film(ctx: rota.Context):
+        await asyncio.Event().wait()
+
+    worker = Worker({"film": make_handler(film, kind=Kind("film", at_most_once=True))}, target=Target("postgresql:///"))
+    stuck, running, waiting = (structs.replace(claimed(number), _start_recorded=True) for number in (1, 2, 3))
+    worker._slots.occupy([stuck, running, waiting])
+    worker._executor.start([running, stuck], sent_at=lease_clock())
+    await asyncio.sleep(0)
+    worker._executor.start([waiting], sent_at=lease_clock())
+    final = worker._final_writes(stuck.lease)
+    assert {one.lease: one.unstart_s for one in final.releases} == {running.lease: None, waiting.lease: 0}
+    worker._executor.give_back_all()
+    await worker._executor.wait_idle()
 
 
 async def test_a_second_completion_of_a_job_is_kept_when_the_first_is_confirmed() -> None:
