@@ -1,4 +1,4 @@
-"""`Store.refill`, which ends jobs, claims the next ones and records their starts in one commit."""
+"""`Store._refill`, which ends jobs, claims the next ones and records their starts in one commit."""
 
 from datetime import timedelta
 
@@ -27,7 +27,7 @@ async def add(jobs, kind="a", queue="first", **options):
 async def refill(jobs, requested=(), *, kinds=KINDS, lowest=None, **options):
     options = {"places": 20, "holder": HOLDER, "number": 1, "queues": ["first", "another"]} | options
     requests = [ClaimRequest(kind, 20, 300.0, 3, lowest) for kind in requested]
-    return await jobs.store.refill(requests, kinds=KindGroups(kinds), **options)
+    return await jobs.store._refill(requests, kinds=KindGroups(kinds), **options)
 
 
 async def one_by_one(jobs, requested=(), **options):
@@ -113,7 +113,7 @@ async def test_a_lost_refill_does_not_withdraw_the_start_of_another_workers_job(
     claim = Claim([], 1, refill=KindGroups(KINDS))
     earlier, later = (Claimer(jobs.store, holder=HOLDER, queues=["first"]) for _ in range(2))
     (job,) = (await earlier.run(claim)).jobs
-    monkeypatch.setattr(jobs.store, "refill", None)
+    monkeypatch.setattr(jobs.store, "_refill", None)
     with pytest.raises(TypeError):
         await later.run(claim)
     await later.disown()

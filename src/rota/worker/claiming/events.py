@@ -15,7 +15,7 @@ class Claim(Struct, frozen=True):
     """Run one claim statement. With `places`, the kinds compete for that many free slots.
 
     `is_survey` means that it includes every competing kind with a free slot, even those without known jobs.
-    `in_order` means that the oldest jobs get the places. With `refill`, it is a `Store.refill` for
+    `in_order` means that the oldest jobs get the places. With `refill`, it is a `Store._refill` for
     these kinds. `arrivals_s` is as in `Store.claim_shared`, and `completes` means that it also writes the pending
     successes.
     """

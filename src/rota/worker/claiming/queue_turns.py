@@ -46,7 +46,7 @@ class QueueTurns:
         """The empty claims of each kind with fleet-wide limits: either the limit is full or the queue is empty."""
 
     def needs_lookup(self, requests: Iterable[ClaimRequest], *, now: float) -> bool:
-        """Returns whether `Store.queue_heads` should precede this claim."""
+        """Returns whether `Store._queue_heads` should precede this claim."""
         is_due = now >= max(self._looked_at + self._interval_s, self._scans.next_at)
         return is_due and not self._backlogged.isdisjoint([one.kind for one in requests])
 

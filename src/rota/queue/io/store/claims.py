@@ -109,7 +109,7 @@ class Claims(StorePart):
         """Runs `claim_shared` with `in_order`."""
         return await self.claim_shared(requests, places=places, holder=holder, marks=marks, in_order=True)
 
-    async def refill(
+    async def _refill(
         self,
         requests: Sequence[ClaimRequest],
         *,
@@ -138,7 +138,7 @@ class Claims(StorePart):
         )
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
-    async def queue_heads(
+    async def _queue_heads(
         self, roles: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
     ) -> list[ClaimCursor]:
         """Returns a cursor for each kind and queue with due jobs. queue_heads.sql describes the arguments."""

@@ -76,7 +76,7 @@ class Leases(StorePart):
             known: The jobs whose leases it knows that it holds.
             before: A time that `clock` returned after the lost claim. Later leases are left alone, so the statement is
                 harmless however late it arrives. With None, only `claims` applies, and a claim may be in progress.
-            claims: The numbers of the calls of `refill` whose responses were lost.
+            claims: The numbers of the refills whose responses were lost.
             now: For tests.
 
         Returns:

@@ -102,7 +102,7 @@ class Claimer:
                 self._uncounted -= kinds - await self.store.count_leases(kinds)
             if (turns := self._queue_turns).needs_lookup(claim.requests, now=now):
                 marks = self._cursors.all(turns.roles, now=now) if self._queues else ()
-                heads = await self.store.queue_heads(turns.roles, of_all=claim.in_order, marks=marks)
+                heads = await self.store._queue_heads(turns.roles, of_all=claim.in_order, marks=marks)
                 turns.looked_up(heads, sent_at=now, took_s=lease_clock() - now)
             if claim.places is None:
                 return await self.take(claim.requests)
@@ -115,7 +115,7 @@ class Claimer:
     async def _refill(self, claim: Claim, kinds: KindGroups, successes: Sequence[Finish]) -> SharedClaim:
         queues, number = self._queue_turns.in_turn(self._queues), next(self._numbers)
         try:
-            reply = await self.store.refill(
+            reply = await self.store._refill(
                 claim.requests,
                 kinds=kinds,
                 places=claim.places or 0,
