@@ -299,7 +299,8 @@ class StepChecks:
         records.update(kept)
 
     def _keeps_its_work(self, row: JobRow) -> None:
-        if row.state is State.DONE and self.recorded_steps(row.id):
+        has_left = row.state is State.DONE or row.id in self._world.database.rows.stand_ins
+        if has_left and self.recorded_steps(row.id):
             raise InvariantViolation(f"replay: {row.id} has steps, and left the rest of its work to a duplicate")
 
     def _retried(self, job_id: JobId, *, was_queued: bool) -> None:
