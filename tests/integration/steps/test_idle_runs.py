@@ -114,7 +114,8 @@ async def test_runs_continue_within_the_limit(bench):
 @pytest.mark.parametrize("case", ["limit", "process", "thread", "fleet_limit", "tenant_limit", "key", "no slot"])
 async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_path, monkeypatch):
     if case == "no slot":
-        monkeypatch.setattr(eviction, "slot_wait_s", lambda _: 0)
+        # A run that must stay keeps its wait, after which it may exceed the limit.
+        monkeypatch.setattr(eviction, "slot_wait_s", lambda report: idle.HOLD_S if report.must_stay else 0)
     handler = program.works_on_its_own_loop if case == "thread" else program.works_after_waiting
     limit = {} if case == "key" else {case if "limit" in case else "limit": 1}
     jobs = []
