@@ -1,6 +1,7 @@
 """A wait keeps no other job from starting and uses up no timeout, whatever code is around it."""
 
 import asyncio
+import time
 from contextlib import suppress
 from random import Random
 
@@ -126,6 +127,18 @@ async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_pat
         jobs += [await bench.app.enqueue(name, [name, str(folder)], tenant="acme", key_limit=key) for _ in range(3)]
     async with working(bench.app):
         assert [await bench.app.result(job, timeout_s=WAIT_S) for job in jobs] == [[None, 1]] * len(jobs)
+
+
+async def test_a_timeout_that_is_overdue_when_its_run_becomes_idle_keeps_the_limit(bench, tmp_path):
+    @bench.app.job("flow", limit=1, max_tries=1)
+    async def flow(ctx, blocks_loop):
+        if blocks_loop:
+            asyncio.get_running_loop().call_later(idle.IDLE_AFTER_S / 2, time.sleep, 0.9)
+        return await program.works_after_waiting(ctx, ["in_wait", tmp_path])
+
+    jobs = [await bench.app.enqueue("flow", blocks_loop) for blocks_loop in (False, True)]
+    async with working(bench.app):
+        assert [await bench.app.result(job, timeout_s=WAIT_S) for job in jobs] == [[None, 1]] * 2
 
 
 @pytest.mark.ci

@@ -52,7 +52,12 @@ class SlotTimers:
         if self._alarm_calls != set(calls):
             self._alarm_calls, callers = set(calls), {call.task for call in calls}
             for timer in self._pending():
-                if timer.task not in callers:
+                if timer.task in callers:
+                    continue
+                if timer.left_s <= LEAD_S:
+                    # The event loop may already have taken the timeout, which would then precede any new timer.
+                    callback(timer)
+                else:
                     timer.task.get_loop().call_at(timer.when - LEAD_S, callback, timer)
 
     def pause_until(self, slot: Future[Evict | None]) -> None:
