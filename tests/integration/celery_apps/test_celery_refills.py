@@ -66,6 +66,7 @@ def started(shop, count):
     return shop.events("started")
 
 
+@pytest.mark.ci
 def test_a_task_whose_refill_loses_its_reply_runs_once(tmp_path, migrated_dsn):
     with (
         Proxy(migrated_dsn) as proxy,

@@ -129,6 +129,7 @@ async def test_work_after_an_abandoned_wait_keeps_the_limit(bench, case, tmp_pat
         assert [await bench.app.result(job, timeout_s=WAIT_S) for job in jobs] == [[None, 1]] * len(jobs)
 
 
+@pytest.mark.ci
 async def test_a_timeout_that_is_overdue_when_its_run_becomes_idle_keeps_the_limit(bench, tmp_path):
     @bench.app.job("flow", limit=1, max_tries=1)
     async def flow(ctx, blocks_loop):

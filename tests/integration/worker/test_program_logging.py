@@ -139,6 +139,7 @@ def test_libraries_are_quiet_below_warning_unless_the_program_sets_their_level(s
     shop.once_for_each_job("retrying")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("later", [False, True])
 def test_an_invalid_log_call_is_reported_and_the_job_continues(shop, later):
     body = """
@@ -185,6 +186,7 @@ def in_main(setup):
     return "if __name__ == '__main__':\n" + textwrap.indent(setup, "    ")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("setup", "body", "argv"),
     [
@@ -284,6 +286,7 @@ def test_sentry_gets_each_failure_once_with_its_exception(shop, setup, argv):
     assert (shop.out + shop.err).count("try failed") == 3
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("setup", "body"),
     [
@@ -298,6 +301,7 @@ def test_structlog_over_logging_writes_one_line(shop, setup, body):
     assert shop.err.count("hello") == shop.err.count("ctx line") == 3
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("setup", "argv"),
     [
