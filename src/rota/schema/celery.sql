@@ -39,6 +39,26 @@ CREATE TABLE :"schema".celery_schedules (
     PRIMARY KEY (name, task)
 ) WITH (fillfactor = 50);
 
+-- Who receives remote control commands or events. Each receiver renews its row.
+CREATE UNLOGGED TABLE :"schema".celery_subscriptions (
+    address text PRIMARY KEY,
+    exchange text,  -- null: a worker without remote control
+    pattern text NOT NULL,  -- a regular expression for the routing key
+    node text,  -- of a celery worker, as are the next two
+    queues text[],
+    holders text[],
+    expires_at timestamptz NOT NULL
+);
+
+-- The commands, replies and events that have not been received.
+CREATE UNLOGGED TABLE :"schema".celery_messages (
+    address text,
+    id bigint GENERATED ALWAYS AS IDENTITY,
+    envelope text NOT NULL,
+    expires_at timestamptz NOT NULL DEFAULT now() + interval '5 minutes',
+    PRIMARY KEY (address, id)
+);
+
 -- The jobs that ended outside Celery's code: by a crash, a timeout, a cancellation or an expiry. A worker reports each
 -- to Celery, which stores the task's state, calls its errbacks and fails its chord.
 CREATE TABLE :"schema".celery_unreported (

@@ -33,7 +33,9 @@ AS $$
            (51, false, 'INSERT',  'tries',           NULL,      '{pending_successes}'),
            (51, false, 'SELECT',  'servers',         'EXECUTE', '{unmet_needs}'),
            (51, false, 'EXECUTE', 'demand',          NULL,      '{workers_needed}'),
-           (51, false, 'EXECUTE', 'job_exists',      NULL,      '{runs_after}')
+           (51, false, 'EXECUTE', 'job_exists',      NULL,      '{runs_after}'),
+           (75, true,  NULL,      'celery_values',   NULL,      '{celery_messages}'),
+           (75, false, NULL,      'celery_values',   NULL,      '{celery_subscriptions}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.

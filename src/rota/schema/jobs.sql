@@ -71,6 +71,7 @@ CREATE TABLE :"schema".open_jobs (
     payload_notes         text,  -- what the JSON cannot show: see queue/payloads/note.py
     received_notes        text,  -- the same with a snapshot of what the handler has received, until rota.Again
     start_claim           bigint,  -- the holder's number for the claim that has set once_epoch: see disown.sql
+    prefetch_epoch        bigint,  -- the lease under which it waits in a celery worker: see mark_prefetched.sql
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))

@@ -15,6 +15,8 @@ shop, shop_template = django_project.shop, django_project.shop_template
 
 NOT_DUMPED = (
     "celery_unreported",
+    "celery_messages",
+    "celery_subscriptions",
     "crowded_jobs",
     "last_recipients",
     "pending_",

@@ -87,6 +87,15 @@
 :last_try =
     1 + coalesce(j.redeliveries, 0)
 
+:start_terms(once) =
+    once_epoch = CASE WHEN {once} THEN j.lease_epoch END,
+    tries = CASE WHEN {once} THEN :last_try ELSE j.tries END,
+    max_tries = CASE WHEN {once} THEN :last_try ELSE j.max_tries END
+
+-- Whether a leased job is not being given back, and no other lease has started it at most once.
+:may_start(job) =
+    {job}.started_at IS NOT NULL AND coalesce({job}.once_epoch, {job}.lease_epoch) = {job}.lease_epoch
+
 :kind_lease_s =
     :of_kind($3::double precision[], array_position($1, j.kind))
 

@@ -27,7 +27,7 @@
 
 -- The number by which a worker shows that its release is supported, in four digits. See schema/previous_release.sql.
 :program =
-    '0079'
+    '0080'
 
 -- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
 :state_program =

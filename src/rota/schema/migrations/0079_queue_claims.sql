@@ -1,6 +1,5 @@
 -- Jobs can be claimed by their queue, and such a claim can record their starts.
 -- oldest program: 74
--- routines: 9c6fd8e7c3
 
 CREATE INDEX open_jobs_queue_next ON :"schema".open_jobs (queue COLLATE "C", priority DESC, run_after, id)
     WHERE state = 'queued' AND place = 'worker' AND queue IS NOT NULL;

@@ -100,7 +100,7 @@ class Claims(StorePart):
             successes: Completions to write in the same commit, if possible. Each must pass `fits_claim`.
         """
         parameters = (*self._shared_parameters(requests, marks, holder, now), places, in_order, arrivals_s)
-        jobs, summary = _split(await self._sql.fetch("claim_shared.sql", *parameters, *_success_columns(successes)))
+        jobs, summary = _split(await self._sql.fetch("claim_shared.sql", *parameters, *success_columns(successes)))
         return SharedClaim(jobs, *_SUMMARY.decode(summary))
 
     async def claim_in_order(
@@ -134,7 +134,7 @@ class Claims(StorePart):
         wanted = (*kinds.parameters, [one.kind for one in requests], [one.free for one in requests], lowest, places)
         served, others = self._served if requests else (queues, None), (holder, number, arrivals_s)
         jobs, summary = _split(
-            await self._sql.fetch("refill.sql", *served, *wanted, *others, *_success_columns(successes))
+            await self._sql.fetch("refill.sql", *served, *wanted, *others, *success_columns(successes))
         )
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
@@ -268,7 +268,8 @@ def fits_claim(write: Finish | Release) -> TypeGuard[Finish]:
     return write.lease.epoch == 1 and write == Finish(write.lease, Outcome.DONE, result=result)
 
 
-def _success_columns(successes: Sequence[Finish]) -> tuple[object, object]:
+def success_columns(successes: Sequence[Finish]) -> tuple[object, object]:
+    """Returns the first two arguments of the SQL function `succeed_with_claim`."""
     return [one.lease.job_id for one in successes] or None, [one.result for one in successes]
 
 

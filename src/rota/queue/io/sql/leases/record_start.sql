@@ -6,11 +6,8 @@
 -- Locks: the row.
 -- Index: open_jobs_pkey.
 UPDATE :"schema".open_jobs AS j
-SET once_epoch = CASE WHEN $4::boolean THEN j.lease_epoch END,
-    tries = CASE WHEN $4 THEN :last_try ELSE j.tries END,
-    max_tries = CASE WHEN $4 THEN :last_try ELSE j.max_tries END,
+SET :start_terms($4::boolean),
     solo_epoch = CASE WHEN $5::boolean THEN j.lease_epoch END
 WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
-  AND j.leased_by = coalesce($3::text, j.leased_by)
-  AND j.started_at IS NOT NULL AND coalesce(j.once_epoch, j.lease_epoch) = j.lease_epoch
+  AND j.leased_by = coalesce($3::text, j.leased_by) AND :may_start(j)
 RETURNING j.id

@@ -6,6 +6,7 @@
 -- It also ends jobs whose worker has not responded to a cancellation within the grace period (requesting one does not
 -- change the lease). The leases of runners are left to the gateways.
 -- A prefetched job (prefetch.sql) whose lease was never renewed may not have started, so its try is not counted.
+-- One that waited in Celery's worker (prefetch_epoch) has not started, so it keeps its deadline and counts no crash.
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $3.
@@ -21,7 +22,8 @@ WITH clock AS MATERIALIZED (
 ), ran_out AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
+           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
       AND ($3::uuid IS NULL OR o.id = $3)
@@ -31,7 +33,8 @@ WITH clock AS MATERIALIZED (
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
+           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted
     FROM :"schema".open_jobs AS o
     WHERE o.state || '' = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
       AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $2)
@@ -45,7 +48,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $7::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
-                WHEN counted.used < coalesce(o.max_tries, 1) THEN NULL
+                WHEN o.unstarted OR counted.used < coalesce(o.max_tries, 1) THEN NULL
                 WHEN counted.solo_total >= 3 OR counted.total >= 100 OR (o.max_tries = 1 AND o.kind = ANY ($6::text[]))
                   -- Its worker had no other job: none is still leased, and none has been swept before this one.
                   OR (o.leased_by NOT IN (SELECT busy.leased_by FROM busy) AND NOT EXISTS (
@@ -55,14 +58,16 @@ WITH clock AS MATERIALIZED (
                 THEN 'The lease ran out on the last try' END AS failure
     -- Use the rows as they were when locked: a cancellation may have arrived since the statement began.
     FROM (SELECT * FROM ran_out UNION SELECT * FROM unanswered) AS o CROSS JOIN LATERAL (
-        SELECT CASE WHEN progressed THEN least(o.tries, 1) ELSE o.tries END AS used,
-               CASE WHEN progressed THEN 0 ELSE coalesce(o.crashes, 0) END + 1 AS total,
+        SELECT CASE WHEN o.unstarted THEN greatest(o.tries - 1, 0) WHEN progressed THEN least(o.tries, 1)
+                    ELSE o.tries END AS used,
+               CASE WHEN progressed THEN 0 ELSE coalesce(o.crashes, 0) END + (o.unstarted IS NOT TRUE)::integer AS total,
                CASE WHEN progressed THEN 0 ELSE coalesce(o.solo_crashes, 0) END
-                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch)::integer AS solo_total
+                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch AND o.unstarted IS NOT TRUE)::integer AS solo_total
         FROM (SELECT :progress_resets(o) AS progressed) AS run
     ) AS counted
 ), over AS MATERIALIZED (
-    SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.started_at, o.heartbeat_at, o.batch_id,
+    SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.heartbeat_at, o.batch_id,
+           CASE WHEN o.unstarted IS NOT TRUE THEN o.started_at END AS started_at,
            o.continuing_job, clock.now, o.total, o.solo_total,
            CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 + coalesce(o.redeliveries, 0) END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
@@ -91,8 +96,8 @@ WITH clock AS MATERIALIZED (
     SET state = 'queued', lease_until = NULL, last_error = over.error,
         dedupe_key = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_key END,
         dedupe_scope = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_scope END,
-        expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
-        crashes = over.total, solo_crashes = nullif(over.solo_total, 0),
+        expires_at = CASE WHEN over.started_at IS NULL THEN j.expires_at END,
+        crashes = nullif(over.total, 0), solo_crashes = nullif(over.solo_total, 0),
         tries = CASE WHEN j.lease_epoch = 1 AND j.heartbeat_at = j.started_at - interval '1 microsecond' THEN 0
                      -- The next claim of a webhook delivery refunds the lost try.
                      WHEN j.kind = 'rota.webhook' THEN j.tries
