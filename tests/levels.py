@@ -26,6 +26,7 @@ FILES: Final = {
         "compat/test_rolling_upgrade.py",
         "compat/test_workspace_releases.py",
         "deploy/test_image.py",
+        "faults/test_celery_crashes.py",
         "faults/test_fleet.py",
         "faults/test_late_claims.py",
         "faults/test_shared_import.py",

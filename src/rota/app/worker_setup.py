@@ -1,7 +1,7 @@
 """Builds the worker of an app from its handlers, its settings and its clients."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -43,11 +43,18 @@ class _Clients(Protocol):
     def _compute(self) -> ComputeClients: ...
 
 
-def new_worker(app: Declarations, *, clients: _Clients, ends_process: bool, metering: StatsRecorder | None) -> Worker:
+def new_worker(
+    app: Declarations,
+    *,
+    clients: _Clients,
+    ends_process: bool,
+    metering: StatsRecorder | None,
+    make: Callable[..., Worker] = Worker,
+) -> Worker:
     """Returns a worker for the app's database. `App.worker` describes the options."""
     settings = app.settings
     served.only_jobs |= ends_process
-    worker = Worker(
+    worker = make(
         in_children(app.taken(), app=app) if settings.pool == "process" else app.taken(),
         target=replace(clients.target, application="rota worker"),
         options=WorkerOptions(

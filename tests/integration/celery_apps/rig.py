@@ -2,9 +2,10 @@
 
 import json
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import psutil
 import psycopg
 from celery import Celery
 from psycopg.rows import namedtuple_row
@@ -34,12 +35,17 @@ class Shop:
     def __exit__(self, *_):
         self.app.close()
 
-    @contextmanager
     def worker(self, *flags, name="worker", **environ):
-        command = [*ROTA, "worker", "shop:app", *flags]
+        return self._started([*ROTA, "worker", "shop:app", *flags], "worker started", name, environ)
+
+    def celery_worker(self, *flags, name="celery", **environ):
+        return self._started([*CELERY, "worker", "-l", "info", "-n", f"{name}@%h", *flags], " ready.", name, environ)
+
+    @contextmanager
+    def _started(self, command, ready, name, environ):
         with running(command, folder=self.folder, environ=self.environ | environ, name=name) as worker:
             try:
-                worker.says("worker started")
+                worker.says(ready)
                 yield worker
             finally:
                 print(worker.err[-6000:])
@@ -83,3 +89,12 @@ def outcome(result):
     """Returns a task's result, or the name of its exception."""
     value = result.get(timeout=WAIT_S, propagate=False)
     return type(value).__name__ if isinstance(value, BaseException) else value
+
+
+def kill_tree(pid):
+    """Kills a worker with all its processes, none of which sees the others die."""
+    processes = [psutil.Process(pid), *psutil.Process(pid).children(recursive=True)]
+    for action in (psutil.Process.suspend, psutil.Process.kill):
+        for process in processes:
+            with suppress(psutil.NoSuchProcess):
+                action(process)

@@ -1,4 +1,4 @@
-"""Celery's tasks, canvas and remote control on one shared Rota worker, with each result backend."""
+"""Celery's tasks, canvas and remote control on a shared worker of each kind, with each result backend."""
 
 import gc
 import json
@@ -27,8 +27,13 @@ pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 with_each_backend = pytest.mark.parametrize("shop", ["rota", "redis"], indirect=True, scope="module")
 
 
+@pytest.fixture(scope="module", params=[Shop.worker, Shop.celery_worker])
+def start(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def shop(request, default_server, tmp_path_factory):
+def shop(request, start, default_server, tmp_path_factory):
     folder, conf = tmp_path_factory.mktemp("shop"), {"result_expires": 0}
     with ExitStack() as stack:
         if getattr(request, "param", None) == "redis":
@@ -36,7 +41,7 @@ def shop(request, default_server, tmp_path_factory):
                 unavailable("redis", "redis-server is not installed")
             conf = {"result_backend": f"redis+socket://{stack.enter_context(private_redis(folder)).path}"}
         dsn = stack.enter_context(default_server.database(template=default_server.template()))
-        with Shop(folder, dsn, **conf) as shop, shop.worker("-c", "4", ROTA_POLL_S="0.2"):
+        with Shop(folder, dsn, **conf) as shop, start(shop, "-c", "4", ROTA_POLL_S="0.2"):
             yield shop
             gc.collect()  # A result unsubscribes from Redis when it is deleted.
 
@@ -135,11 +140,15 @@ def test_a_result_that_cannot_be_stored_fails_the_job(shop):
         ("late", ["wait"], {"soft_time_limit": 2}, "SoftTimeLimitExceeded", 1),
     ],
 )
-def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(shop, task, actions, options, expected, runs):  # noqa: PLR0917
+def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(
+    shop, start, task, actions, options, expected, runs
+):  # noqa: PLR0917
     result = shop.s(task, *actions).apply_async(link_error=shop.s("errback"), **options)
     assert (outcome(result), shop.ended(result).state) == (expected, "failed")
     shop.saw(result, f"errback {expected}")
-    assert shop.events(result) == ["run"] * runs + [f"errback {expected}"]
+    # At a hard limit, Celery's own worker calls the errback twice, and sends SIGTERM first.
+    shown = runs + 1 if start is Shop.celery_worker and "time_limit" in options else None
+    assert shop.events(result)[:shown] == ["run"] * runs + [f"errback {expected}"]
 
 
 @pytest.mark.soak
@@ -200,18 +209,25 @@ def test_revoking_stops_a_running_task_only_with_terminate(shop, action, termina
     assert (outcome(result), shop.events(result)) == (expected, ["run", event])
 
 
-def test_inspection(shop):
+def test_inspection(shop, start):
     result, node = shop.s("early", "wait").delay(), f"celery@{socket.gethostname()}"
     shop.saw(result, "run")
-    inspect = shop.app.control.inspect()
+    inspect = shop.app.control.inspect(timeout=WAIT_S)
     assert (result.id, "early", ["wait"]) in [(one["id"], one["name"], one["args"]) for one in inspect.active()[node]]
     shop.release(result)
     assert inspect.registered() == {node: ["early", "echo", "errback", "late", "show", "unstorable"]}
-    assert shop.app.control.ping() == [{node: {"ok": "pong"}}]
+    assert shop.app.control.ping(timeout=WAIT_S) == [{node: {"ok": "pong"}}]
     assert shop.app.control.ping(["celery@elsewhere"]) == []
-    assert "pong" in shop.run(*CELERY, "inspect", "ping", "-d", node).out
-    with pytest.raises(rota.SettingsError, match="command 'stats'"):
-        inspect.stats()
+    assert "pong" in shop.run(*CELERY, "inspect", "ping", "-t", "60", "-d", node).out
+    assert [queue["name"] for queue in inspect.active_queues()[node]] == ["celery"]
+    later = shop.s("early", "ok").apply_async(countdown=3600)
+    assert later.id in [one["request"]["id"] for one in inspect.scheduled()[node]]
+    if start is Shop.worker:
+        assert inspect.stats() is None
+        with pytest.raises(rota.SettingsError, match="'pool_grow' needs celery worker"):
+            shop.app.control.pool_grow()
+    else:
+        assert inspect.stats()[node]["pool"]["max-concurrency"] == 4
 
 
 def test_routes_the_length_of_a_queue_and_purging(shop):

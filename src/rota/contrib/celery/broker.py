@@ -26,7 +26,9 @@ OUTAGE_S: Final = 300.0
 """How long a task or a schedule waits for an unavailable database: the default lease."""
 ONCE_S: Final = 86_400.0
 """How long `sent_once` remembers a key."""
-_SQL: Final = f"{__package__}.sql"
+IN_TASK: Final = ContextVar("rota_celery_in_task", default=False)
+"""Whether this is a task in Celery's own worker."""
+SQL: Final = f"{__package__}.sql"
 _KEYS: Final = ContextVar[Iterator[str] | None]("rota_celery_keys", default=None)
 _ORDERS: Final = {
     **dict.fromkeys(("redis", "rediss", "sentinel", "valkey", "valkeys"), "lowest_first"),
@@ -73,13 +75,13 @@ class Broker:
         """Runs a coroutine function that uses this package's statements, and returns its result."""
 
         async def with_statements() -> T:
-            return await work(Statements(await self.app.database(), _SQL))
+            return await work(Statements(await self.app.database(), SQL))
 
         return _through_outage(lambda: self.app._backend.wait_for(with_statements))
 
     def fetch(self, name: str, *args: Any) -> list[Any]:
         """Runs a file in `sql/`, and returns its rows."""
-        text = statement(_SQL, name, self.app.settings.schema)
+        text = statement(SQL, name, self.app.settings.schema)
         return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args))
 
     def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
@@ -143,6 +145,6 @@ def _through_outage(call: Callable[[], T]) -> T:
         try:
             return call()
         except DatabaseAway:
-            if (CURRENT.get() is None and _KEYS.get() is None) or time.monotonic() > deadline:
+            if (CURRENT.get() is None and _KEYS.get() is None and not IN_TASK.get()) or time.monotonic() > deadline:
                 raise
             time.sleep(0.5)

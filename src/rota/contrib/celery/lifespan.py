@@ -7,7 +7,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any, Final
@@ -104,17 +104,9 @@ def of_worker(node: Node) -> Iterator[None]:
                     shutting_down()
         return HEARTBEAT_S
 
-    def prune() -> float:
-        return 0.0 if node.broker.fetch("prune.sql", PRUNE_ROWS)[0]["more"] else PRUNE_S
-
     scheduler, stopping = _scheduler(node), threading.Event()
-    loops = [(heartbeat, HEARTBEAT_S), (prune, PRUNE_S), (partial(reports.report_next, node), 0.0)]
-    threads = [
-        threading.Thread(target=_repeat, args=(*loop, stopping), name="rota-celery", daemon=True)
-        for loop in (loops if scheduler is None else [*loops, (scheduler.tick, 0.0)])
-    ]
-    for thread in threads:
-        thread.start()
+    loops = [(heartbeat, HEARTBEAT_S), (lambda: reports.report_next(node), 0.0)]
+    threads = start_housekeeping(node, loops if scheduler is None else [*loops, (scheduler.tick, 0.0)], stopping)
     signals.worker_ready.send(sender=node)
     _close_connections()
     yield
@@ -127,6 +119,23 @@ def of_worker(node: Node) -> Iterator[None]:
             scheduler.hold(scheduler.schedule.values(), 0.0)
     node.app.loader.shutdown_worker()
     signals.worker_shutdown.send(sender=node)
+
+
+def start_housekeeping(
+    node: Node, loops: Sequence[tuple[Callable[[], float], float]], stopping: threading.Event
+) -> list[threading.Thread]:
+    """Starts a thread that deletes expired rows, and one for each function, which first waits for its seconds."""
+
+    def prune() -> float:
+        return 0.0 if node.broker.fetch("prune.sql", PRUNE_ROWS)[0]["more"] else PRUNE_S
+
+    threads = [
+        threading.Thread(target=_repeat, args=(*loop, stopping), name="rota-celery", daemon=True)
+        for loop in [(prune, PRUNE_S), *loops]
+    ]
+    for thread in threads:
+        thread.start()
+    return threads
 
 
 def _scheduler(node: Node) -> beat.SharedScheduler | None:

@@ -16,6 +16,7 @@ from typing import Any, Final
 from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import Message, compression, serialization
 from kombu.utils import json as kombu_json
+from kombu.utils.encoding import ensure_bytes
 from msgspec import UNSET, Struct, UnsetType, field, structs
 
 from rota.errors import EnqueueError, PayloadError
@@ -97,9 +98,35 @@ def message_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: 
     if not _has_arguments(call, body):
         _correct(body, call, {} if envelope is None else _arguments(envelope), accept)
     headers.pop("compression", None)
-    delivery_info = {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
+    delivery_info = _delivery_info(headers, properties, tries)
     # Without a content type, kombu takes the body as it is.
     return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
+
+
+def envelope_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: int) -> Envelope:
+    """Like `message_of`, for Celery's own worker. The body is decoded only if the job was corrected or copied."""
+    envelope: Envelope = {} if call.message is UNSET else kombu_json.loads(call.message)
+    if not (envelope and task_id_of(envelope) == task_id and _is_unchanged(call, envelope)):
+        message, body = message_of(call, task=task, task_id=task_id, accept=accept, tries=tries)
+        serializer = serialization.registry.type_to_name[envelope.get("content-type", JSON)]
+        content_type, encoding, data = serialization.dumps(tuple(body), serializer)
+        envelope = {
+            "body": base64.b64encode(ensure_bytes(data)), "content-type": content_type, "content-encoding": encoding,
+            "headers": message.headers, "properties": {**message.properties, "body_encoding": "base64"},
+        }  # fmt: skip
+    envelope["properties"]["delivery_info"] = _delivery_info(envelope["headers"], envelope["properties"], tries)
+    return envelope
+
+
+def _is_unchanged(call: Call, envelope: Envelope) -> bool:
+    copy = {
+        name: value for name, value in structs.asdict(call).items() if name != "message" and value not in (UNSET, "")
+    }
+    return _canonical(copy) == _canonical(_arguments(envelope))
+
+
+def _delivery_info(headers: dict[str, Any], properties: dict[str, Any], tries: int) -> dict[str, Any]:
+    return {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
 
 
 def _has_arguments(call: Call, body: list[Any]) -> bool:

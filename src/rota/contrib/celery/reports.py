@@ -26,11 +26,11 @@ HOLD_S: Final = 60.0
 log = get_logger("rota.worker")
 
 
-def report_next(node: Node) -> float:
-    """Reports one job, if there is one. Returns the seconds until the next call."""
+def report_next(node: Node, eventer: Any = None) -> float:
+    """Reports one job, if there is one, also to an event dispatcher. Returns the seconds until the next call."""
     for job in node.broker.fetch("take_unreported.sql", list(node.app.tasks), HOLD_S):
         try:
-            _report(node, job)
+            _report(node, job, eventer)
         except Exception:
             log.exception("the end of a task could not be reported to Celery", job_id=str(job["id"]), kind=job["kind"])
         else:
@@ -39,7 +39,7 @@ def report_next(node: Node) -> float:
     return POLL_S
 
 
-def _report(node: Node, job: Mapping[str, Any]) -> None:
+def _report(node: Node, job: Mapping[str, Any], eventer: Any) -> None:
     task_id, backend = job["execution_id"], node.app.tasks[job["kind"]].backend
     # A task can be stopped just after it has stored its outcome. A stored failure may be that of an earlier run.
     final = (states.SUCCESS,) if job["state"] == "failed" else (states.SUCCESS, states.FAILURE)
@@ -51,6 +51,7 @@ def _report(node: Node, job: Mapping[str, Any]) -> None:
         backend.mark_as_failure(task_id, error)
         return
     request = delivery.request
+    request.eventer = eventer
     if job["state"] == "expired":
         request._announce_revoked("expired", False, None, True)
     elif job["state"] == "cancelled" and job["ended"] in ("killed", "stopped", "lost"):

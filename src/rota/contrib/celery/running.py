@@ -1,34 +1,28 @@
 """Runs a job in a child process through Celery's own request and tracer, and ends the job as they end the task."""
 
-import json
 import os
 import signal
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import cache
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
-from celery import signals, states
+from celery import signals
 from celery.app import trace
 from celery.exceptions import SoftTimeLimitExceeded
 from celery.result import denied_join_result
 from kombu.serialization import prepare_accept_content
-from kombu.utils import json as kombu_json
 from kombu.utils.imports import symbol_by_name
 
-from rota.contrib.celery import messages, transport
+from rota.contrib.celery import messages, outcomes
 from rota.contrib.celery.node import Node
-from rota.contrib.celery.settings import hard_limit, soft_limit
-from rota.queue.job import NewJob
+from rota.contrib.celery.settings import soft_limit
 from rota.queue.metadata import REVOKED
 from rota.queue.new_job import payload_of
-from rota.queue.outcomes import Cancelled, Fail, Retry
 from rota.worker.io.execution.context import Context
-from rota.worker.reported import Reported
-from rota.worker.transitions import describe_error
 
 # Celery's worker also looks these up only once. Reading one of its settings takes about twenty Python calls.
 _class_named: Final = cache(symbol_by_name)
@@ -72,24 +66,13 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
     expired = bool(request.request_dict.get("retries") and request.expires and request.expires < datetime.now(UTC))
     if expired or REVOKED in metadata:
         request._announce_revoked("expired" if expired else "revoked", False, None, expired)
-        _end(Cancelled("Expired" if expired else "Revoked"), states.REVOKED)
+        raise outcomes.revoked(expired=expired)
     signals.task_received.send(sender=node, request=request)
-    with _holding_retry(node, request) as held:
+    with outcomes.holding_retry(node.broker, request.task, request.request_dict) as held:
         value, info = _trace(node, request)
-        if info is not None and info.state == states.RETRY and held:
-            retry, cause = held.pop(), info.retval.exc or info.retval
-            assert retry.conditions is not None, "every message has a queue"
-            wait_s = 0.0 if retry.run_after is None else retry.run_after.timestamp() - time.time()
-            raise Reported(Retry(wait_s, describe_error(cause), retry.conditions.queue), payload_of(retry)) from cause
-    if info is None:
-        return None if request.ignore_result else _readable(value)
-    if delivery.requeued:
-        raise Reported(Retry(0, describe_error(info.retval)), payload_of(ctx.job)) from info.retval
-    if info.state == states.IGNORED:
-        _end(Cancelled(f"Ignored: {info.retval}".removesuffix(": ")), info.state)
-    if info.state == states.RETRY and getattr(info.retval, "sig", None) is not None:
-        _end(Cancelled(f"Retried as a new job with the same Celery ID: {info.retval}"), info.state)
-    _end(Fail(describe_error(info.retval)), info.state, info.retval)
+        if info is not None:
+            raise outcomes.of_state(info.state, info.retval, held, payload_of(ctx.job) if delivery.requeued else None)
+    return None if request.ignore_result else outcomes.readable(value)
 
 
 def _trace(node: Node, request: Any) -> tuple[Any, Any]:
@@ -103,37 +86,7 @@ def _trace(node: Node, request: Any) -> tuple[Any, Any]:
     if info is None and getattr(value, "internal", None) is True and text is None:
         raise RuntimeError(f"Celery could not start the task: {value.exception!r}")
     request.on_success((0, text, runtime_s) if info is None else (1, value, runtime_s))
-    # A result whose repr is cut short may be slow to encode.
-    return (value if text and len(text) < request.task.resultrepr_maxsize else None), info
-
-
-@contextmanager
-def _holding_retry(node: Node, request: Any) -> Iterator[list[NewJob]]:
-    """Holds back the message of `Task.retry`, so that it can become the job's next try. One that is left is sent."""
-    held: list[NewJob] = []
-    priority = request.delivery_info["priority"] or 0
-
-    def takes(envelope: messages.Envelope, job: NewJob) -> bool:
-        if messages.task_id_of(envelope) != str(request.id):
-            return False
-        limit_s = hard_limit(request.task)
-        # A job cannot change these between its tries.
-        fixed = (request.type, priority, request.time_limits[0] or limit_s)
-        is_retry = envelope["headers"].get("retries") == request.request_dict.get("retries", 0) + 1
-        if is_retry and (job.kind, envelope["properties"]["priority"], job.timeout_s or limit_s) == fixed:
-            held.append(job)
-        else:
-            # Not in the task's transaction, which the exception of `retry` or `replace` rolls back.
-            node.broker.enqueue(job)
-        return True
-
-    token = transport.TAKES.set(takes)
-    try:
-        yield held
-    finally:
-        transport.TAKES.reset(token)
-        for job in held:
-            node.broker.enqueue(job)
+    return (value if outcomes.is_short(request.task, text) else None), info
 
 
 @contextmanager
@@ -156,13 +109,3 @@ def _soft_timeout(request: Any) -> Iterator[None]:
         signal.signal(signal.SIGUSR1, lambda *_: None)
         timer.cancel()
         timer.join()
-
-
-def _readable(result: Any) -> Any:
-    with suppress(Exception):
-        return messages.readable(kombu_json.dumps(result))
-    return None
-
-
-def _end(outcome: Fail | Cancelled, state: str, cause: BaseException | None = None) -> NoReturn:
-    raise Reported(outcome, json.dumps({"celery_state": state})) from cause

@@ -16,6 +16,7 @@ from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
 from rota.queue.role import is_role
 
+DEFAULT_STRATEGY: Final = "celery.worker.strategy:default"
 LOG_SETTINGS: Final = tuple(name for name in DEFAULTS if name.startswith(("worker_log_", "worker_task_log_")))
 _OF_CELERYS_WORKER: Final = ("worker_", "broker_", "beat_", "event_", "control_", "task_send_sent_event")
 """Celery's own code applies all other settings."""
@@ -81,7 +82,7 @@ def _of_tasks(tasks: Sequence[Any], options: Options) -> Iterator[tuple[str, str
         yield "priority", UNKNOWN_ORDER
     if limited := sorted(task.name for task in tasks if _rate(task)):
         yield "rate_limit", f"It applies to all workers together, not to each: {', '.join(limited)}."
-    for task in (task for task in tasks if task.Strategy != "celery.worker.strategy:default"):
+    for task in (task for task in tasks if task.Strategy != DEFAULT_STRATEGY):
         yield f"{task.name}.Strategy", "Rota calls the task once for each message."
 
 
@@ -115,8 +116,12 @@ def kind_options(task: Any) -> dict[str, Any]:
     }  # fmt: skip
     if not task.acks_late:
         return options
-    acks_timeout = getattr(task, "acks_on_timeout", task.acks_on_failure_or_timeout)
-    return options | {"retry": Fixed(1), "fail_on": Exception if acks_timeout else None}
+    return options | {"retry": Fixed(1), "fail_on": Exception if acks_on_timeout(task) else None}
+
+
+def acks_on_timeout(task: Any) -> bool:
+    """Returns whether a task with `acks_late` stays failed after its hard time limit."""
+    return bool(getattr(task, "acks_on_timeout", task.acks_on_failure_or_timeout))
 
 
 def hard_limit(task: Any, of_call: float | None = None) -> float | None:

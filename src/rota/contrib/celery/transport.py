@@ -1,33 +1,41 @@
-"""The kombu transport, which enqueues each of Celery's messages as a job. Only `rota worker` consumes them."""
+"""The kombu transport: enqueues each of Celery's tasks as a job, and passes commands and events to the `bus`."""
 
 import sys
+import time
 from collections.abc import Callable
 from contextvars import ContextVar
-from queue import Empty
+from math import inf
 from typing import Any, Final
 
-from celery import _state
-from kombu import serialization
+from celery import _state, signals
 from kombu.transport import virtual
 
-from rota.contrib.celery import control
+from rota.contrib.celery import bus, commands, control
 from rota.contrib.celery.broker import Broker, broker_of, uses_rota
 from rota.contrib.celery.messages import Envelope, job_of, queue_name
+from rota.contrib.celery.node import Node
 from rota.errors import DatabaseAway, EnqueueError, SettingsError
 from rota.queue.job import NewJob
 from rota.version import __version__
 
 TAKES: Final = ContextVar[Callable[[Envelope, NewJob], bool]]("rota_celery_takes", default=lambda *_: False)
 """Returns whether the running task takes over a message, which continues it."""
+MAILBOXES: Final[dict[str, "Channel"]] = {}
+"""The channels on which the workers of this process receive commands, by queue."""
 _MAILBOX: Final = ".pidbox"
-_REPLIES: Final[dict[str, list[Envelope]]] = {}
-"""The replies to remote control, by queue. Each thread has its own, and may read it through any connection."""
+_STEP: Final = f"{__package__}.consumer.step:Rota"
 
 
 class Channel(virtual.Channel):
-    """Routes messages with kombu's exchanges."""
+    """Routes messages with kombu's exchanges.
+
+    Attributes:
+        on_settled: Set on the channel from which a worker takes tasks. It gets the tag of each acknowledged or rejected
+            message, and for the latter whether to requeue it.
+    """
 
     from_transport_options = ()
+    on_settled: Callable[[str, bool | None], None] | None = None
 
     @property
     def _broker(self) -> Broker:
@@ -39,12 +47,20 @@ class Channel(virtual.Channel):
         return [app for app in apps if broker_of(app.connection_for_write()) is self._broker]
 
     def basic_publish(self, message: Envelope, exchange: str, routing_key: str, **_: Any) -> None:
-        """Enqueues a task in each queue of its route, or answers a remote control command."""
-        if exchange and exchange.endswith(_MAILBOX):
-            self._answer(message)
+        """Enqueues a task in each queue of its route, or sends a command, a reply or an event."""
+        if (
+            "task" not in message["headers"]
+            and exchange
+            and (exchange.endswith(_MAILBOX) or self._has_events(exchange))
+        ):
+            self._inplace_augment_message(message, exchange, routing_key)
+            if "ticket" in message["headers"]:
+                bus.publish(self._broker, None, f"{routing_key}.{exchange}", message)
+            elif exchange.endswith(_MAILBOX):
+                commands.send(self._broker, exchange, message, self._apps())
+            else:
+                bus.publish(self._broker, exchange, routing_key, message)
             return
-        if "task" not in message["headers"] and any(exchange == app.conf.event_exchange for app in self._apps()):
-            return  # An event, which nothing can receive.
         # When kombu repeats a call, the properties have the tag of the first.
         first = dict(message["properties"])
         self._inplace_augment_message(message, exchange, routing_key)
@@ -66,20 +82,48 @@ class Channel(virtual.Channel):
             raise EnqueueError(f"No queue in task_queues has the routing key {routing_key!r} on exchange {exchange!r}.")
         return queues
 
-    def _answer(self, message: Envelope) -> None:
-        content_type = message["content-type"]
-        command = serialization.loads(message["body"], content_type, message["content-encoding"], accept=[content_type])
-        replies = control.answer(self._broker, command, self._apps())
-        for reply in replies if "reply_to" in command else ():
-            _, encoding, body = serialization.dumps(reply, serialization.registry.type_to_name[content_type])
-            envelope = self.prepare_message(body, None, content_type, encoding, {"ticket": command["ticket"]})
-            self._inplace_augment_message(envelope, **command["reply_to"])
-            _REPLIES.setdefault("{routing_key}.{exchange}".format(**command["reply_to"]), []).append(envelope)
+    def _has_events(self, exchange: str) -> bool:
+        return any(app.configured and app.conf.event_exchange == exchange for app in list(_state._get_active_apps()))
 
-    def basic_consume(self, queue: str, *args: Any, **options: Any) -> None:
-        """Refuses every queue but those of remote control."""
-        _require_mailbox(queue)
-        super().basic_consume(queue, *args, **options)
+    def basic_consume(self, queue: str, no_ack: bool, *args: Any, **options: Any) -> None:
+        """Subscribes to events. Only Celery's worker may consume tasks, and its sidecar keeps track of them."""
+        if bindings := [one for one in self.state.queue_bindings(queue) if self._has_events(one.exchange)]:
+            keys = [one.routing_key for one in bindings]
+            self.connection.inboxes[queue] = bus.Subscription(self._broker, bindings[0].exchange, keys)
+        elif queue in commands.REPLIES:
+            self.connection.inboxes[queue] = commands.REPLIES[queue]
+        elif queue.endswith(_MAILBOX):
+            MAILBOXES[queue] = self
+        elif self.on_settled is None:
+            raise _not_consumable(queue)
+        super().basic_consume(queue, True, *args, **options)
+
+    def basic_cancel(self, consumer_tag: str) -> None:
+        """Ends a subscription."""
+        if consumer_tag in self._consumers and (
+            inbox := self.connection.inboxes.pop(self._tag_to_queue[consumer_tag], None)
+        ):
+            inbox.close()
+        super().basic_cancel(consumer_tag)
+
+    @property
+    def consumed(self) -> list[str]:
+        """The queues that have a consumer."""
+        return list(self._active_queues)
+
+    def deliver(self, envelope: Envelope, queue: str) -> None:
+        """Calls the consumer of a queue."""
+        self.connection._deliver(envelope, queue)
+
+    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
+        """Calls `on_settled`."""
+        if self.on_settled is not None:
+            self.on_settled(delivery_tag, None)
+
+    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
+        """Calls `on_settled`."""
+        if self.on_settled is not None:
+            self.on_settled(delivery_tag, bool(requeue))
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **options: Any) -> Any:
         """Counts the queue's due jobs, except when kombu declares it before sending."""
@@ -89,30 +133,32 @@ class Channel(virtual.Channel):
         return declared._replace(message_count=self._broker.fetch("count_due.sql", queue_name(declared.queue))[0][0])
 
     def _get(self, queue: str, timeout: float | None = None) -> Envelope:
-        _require_mailbox(queue)
-        if not _REPLIES.get(queue):
-            raise Empty
-        return _REPLIES[queue].pop(0)
+        raise _not_consumable(queue)
 
     def after_reply_message_received(self, queue: str) -> None:
         """Drops the replies beyond the caller's limit."""
-        _REPLIES.pop(queue, None)
+        commands.REPLIES.pop(queue, None)
 
     def _purge(self, queue: str) -> int:
         return control.purge(self._broker, queue_name(queue))
 
 
 class Transport(virtual.Transport):
-    """Sends Celery's tasks to Rota. Name it in the Celery setting `broker_transport`."""
+    """Makes Rota the broker of a Celery app. Name it in the Celery setting `broker_transport`."""
 
     Channel = Channel
     can_parse_url = True
     driver_type = driver_name = "rota"
     connection_errors = (*virtual.Transport.connection_errors, DatabaseAway)
-    implements = virtual.Transport.implements.extend(exchange_type=frozenset({"direct", "topic", "fanout"}))
+    implements = virtual.Transport.implements.extend(
+        asynchronous=True, exchange_type=frozenset({"direct", "topic", "fanout"})
+    )
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
+        self.inboxes: dict[str, bus.Subscription | commands.Replies] = {}
+        self.wait: Callable[[float], bool | None] = time.sleep
+        """Passes the time between two polls. A worker delivers tasks instead, and returns True."""
         if "celery.beat" in sys.modules:
             from rota.contrib.celery import beat  # noqa: PLC0415 - only for a process that may be celery beat
 
@@ -132,13 +178,41 @@ class Transport(virtual.Transport):
         return __version__
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
-        """Delivers a reply to remote control. All of them exist when the command returns, so this does not wait."""
-        super().drain_events(connection, timeout=0)
+        """Delivers a reply, an event or a worker's tasks. Raises `TimeoutError` if none arrives in time."""
+        began = time.monotonic()
+        while True:
+            waited_s = time.monotonic() - began
+            left_s = inf if timeout is None else timeout - waited_s
+            for queue, inbox in list(self.inboxes.items()):
+                if (envelope := inbox.next(is_last=left_s <= 0)) is not None:
+                    self._deliver(envelope, queue)
+                    return
+            if left_s <= 0:
+                raise TimeoutError
+            if self.wait(min([left_s, 1.0, *(inbox.pause_s(waited_s) for inbox in self.inboxes.values())])):
+                return
 
 
-def _require_mailbox(queue: str) -> None:
-    if not (queue.endswith(_MAILBOX) and ".reply." in queue):
-        raise SettingsError(
-            f"Celery cannot consume the queue {queue!r} from Rota. Run `rota worker` in place of `celery worker`, and "
-            "`rota console` in place of Flower. Use another result_backend than rpc://."
-        )
+def _not_consumable(queue: str) -> SettingsError:
+    return SettingsError(
+        f"Celery cannot consume the queue {queue!r} from Rota, which delivers only tasks to workers, commands and "
+        "events. Use another result_backend than rpc://."
+    )
+
+
+def _add_bootstep() -> None:
+    from celery.worker.consumer import Consumer  # noqa: PLC0415 - only for Celery's worker
+
+    if _STEP not in Consumer.Blueprint.default_steps:
+        Consumer.Blueprint.default_steps.append(_STEP)
+
+
+def _on_worker_init(sender: Any, **_: Any) -> None:
+    if not isinstance(sender, Node):
+        _add_bootstep()
+
+
+# Celery's worker imports its transport before it creates its consumer, but perhaps after this signal.
+signals.worker_init.connect(_on_worker_init)
+if "celery.apps.worker" in sys.modules or "celery.worker.components" in sys.modules:
+    _add_bootstep()

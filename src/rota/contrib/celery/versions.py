@@ -16,6 +16,7 @@ OF_ALL: Final = {
     "celery.backends.base:KeyValueStoreBackend": "_ensure_not_eager _set_with_state add_to_chord apply_chord "
     "chord_error_from_stack get_many on_chord_part_return set_chord_size wait_for_pending",
     "kombu.transport.virtual:Channel": "_get _inplace_augment_message _lookup _purge",
+    "kombu.transport.virtual:Transport": "_deliver",
 }
 OF_WORKERS: Final = {
     "celery.app.trace": "setup_worker_optimizations trace_task",

@@ -6,7 +6,7 @@ decisions), and warns about kinds that no worker runs. It takes a few short stat
 The poll loop calls this module, so a worker whose polls fail soon stops counting as live.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from random import Random
 from typing import Final
@@ -38,6 +38,9 @@ class Registration:
         random: The source of jitter, so that workers that start together do not refresh together.
         gone_s: How long a pass may be missing from the code of all live workers before it is removed.
         declared: All kinds of the worker's program, which the database keeps for `rota.demand`.
+
+    Attributes:
+        started: Returns the counts of running jobs, given those of the jobs in slots.
     """
 
     def __init__(
@@ -49,6 +52,7 @@ class Registration:
         gone_s: float = GONE_S,
         declared: Mapping[str, DeclaredKind] | None = None,
     ) -> None:
+        self.started: Callable[[Mapping[str, int]], Mapping[str, int]] = lambda in_slots: in_slots
         self._declared = declared
         self._draining = False
         self._store = store
@@ -75,7 +79,7 @@ class Registration:
         Database errors propagate, and the next call tries again.
         """
         draining = draining or self._draining
-        clock, running = lease_clock(), {kind: count for kind, count in running.items() if count}
+        clock, running = lease_clock(), {kind: count for kind, count in self.started(running).items() if count}
         if clock < self._due_at and not now:
             changed = change_key(facts, running) != self._last_report
             reports = changed and clock >= self._written_at + CHANGE_REPORT_INTERVAL_S

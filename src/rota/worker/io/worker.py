@@ -177,6 +177,8 @@ class Worker:
         stops: Reports when runs that lost their lease really stopped. Its `overlap_seconds_total` must stay 0.
     """
 
+    _executor_class: Callable[..., Executor] = Executor
+
     def __init__(
         self,
         handlers: Mapping[str, Handler],
@@ -227,7 +229,7 @@ class Worker:
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
-        self._executor = Executor(
+        self._executor = self._executor_class(
             handlers,
             leases=self._leases,
             log_writer=self._log_writer,

@@ -9,6 +9,10 @@ WITH chords AS (
     DELETE FROM :"schema".celery_schedules WHERE held_until < now() - interval '1 hour'
 ), reports AS (
     DELETE FROM :"schema".celery_unreported AS u WHERE NOT EXISTS (SELECT FROM :"schema".jobs AS j WHERE j.id = u.job_id)
+), subscriptions AS (
+    DELETE FROM :"schema".celery_subscriptions WHERE expires_at < now()
+), messages AS (
+    DELETE FROM :"schema".celery_messages WHERE expires_at < now()
 ), expired AS (
     DELETE FROM :"schema".celery_values WHERE key = ANY (ARRAY(
         SELECT v.key FROM :"schema".celery_values AS v WHERE v.expires_at < now() LIMIT $1 FOR UPDATE SKIP LOCKED))

@@ -1,0 +1,135 @@
+"""Wraps the call of a task, wherever Celery's pool runs it: waits until its start is stored, and notes its outcome."""
+
+import os
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
+from contextvars import ContextVar
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+from billiard.einfo import ExceptionInfo
+from celery import current_app, signals, states
+from celery.exceptions import Reject, SoftTimeLimitExceeded
+from msgspec import structs
+
+from rota.contrib.celery import outcomes
+from rota.contrib.celery.broker import IN_TASK, Broker, broker_of
+from rota.contrib.celery.consumer import protocol
+from rota.formats.framing import encode_frame
+from rota.io.logs.log import get_logger
+from rota.queue.payloads.codec import encode
+from rota.worker.child_messages import RunEnded
+from rota.worker.transitions import report_of
+
+SOCKETS_MAX: Final = 64
+"""How many threads or greenlets of a process wait for the sidecar at once. Each needs a file descriptor."""
+APPS: Final[dict[str, Any]] = {}
+"""The Celery app of each sidecar's address. A pool process that was not forked uses its current app."""
+_SEEN: Final = ContextVar[list[tuple[str, Any]] | None]("rota_celery_states", default=None)
+
+log = get_logger("rota.worker")
+
+
+class Returned(NamedTuple):
+    """What Celery's function has returned, and the job's outcome. That is None if the task was not called."""
+
+    value: Any
+    report: RunEnded | None
+
+
+class _Process:
+    """What the tasks of one process share."""
+
+    def __init__(self, address: str, pid: int) -> None:
+        self.celery = APPS.get(address) or current_app
+        self.broker: Broker = broker_of(self.celery.connection_for_write())
+        self._address, self._pid = address, pid
+        self._idle: list[socket.socket] = []
+        self._turns = threading.Semaphore(SOCKETS_MAX)
+
+    def may_start(self, tags: list[str], *, once: bool, timeout_s: float | None) -> bool:
+        with self._turns:
+            try:
+                sock, is_new = self._idle.pop(), False
+            except IndexError:
+                sock, is_new = socket.socket(socket.AF_UNIX), True
+            try:
+                sock.settimeout(timeout_s)
+                if is_new:
+                    sock.connect(self._address)
+                sock.sendall(encode_frame(protocol.Start(tags, once, self._pid)))
+                reply = sock.recv(1)
+            except BaseException:
+                sock.close()
+                raise
+            self._idle.append(sock)
+            return reply == protocol.ALLOWED
+
+
+_process: Final = cache(_Process)
+
+
+def run(
+    start: tuple[str, list[str], float | None], kind: str, request: Any, target: Callable[..., Any], args: Sequence[Any]
+) -> Returned:
+    """Calls one of Celery's tracers.
+
+    Args:
+        start: The sidecar's address, the tags, and how long to wait for its reply.
+        request: The task's request as a dict, or None for a batch.
+    """
+    address, tags, timeout_s = start
+    process = _process(address, os.getpid())
+    task = process.celery.tasks[kind]
+    try:
+        if not process.may_start(tags, once=not task.acks_late, timeout_s=timeout_s):
+            return Returned(None, None)
+    except (OSError, SoftTimeLimitExceeded) as error:
+        log.warning("job goes back: it cannot run now", kind=kind, reason=repr(error))
+        return Returned(None, None)
+    # Celery sends no signal for a task that it skips because it has succeeded before.
+    seen: list[tuple[str, Any]] = [(states.SUCCESS, None)]
+    tokens = _SEEN.set(seen), IN_TASK.set(True)
+    holding: Any = nullcontext([]) if request is None else outcomes.holding_retry(process.broker, task, request)
+    try:
+        with holding as held:
+            try:
+                value = target(*args)
+            except Exception as error:
+                # Only the prefork pool would call back.
+                value = (1, ExceptionInfo(), 0.0)
+                if not isinstance(error, Reject):
+                    return Returned(value, structs.replace(report_of(error), final=True))
+                seen.append((states.REJECTED, error))
+            state, result = seen[-1]
+            if state == states.SUCCESS:
+                return Returned(value, RunEnded(request and _result_text(task, request, result, value[1])))
+            cause = result if isinstance(result, BaseException) else RuntimeError("The batch has failed: see the log")
+            requeues = task.acks_late and isinstance(cause, Reject) and cause.requeue
+            # The sidecar has the payload.
+            return Returned(value, report_of(outcomes.of_state(state, cause, held, "" if requeues else None)))
+    finally:
+        _SEEN.reset(tokens[0])
+        IN_TASK.reset(tokens[1])
+
+
+def _result_text(task: Any, request: Any, result: Any, text: str | None) -> str | None:
+    if result is None or request.get("ignore_result") or not outcomes.is_short(task, text):
+        return None
+    return None if (shown := outcomes.readable(result)) is None else encode(shown)
+
+
+def _on_postrun(task: Any, state: str, retval: Any, **_: Any) -> None:
+    if (seen := _SEEN.get()) is not None and not task.request.is_eager:
+        seen.append((state, retval))
+
+
+def _on_internal_error(exception: BaseException, request: Any, **_: Any) -> None:
+    if (seen := _SEEN.get()) is not None and not (request or {}).get("is_eager"):
+        seen.append((states.FAILURE, exception))
+
+
+signals.task_postrun.connect(_on_postrun)
+signals.task_internal_error.connect(_on_internal_error)

@@ -1,0 +1,99 @@
+"""The messages between Celery's worker and its sidecar. A *tag* is the secret name of one delivery of a job."""
+
+from typing import Any, Final
+
+from msgspec import Struct, msgpack
+
+from rota.formats.framing import FrameDecoder
+from rota.worker.child_messages import RunEnded
+
+ALLOWED: Final = b"y"
+REFUSED: Final = b"n"
+
+
+class Setup(Struct, tag=True):
+    """The worker's first message. `exchange` is that of its commands, and `address` the socket for `Start`."""
+
+    pickled_settings: bytes
+    node: str
+    exchange: str | None
+    address: str
+
+
+class Consume(Struct, tag=True):
+    """What the worker takes from now on: up to `window` jobs at once. `roles` has the default queue of each task."""
+
+    queues: list[str]
+    roles: dict[str, str]
+    window: int
+    concurrency: int
+
+
+class Drain(Struct, tag=True):
+    """The worker has dropped its prefetched tasks, and takes no more before the next `Consume`."""
+
+
+class Close(Struct, tag=True):
+    """The worker has shut down, and none of its tasks is running."""
+
+
+class Publish(Struct, tag=True):
+    """An event or a reply, for publish.sql."""
+
+    exchange: str | None
+    key: str
+    envelope: str
+
+
+class Ended(Struct, tag=True):
+    """Celery is done with a delivery. Without a report, the job is given back."""
+
+    tag: str
+    report: RunEnded | None = None
+    started: bool = True
+
+
+class Start(Struct, tag=True):
+    """A pool process asks whether it may call a task. The reply is `ALLOWED` or `REFUSED`."""
+
+    tags: list[str]
+    once: bool
+    pid: int
+
+
+class Deliver(Struct, tag=True):
+    """A claimed job."""
+
+    tag: str
+    kind: str
+    task_id: str
+    queue: str
+    payload: str
+    tries: int
+    revoked: bool
+
+
+class Ready(Struct, tag=True):
+    """Commands reach the worker from now on."""
+
+
+class Command(Struct, tag=True):
+    """A remote control command."""
+
+    envelope: str
+
+
+class Stop(Struct, tag=True):
+    """A job was cancelled or has lost its lease."""
+
+    tag: str
+
+
+_DECODER: Final = msgpack.Decoder(
+    Setup | Consume | Drain | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop
+)
+
+
+def decoder(bytes_max: int = 2**30) -> FrameDecoder[Any]:
+    """Returns the decoder for one socket."""
+    return FrameDecoder(_DECODER, bytes_max=bytes_max)

@@ -1,0 +1,97 @@
+"""The sidecar's end of the `bus`: receives the worker's commands, and sends its replies and events."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+from uuid import uuid4
+
+from msgspec import structs
+
+from rota.app import App
+from rota.contrib.celery import bus
+from rota.contrib.celery.broker import SQL
+from rota.contrib.celery.consumer import protocol
+from rota.errors import RotaError
+from rota.io.postgres.database import Database, channel
+from rota.io.postgres.statements import Statements
+from rota.io.timeouts import is_set_within
+from rota.worker.io.children.child_socket import ChildSocket
+from rota.worker.io.worker import Worker
+
+PUBLISH_EVERY_S: Final = 0.02
+"""Events that follow within this time share a statement."""
+
+
+class Relay:
+    """It ignores database errors, which the sidecar's worker logs."""
+
+    def __init__(self, app: App, setup: protocol.Setup, control: ChildSocket) -> None:
+        self._setup, self._control, self._address, self._target = setup, control, str(uuid4()), app.target
+        self._sql = Statements(Database(app.target, size=1), SQL)
+        self._queues: Sequence[str] = ()
+        self._workers: Sequence[Worker] = ()
+        self._outbox: list[protocol.Publish] = []
+        self._has_output, self._has_input = asyncio.Event(), asyncio.Event()
+
+    def announce(self, queues: Sequence[str], workers: Sequence[Worker]) -> None:
+        """Updates the subscription, from which senders learn of this worker."""
+        self._queues, self._workers = queues, workers
+        self.wake()
+
+    def wake(self) -> None:
+        """Looks for commands at once."""
+        self._has_input.set()
+
+    def publish(self, message: protocol.Publish) -> None:
+        """Queues a reply or an event."""
+        self._outbox.append(message)
+        self._has_output.set()
+
+    async def run(self) -> None:
+        """Runs until it is cancelled. Events wait for the subscription, because monitors answer them with commands."""
+        await self._has_input.wait()
+        while not (await self._receive() and self._workers[-1].ready.is_set()):
+            await is_set_within(self._workers[-1].ready, bus.POLL_S)
+            await asyncio.sleep(PUBLISH_EVERY_S)
+        self._control.send(protocol.Ready())
+        await asyncio.gather(self._keep_receiving(), self._keep_sending())
+
+    async def close(self) -> None:
+        """Sends the last events, and ends the subscription."""
+        await self._send()
+        with suppress(RotaError, OSError):
+            await self._sql.fetch("unsubscribe.sql", self._address)
+        await self._sql.database.stop()
+
+    async def _keep_receiving(self) -> None:
+        was_woken = True
+        while True:
+            # A command can replace the sidecar's worker, and with it the connection that listens.
+            polls = was_woken or not self._target.listens or not self._workers[-1].ready.is_set()
+            was_woken = await is_set_within(self._has_input, bus.POLL_S if polls else bus.RENEW_S)
+            await self._receive()
+
+    async def _receive(self) -> bool:
+        self._has_input.clear()
+        setup, holders = self._setup, [worker.holder for worker in self._workers]
+        with suppress(RotaError, OSError):
+            await self._sql.fetch("subscribe.sql", self._address, setup.exchange, "", setup.node, self._queues, holders)
+            for row in await self._sql.fetch("receive.sql", self._address):
+                self._control.send(protocol.Command(row["envelope"]))
+            return True
+        return False
+
+    async def _keep_sending(self) -> None:
+        while await self._has_output.wait():
+            self._has_output.clear()
+            await self._send()
+            await asyncio.sleep(PUBLISH_EVERY_S)
+
+    async def _send(self) -> None:
+        rows, self._outbox = list(map(structs.astuple, self._outbox)), []
+        if rows:
+            with suppress(RotaError, OSError):
+                await self._sql.fetch(
+                    "publish.sql", *zip(*rows, strict=True), channel(self._target.schema), bus.NOTIFICATION
+                )

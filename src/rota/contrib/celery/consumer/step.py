@@ -1,0 +1,168 @@
+"""The bootstep that connects Celery's consumer to the sidecar. The transport adds it to every worker."""
+
+import os
+import threading
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from celery import bootsteps
+from celery.worker import state as worker_state
+from kombu.utils import json as kombu_json
+
+from rota.contrib.celery import bus, lifespan, reports, settings, transport, versions
+from rota.contrib.celery.broker import broker_of, uses_rota
+from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.consumer.deliveries import Deliveries
+from rota.contrib.celery.consumer.link import Link
+from rota.contrib.celery.messages import queue_name
+from rota.contrib.celery.node import Node
+
+WAIT_S: Final = 0.2
+"""The longest wait for the sidecar between two checks for a shutdown."""
+
+
+class Rota(bootsteps.StartStopStep):
+    """Celery stops and starts this step again after a connection error. The sidecar lives as long as the worker."""
+
+    requires = ("celery.worker.consumer.tasks:Tasks",)
+
+    def include_if(self, consumer: Any) -> bool:
+        """Leaves alone the workers of other brokers."""
+        return uses_rota(consumer.app)
+
+    def create(self, consumer: Any) -> None:
+        """Starts the sidecar, which then loads while Celery starts its pool."""
+        celery, self._consumer = consumer.app, consumer
+        versions.check(versions.OF_WORKERS)
+        settings.check(celery)
+        self._broker, mailbox = broker_of(celery.connection_for_read()), celery.control.mailbox
+        _ = self._broker.app.target  # It raises if no database is set.
+        exchange = mailbox.exchange.name if celery.conf.worker_enable_remote_control else None
+        self._mailbox = mailbox.get_queue(consumer.hostname).name
+        self._link = link = Link(self._broker.app.settings, node=consumer.hostname, exchange=exchange)
+        self._deliveries = Deliveries(consumer, self._broker, link)
+        consumer.on_decode_error = partial(self._deliveries.on_decode_error, consumer.on_decode_error)
+        self._channel: Any = None
+        self._wanted: object = None
+        self._queues: dict[str, str] = {}
+        self._roles: dict[str, str] = {}
+        self._commands: list[str] = []
+        self._is_ready, self._stopping = False, threading.Event()
+        bus.RELAYS[os.getpid(), self._broker] = lambda *message: link.send(protocol.Publish(*message))
+
+    def start(self, consumer: Any) -> None:
+        """Hooks into the consumer's loop, once the sidecar has reached the database."""
+        self._channel, self._wanted = consumer.task_consumer.channel, None
+        self._channel.on_settled, consumer.connection.transport.wait = self._deliveries.on_settled, self._wait
+        if not self._is_ready:
+            self._start_once(consumer)
+
+    def _start_once(self, consumer: Any) -> None:
+        self._update([queue.name for queue in consumer.task_consumer.queues])
+        while not self._is_ready:
+            worker_state.maybe_shutdown()
+            self._read_ready([self._link.control], WAIT_S)
+        node = Node(consumer.app, self._broker, consumer.hostname, consumer.controller.concurrency)
+        lifespan.start_housekeeping(
+            node, [(lambda: reports.report_next(node, consumer.event_dispatcher), 0.0)], self._stopping
+        )
+        if consumer.pool.is_green:
+            # The consumer's own greenlet blocks while the pool is full.
+            consumer.pool.spawn_n(self._serve_control)
+
+    def register_with_event_loop(self, _consumer: Any, hub: Any) -> None:
+        """Celery calls this for all pools but gevent and eventlet."""
+        hub.on_tick.add(self._tick)
+        hub.add_reader(self._link.tasks, self._read, self._link.tasks)
+        hub.add_reader(self._link.control, self._read_ready, [self._link.control], 0)
+
+    def stop(self, consumer: Any) -> None:
+        """Gives back the prefetched tasks. Running ones keep their leases."""
+        self._channel, self._queues = None, {}
+        if consumer.hub is not None:
+            consumer.hub.on_tick.discard(self._tick)
+            consumer.hub.remove(self._link.tasks)
+            consumer.hub.remove(self._link.control)
+        self._deliveries.drop_prefetched()
+        self._link.send(protocol.Drain())
+
+    def shutdown(self, consumer: Any) -> None:
+        """Ends the sidecar. If a thread is still running a task, the sidecar stays until this process exits."""
+        self._stopping.set()
+        bus.RELAYS.pop((os.getpid(), self._broker), None)
+        if self._link.is_open and (consumer.pool.uses_semaphore or not self._deliveries.has_running()):
+            self._link.close()
+
+    def info(self, consumer: Any) -> dict[str, Any]:
+        """Replaces the broker's entry in `inspect stats`, whose host name is the whole URL with its password."""
+        shown = {"hostname": self._broker.app.target.shown, "transport": "rota", "alternates": []}
+        return {
+            "broker": {name: value for name, value in consumer.conninfo.info().items() if name != "password"} | shown
+        }
+
+    def _tick(self) -> None:
+        if self._channel is not None:
+            self._update(self._channel.consumed)
+        if self._commands and not self._consumer.pool.is_green:
+            self._run_commands()
+
+    def _update(self, queues: list[str]) -> None:
+        """Tells the sidecar of any change in the worker's queues, tasks or size."""
+        consumer = self._consumer
+        concurrency = consumer.controller.max_concurrency or consumer.pool.num_processes or consumer.pool.limit
+        window = self._channel.qos.prefetch_count
+        if (wanted := (queues, len(consumer.strategies), window, concurrency)) == self._wanted:
+            return
+        self._wanted = wanted
+        self._queues = {queue_name(name): name for name in queues if not name.endswith(".pidbox")}
+        for kind in consumer.strategies.keys() - self._roles.keys():
+            self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["role"]
+        if consumer.app.conf.get("worker_disable_prefetch"):
+            window = concurrency
+        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency))
+
+    def _wait(self, timeout_s: float) -> bool:
+        """Serves a worker without an event loop."""
+        self._tick()
+        link = self._link
+        self._read_ready([link.tasks] if self._consumer.pool.is_green else [link.control, link.tasks], timeout_s)
+        return True
+
+    def _serve_control(self) -> None:
+        with suppress(OSError):  # The shutdown has closed the socket.
+            while self._link.is_open:
+                self._read_ready([self._link.control], WAIT_S)
+                self._run_commands()
+
+    def _read_ready(self, descriptors: list[int], timeout_s: float) -> None:
+        for descriptor in self._link.ready(descriptors, timeout_s):
+            self._read(descriptor)
+
+    def _read(self, descriptor: int) -> None:
+        for message in self._link.receive(descriptor):
+            match message:
+                case protocol.Deliver():
+                    self._deliver(message)
+                case protocol.Command():
+                    self._commands.append(message.envelope)
+                case protocol.Stop():
+                    self._deliveries.stop(message.tag)
+                case protocol.Ready():
+                    self._is_ready = True
+
+    def _deliver(self, job: protocol.Deliver) -> None:
+        pool = self._consumer.pool
+        if not (pool.uses_semaphore or pool.is_green):
+            # The solo pool has just run the previous task in this thread.
+            self._read_ready([self._link.control], 0)
+            self._run_commands()
+        worker_state.maybe_shutdown()
+        if (queue := self._queues.get(job.queue)) is None:
+            self._link.send(protocol.Ended(job.tag, started=False))
+        else:
+            self._deliveries.receive(job, partial(self._channel.deliver, queue=queue))
+
+    def _run_commands(self) -> None:
+        while self._commands and (channel := transport.MAILBOXES.get(self._mailbox)) and channel.consumed:
+            channel.deliver(kombu_json.loads(self._commands.pop(0)), self._mailbox)
