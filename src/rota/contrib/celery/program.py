@@ -6,7 +6,7 @@ The command names the Celery app in the environment, so that a child process tha
 import json
 import os
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from celery import Celery
@@ -60,10 +60,16 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, A
     broker = broker_of(celery.connection_for_write())
     app = _rota_app(broker, is_worker=is_worker).override(**flags)
     concurrency = app.settings.concurrency or settings.worker_settings(celery)["concurrency"] or cpu_count()
-    node, configured = Node(celery, broker, default_nodename(None), concurrency), set(celery.amqp.queues.consume_from)
+    node, queues = Node(celery, broker, default_nodename(None), concurrency), celery.amqp.queues
+    if app.settings.queue:
+        # `select` alone would refuse a queue that Celery does not know, such as that of a Rota task.
+        queues.select(list(queues))
+        queues.deselect([name for name in queues if name not in app.settings.queue])
     if is_worker:
         options = {"queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
         lifespan.before_fork(node, options, log_level=app.settings.log_level)
+    # A receiver may have added queues. Before Celery 5.7, routing the tasks below would add theirs too.
+    selected = list(celery.amqp.queues.consume_from)
     for kind, task in list(celery.tasks.items()):
         app.job(kind, **settings.kind_options(task))(run_task)
     app.lifespan(celery_signals)
@@ -73,7 +79,7 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, A
         for setting, value in settings.worker_settings(celery).items()
         if setting not in given and getattr(app.settings, setting) == getattr(usual, setting)
     }
-    return node, app.override(**defaults, queue=_queues(celery, app, configured))
+    return node, app.override(**defaults, queue=_queues(celery, app, selected))
 
 
 def _rota_app(broker: Broker, *, is_worker: bool) -> App:
@@ -96,18 +102,14 @@ def _rota_app(broker: Broker, *, is_worker: bool) -> App:
     return others[0] if others else broker.app
 
 
-def _queues(celery: Any, app: App, configured: set[str]) -> tuple[str, ...] | None:
+def _queues(celery: Any, app: App, selected: Sequence[str]) -> tuple[str, ...] | None:
     """Returns the queues to serve. By default, they are Celery's `task_queues` and the roles of Rota's own tasks."""
     queues, named = celery.amqp.queues, app.settings.queue
     if named:
-        # A receiver of `celeryd_after_setup` may have added some.
-        names = [
-            *(getattr(queues.aliases.get(one), "name", one) for one in named),
-            *queues.consume_from.keys() - configured,
-        ]
+        names = [*(getattr(queues.aliases.get(one), "name", one) for one in named), *selected]
     elif ALL_ROLES in app.settings.role:
         own = [handler.kind.role for handler in app.handlers.values() if handler.function is not run_task]
-        names = [*queues.consume_from, *own, WEBHOOK_ROLE]
+        names = [*selected, *own, WEBHOOK_ROLE]
     else:
         return None
     return tuple(dict.fromkeys(map(queue_name, names)))
