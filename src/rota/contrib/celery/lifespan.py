@@ -53,7 +53,7 @@ def before_fork(node: Node, options: Mapping[str, Any], *, log_level: str) -> No
         trace.logger.setLevel(logging.WARNING)
     for step in filter(settings.is_setup_step, [*celery.steps["worker"], *celery.steps["consumer"]]):
         try:
-            step(node, **options)
+            node.steps.append(step(node, **options))
         except Exception as error:  # It may need a part of Celery's worker, or a flag of its command.
             log.warning("a Celery setting is not honoured", setting="app.steps", reason=f"{step!r} raised {error!r}.")
     signals.celeryd_after_setup.send(sender=node.hostname, instance=node, conf=celery.conf)

@@ -1,6 +1,6 @@
 """The object that stands for Celery's worker and its consumer, as the sender of their signals."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from rota.contrib.celery.broker import Broker
@@ -15,6 +15,8 @@ class Node:
     hostname: str
     concurrency: int
     pool_cls: str = "prefork"
+    steps: list[Any] = field(default_factory=list)
+    """The bootsteps. Signals hold their receivers only by weak references."""
 
     @property
     def controller(self) -> "Node":
