@@ -142,7 +142,7 @@ def test_a_result_that_cannot_be_stored_fails_the_job(shop):
 )
 def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(
     shop, start, task, actions, options, expected, runs
-):  # noqa: PLR0917
+):
     result = shop.s(task, *actions).apply_async(link_error=shop.s("errback"), **options)
     assert (outcome(result), shop.ended(result).state) == (expected, "failed")
     shop.saw(result, f"errback {expected}")

@@ -5,7 +5,7 @@ import signal
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from datetime import UTC, datetime
 from functools import cache
 from typing import Any, Final
@@ -20,6 +20,9 @@ from kombu.utils.imports import symbol_by_name
 from rota.contrib.celery import messages, outcomes
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.settings import soft_limit
+from rota.io.clock import lease_clock
+from rota.io.process.kill_timer import KillTimer
+from rota.io.process.signals import ignore_signal
 from rota.queue.metadata import REVOKED
 from rota.queue.new_job import payload_of
 from rota.worker.io.execution.context import Context
@@ -100,12 +103,16 @@ def _soft_timeout(request: Any) -> Iterator[None]:
         request.on_timeout(True, limit_s)
         raise SoftTimeLimitExceeded
 
-    timer = threading.Timer(limit_s, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1))
     signal.signal(signal.SIGUSR1, on_signal)
-    timer.start()
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGUSR1, lambda *_: None)
-        timer.cancel()
-        timer.join()
+    with closing(KillTimer(signal.SIGUSR1)) as timer, ExitStack() as cleanup:
+        if not timer.exists:
+            # Unlike the kernel's timer, a thread has to wait while the task holds the GIL.
+            thread = threading.Timer(limit_s, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1))
+            thread.start()
+            cleanup.callback(thread.join)
+            cleanup.callback(thread.cancel)
+        try:
+            timer.set(lease_clock() + limit_s)
+            yield
+        finally:
+            signal.signal(signal.SIGUSR1, ignore_signal)

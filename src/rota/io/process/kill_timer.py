@@ -67,6 +67,11 @@ class KillTimer:
                 result = libc.timer_create(CLOCK_BOOTTIME, ctypes.byref(event), ctypes.byref(self._timer))
                 self._libc = libc if result == 0 else None
 
+    @property
+    def exists(self) -> bool:
+        """Whether the kernel has created the timer, and it is not closed."""
+        return self._libc is not None
+
     def set(self, at: float, *, repeat_s: int = 0) -> None:
         """Arms the timer for a time on the lease clock. `inf` disarms it."""
         if self._libc is not None:

@@ -25,10 +25,14 @@ def reset_signals_in_forks() -> None:
         os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_reset_in_child)
 
 
+def ignore_signal(*_: object) -> None:
+    """A signal handler that does nothing. Unlike `SIG_IGN`, it is not inherited by a program that is started."""
+
+
 def ignore_stop_signals() -> None:
     """Ignores the stop signals in this process, but not in the processes that it starts. Call it in the main thread."""
     for number in STOP_SIGNALS:
-        signal.signal(number, lambda *_: None)
+        signal.signal(number, ignore_signal)
         # Restart interrupted system calls, because not every library handles EINTR.
         signal.siginterrupt(number, False)
     reset_signals_in_forks()
