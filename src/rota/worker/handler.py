@@ -35,10 +35,12 @@ IS_TASK = "__rota_is_task__"
 """The function attribute that marks the handler of a task, which is not expected to report progress."""
 CANNOT_REPORT = "__rota_cannot_report__"
 """The function attribute that marks a task whose framework has no way to report progress."""
+CANCEL_SIGNAL = "__rota_cancel_signal__"
+"""The function attribute with a blocking function that returns the signal for a cancelled job in a child process."""
 PREFORK = "__rota_prefork__"
 """The function attribute that marks a task written for a prefork pool. Its child processes stay while idle, with
-whatever it has loaded, and are killed without a grace period when it times out or is cancelled. The jobs of a queue
-start in order, whatever their kinds.
+whatever it has loaded, and are killed without a grace period when it times out. The jobs of a queue start in order,
+whatever their kinds.
 """
 
 

@@ -41,7 +41,7 @@ def shop(request, start, default_server, tmp_path_factory):
                 unavailable("redis", "redis-server is not installed")
             conf = {"result_backend": f"redis+socket://{stack.enter_context(private_redis(folder)).path}"}
         dsn = stack.enter_context(default_server.database(template=default_server.template()))
-        with Shop(folder, dsn, **conf) as shop, start(shop, "-c", "4", ROTA_POLL_S="0.2"):
+        with Shop(folder, dsn, **conf) as shop, start(shop, "-c", "4", ROTA_POLL_S="0.2", ROTA_CANCEL_GRACE_S="1"):
             yield shop
             gc.collect()  # A result unsubscribes from Redis when it is deleted.
 
@@ -206,7 +206,7 @@ def test_revoking_stops_a_running_task_only_with_terminate(shop, action, termina
     assert terminate or shop.jobs(result)[0].cancel_asked_at is None
     shop.release(result)
     shop.saw(result, event)
-    assert (outcome(result), shop.events(result)) == (expected, ["run", event])
+    assert (outcome(result), [one for one in shop.events(result) if one != "interrupted"]) == (expected, ["run", event])
 
 
 def test_inspection(shop, start):

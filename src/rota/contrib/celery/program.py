@@ -15,7 +15,7 @@ from celery.utils.nodenames import default_nodename
 from rota.app import App
 from rota.contrib.celery import lifespan, running, settings, versions
 from rota.contrib.celery.broker import Broker, broker_of, uses_django
-from rota.contrib.celery.messages import Call, queue_name
+from rota.contrib.celery.messages import ID, Call, queue_name
 from rota.contrib.celery.node import Node
 from rota.contrib.celery_app import VARIABLE
 from rota.errors import SettingsError
@@ -23,10 +23,13 @@ from rota.io.host import cpu_count
 from rota.io.importing import import_app, program_errors
 from rota.io.logs.log import get_logger
 from rota.io.process.live_objects import instances_of
+from rota.queue.job import ClaimedJob
+from rota.queue.metadata import metadata_of
 from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
 from rota.settings import Settings
 from rota.settings.loading import given_names
-from rota.worker.handler import CANNOT_REPORT, IS_TASK, PREFORK
+from rota.worker.handler import CANCEL_SIGNAL, CANNOT_REPORT, IS_TASK, PREFORK
+from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.context import Context
 
 log = get_logger("rota.worker")
@@ -34,10 +37,17 @@ log = get_logger("rota.worker")
 
 def run_task(ctx: Context, call: Call) -> Any:
     """The handler of all Celery tasks."""
-    return running.run(node, ctx, call)
+    assert isinstance(ctx._host, ChildHost), "the kinds have process isolation"
+    with ctx._host.interruptible():
+        return running.run(node, ctx, call)
+
+
+def _cancel_signal(job: ClaimedJob) -> int:
+    return node.terminate_signal(metadata_of(job.trace).get(ID) or str(job.id))
 
 
 vars(run_task).update(dict.fromkeys((IS_TASK, CANNOT_REPORT, PREFORK), True))
+setattr(run_task, CANCEL_SIGNAL, _cancel_signal)
 
 
 def celery_signals() -> Iterator[None]:

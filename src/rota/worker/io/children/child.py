@@ -59,7 +59,7 @@ def main(jobs_fd: int, updates_fd: int, times_fd: int) -> None:
     times = ChildTimes(times_fd)
     os.close(times_fd)
     pid, sock, guard = os.getpid(), _socket(jobs_fd), DeadlineGuard(times)
-    host = ChildHost(sock, guard)
+    host = ChildHost(sock, guard, times)
     inbox = Inbox(sock, _socket(updates_fd), host)
     threading.Thread(target=inbox.read_updates, name="rota-updates", daemon=True).start()
     threading.Thread(target=guard.run, name="rota-guard", daemon=True).start()

@@ -1,9 +1,13 @@
 """The host of a handler's context in a child process, and the sender of all messages to the worker."""
 
 import asyncio
+import signal
 import socket
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from math import inf
+from types import FrameType
 from typing import Any
 from uuid import UUID
 
@@ -17,6 +21,7 @@ from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
+from rota.io.process.signals import ignore_signal
 from rota.model.ids import Holder, JobId
 from rota.queue.history import JobLog, LogEntry
 from rota.queue.job import ClaimedJob
@@ -44,6 +49,7 @@ from rota.worker.io.children.child_coroutines import ChildCoroutines
 from rota.worker.io.children.child_deadline import DeadlineGuard
 from rota.worker.io.children.child_logs import ChildLogs
 from rota.worker.io.children.child_steps import ChildSteps
+from rota.worker.io.children.child_times import INTERRUPT, ChildTimes
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD
 from rota.worker.io.execution.host import Host, Written
 from rota.worker.io.hooks.in_child import ChildHooks
@@ -59,7 +65,8 @@ class ChildHost(Host):
         child_hooks: The worker's hooks in this process.
     """
 
-    def __init__(self, sock: socket.socket, guard: DeadlineGuard) -> None:
+    def __init__(self, sock: socket.socket, guard: DeadlineGuard, times: ChildTimes) -> None:
+        self._times = times
         self._sock = sock
         self._stopping = threading.Event()
         self._guard = guard
@@ -156,7 +163,26 @@ class ChildHost(Host):
     @property
     def stopping(self) -> bool:
         """Whether the worker has asked the job to stop."""
-        return self._stopping.is_set()
+        return self.stop_seen or self._stopping.is_set()
+
+    @contextmanager
+    def interruptible(self) -> Iterator[None]:
+        """Lets a cancellation call the program's handler of the job's `CANCEL_SIGNAL`, or else raise `SystemExit`."""
+        previous = signal.signal(INTERRUPT, self._on_interrupt)
+        try:
+            self._on_interrupt(INTERRUPT, None)  # It may have arrived before the block.
+            yield
+        finally:
+            signal.signal(INTERRUPT, previous or ignore_signal)
+
+    def _on_interrupt(self, _: int, frame: FrameType | None) -> None:
+        if self.stop_seen or not (number := self._times.cancel_signal()):
+            return
+        self.stop_seen, handler = True, signal.getsignal(number)
+        if callable(handler) and handler is not ignore_signal:
+            handler(number, frame)
+        elif handler is not signal.SIG_IGN:
+            raise SystemExit(128 + number)
 
     def progressed(self, progress: Any | None) -> bool:
         """Reports progress to the worker."""

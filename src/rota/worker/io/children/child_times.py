@@ -5,13 +5,16 @@ A message would not do, because the child cannot read one while C code holds the
 
 import io
 import mmap
+import signal
 from math import inf
 from typing import Final
 
 from rota.io.process import shared_memory
 
-_FIRST_DEADLINE, _RENEWED_UNTIL, _CPU_WAIT_S = range(3)
-_BYTES: Final = 3 * 8
+_FIRST_DEADLINE, _RENEWED_UNTIL, _CPU_WAIT_S, _CANCEL_SIGNAL = range(4)
+_BYTES: Final = 4 * 8
+INTERRUPT: Final = signal.SIGIO
+"""Makes a child read `cancel_signal`. It must ignore a real SIGTERM, which a service manager sends to all processes."""
 
 
 def new_file() -> io.FileIO:
@@ -33,6 +36,14 @@ class ChildTimes:
     def cpu_wait_s(self) -> float:
         """Returns how long the job has waited for a CPU, if it has a timeout."""
         return self._values[_CPU_WAIT_S]
+
+    def cancel_signal(self) -> int:
+        """Returns the signal with which the job was cancelled, or 0."""
+        return int(self._values[_CANCEL_SIGNAL])
+
+    def set_cancel_signal(self, number: int) -> None:
+        """In the worker: records that signal. It is never reset, because the child gets no further job."""
+        self._values[_CANCEL_SIGNAL] = number
 
     def set_deadline(self, deadline: float) -> None:
         """In the child: sets the deadline when a job starts, and `inf` when it ends."""

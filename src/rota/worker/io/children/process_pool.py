@@ -157,6 +157,13 @@ class ChildProcess:
         """Asks the child to stop its job."""
         self.send(Stop())
 
+    def interrupt(self, number: int) -> None:
+        """Passes a signal to a job that runs in `ChildHost.interruptible`."""
+        if not self.ended:
+            self.times.set_cancel_signal(number)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, child_times.INTERRUPT)
+
     def set_up(self, begin: Begin) -> None:
         """Sends the child its first message."""
         self._socket.send(begin)

@@ -42,7 +42,7 @@ from rota.steps.io.writer import StepWriter
 from rota.steps.suspension import Suspended
 from rota.worker import eviction, transitions
 from rota.worker.child_messages import JobDatabase, RunEnded
-from rota.worker.handler import PREFORK, Handler
+from rota.worker.handler import Handler
 from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
@@ -335,7 +335,7 @@ class Executor:
         run = self._running.get(job_id)
         if run is None or run.cancel_asked:
             return
-        run.kill_after_s = 0.0 if hasattr(run.handler.function, PREFORK) else self._cancel_grace_s
+        run.kill_after_s = self._cancel_grace_s
         run.cancel_asked = run.stop_requested = True
         self._leases.cancelled(job_id, ends_at=lease_clock() + self._cancel_grace_s + KILL_GRACE_S)
 

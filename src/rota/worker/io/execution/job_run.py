@@ -11,6 +11,7 @@
 import asyncio
 import contextlib
 import os
+import signal
 import threading
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
@@ -50,7 +51,7 @@ from rota.worker.child_messages import (
     WaitReported,
 )
 from rota.worker.child_steps import StepReply, StepRequest
-from rota.worker.handler import Handler
+from rota.worker.handler import CANCEL_SIGNAL, Handler
 from rota.worker.io.children import child_logs
 from rota.worker.io.children.process_pool import ChildProcess
 from rota.worker.io.execution.blocked_loop import GUARDS
@@ -384,9 +385,18 @@ class JobRun(Host):
                 left_s = max(0.0, self.held.deadline - self.stop_handled_at)
                 grace_s = min(self.kill_after_s, max(left_s / 4, left_s - KILL_GRACE_S))
                 asyncio.get_running_loop().call_later(grace_s, self._kill, self.child)
+                if self.cancel_asked and (signal_of := getattr(self.handler.function, CANCEL_SIGNAL, None)):
+                    self.calls = self.calls or set()
+                    self.calls.add(asyncio.create_task(self._interrupt(self.child, signal_of)))
             return
         if self.task is not None and not self.in_thread:
             self.task.cancel()
+
+    async def _interrupt(self, child: ChildProcess, signal_of: Callable[[ClaimedJob], int]) -> None:
+        if (number := await asyncio.to_thread(signal_of, self.job)) == signal.SIGKILL:
+            self._kill(child)
+        else:
+            child.interrupt(number)
 
     def _kill(self, child: ChildProcess) -> None:
         self.killed = self.killed or (self.child is child and child.alive)
