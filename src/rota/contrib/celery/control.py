@@ -23,9 +23,10 @@ PURGE_JOBS: Final = 1000
 def revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[Any]) -> str:
     """Carries out the command `revoke`, and returns the text of the reply."""
     ids, terminate = sorted(set(map(str, maybe_list(arguments["task_id"]) or ()))), bool(arguments.get("terminate"))
-    if terminate and platforms.signals.signum(arguments.get("signal") or "TERM") in (signal.SIGUSR1, signal.SIGUSR2):
+    number = platforms.signals.signum(arguments.get("signal") or "TERM") if terminate else 0
+    if number in (signal.SIGUSR1, signal.SIGUSR2):
         raise SettingsError(f"Rota cannot send {arguments['signal']} to a task. Without signal=, it kills the task.")
-    broker.fetch("set.sql", [f"revoked:{task_id}" for task_id in ids], b"", REVOKED_S)
+    broker.fetch("set.sql", [f"revoked:{task_id}" for task_id in ids], b"%d" % number, REVOKED_S)
     jobs = broker.run(lambda sql: _cancel(sql, "lock_tasks.sql", ids, running=terminate, reason="Revoked"))
     running = {job["execution_id"] for job in jobs if job["state"] == "leased"}
     # A worker announces each cancelled job, but a task that was never sent has none.

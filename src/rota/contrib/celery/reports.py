@@ -3,13 +3,12 @@
 Without that, a caller would wait forever for a task that was killed, cancelled or expired, and so would its chord.
 """
 
-import signal
 from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
 from billiard.einfo import ExceptionInfo
-from celery import states
+from celery import signals, states
 from celery.backends.base import DisabledBackend
 from celery.exceptions import WorkerLostError
 
@@ -43,7 +42,9 @@ def _report(node: Node, job: Mapping[str, Any], eventer: Any) -> None:
     task_id, backend = job["execution_id"], node.app.tasks[job["kind"]].backend
     # A task can be stopped just after it has stored its outcome. A stored failure may be that of an earlier run.
     final = (states.SUCCESS,) if job["state"] == "failed" else (states.SUCCESS, states.FAILURE)
-    if not isinstance(backend, DisabledBackend) and backend.get_state(task_id) in final:
+    has_outcome = not isinstance(backend, DisabledBackend) and backend.get_state(task_id) in final
+    terminated = job["state"] == "cancelled" and job["ended"] in ("killed", "stopped", "lost")
+    if has_outcome and not terminated:
         return
     try:
         delivery = Delivery(node, job["kind"], task_id, msgspec.json.decode(job["payload"], type=Call))
@@ -54,8 +55,11 @@ def _report(node: Node, job: Mapping[str, Any], eventer: Any) -> None:
     request.eventer = eventer
     if job["state"] == "expired":
         request._announce_revoked("expired", False, None, True)
-    elif job["state"] == "cancelled" and job["ended"] in ("killed", "stopped", "lost"):
-        request._announce_revoked("terminated", True, signal.SIGKILL, False)
+    elif has_outcome:
+        signum = node.terminate_signal(task_id)
+        signals.task_revoked.send(request.task, request=request._context, terminated=True, signum=signum, expired=False)
+    elif terminated:
+        request._announce_revoked("terminated", True, node.terminate_signal(task_id), False)
     elif job["state"] == "cancelled":
         request._announce_revoked("revoked", False, None, False)
     elif (job["error_class"] or "").endswith("JobTimeout"):
