@@ -14,6 +14,7 @@ VARIABLE: Final = "_ROTA_CELERY"
 """Passes the arguments of `select` to `rota.contrib.celery.program`, also in other processes."""
 WORKER_FLAGS: Final = ("queue", "role", "concurrency")
 """The flags that decide how a Celery app is set up. `select` takes them."""
+NEEDS_CELERYS_WORKER: Final = "rota worker ignores it. Run celery worker to use it."
 
 
 def is_named_by(name: str) -> bool:

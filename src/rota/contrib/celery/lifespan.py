@@ -55,7 +55,8 @@ def before_fork(node: Node, options: Mapping[str, Any], *, log_level: str) -> No
         try:
             node.steps.append(step(node, **options))
         except Exception as error:  # It may need a part of Celery's worker, or a flag of its command.
-            log.warning("a Celery setting is not honoured", setting="app.steps", reason=f"{step!r} raised {error!r}.")
+            reason = f"{step!r} raised {error!r}. Run celery worker to use it."
+            log.warning("a Celery setting is not honoured", setting="app.steps", reason=reason)
     signals.celeryd_after_setup.send(sender=node.hostname, instance=node, conf=celery.conf)
     # Or each child would search the installed packages for the backend, and import it. A task reports any error.
     with suppress(Exception):

@@ -11,6 +11,7 @@ from celery.utils.time import rate
 
 from rota.contrib.celery.broker import Options, uses_rota
 from rota.contrib.celery.messages import UNKNOWN_ORDER, queue_name
+from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
 from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
@@ -27,7 +28,9 @@ _HONOURED: Final = {
     "broker_pool_limit", "broker_pool_acquire_timeout", "beat_schedule", "beat_scheduler", "beat_max_loop_interval",
     "beat_cron_starting_deadline", "control_exchange",
 }  # fmt: skip
-_NEVER_SENT: Final = ("task_unknown", "task_rejected", "beat_init")
+_NEED_CELERYS_WORKER: Final = ("worker_", "event_serializer", "event_exchange", "task_send_sent_event")
+_NEED_ANOTHER_BROKER: Final = ("worker_detect_quorum_queues", "worker_disable_prefetch")
+_NEVER_SENT: Final = {"task_unknown": "celery worker", "task_rejected": "celery worker", "beat_init": "celery beat"}
 
 
 def check(celery: Any) -> None:
@@ -59,14 +62,15 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
     conf = celery.conf
     for name in DEFAULTS:
         if name.startswith(_OF_CELERYS_WORKER) and name not in _HONOURED and is_changed(celery, name):
-            yield name, "It has no effect on Rota."
+            applies = name.startswith(_NEED_CELERYS_WORKER) and name not in _NEED_ANOTHER_BROKER
+            yield name, NEEDS_CELERYS_WORKER if applies else "It has no effect on Rota."
     for name in sorted(conf.broker_transport_options.keys() - set(Options.__struct_fields__)):
         yield f"broker_transport_options[{name!r}]", "It has no effect on Rota."
     for step in (step for steps in celery.steps.values() for step in steps if not is_setup_step(step)):
-        yield "app.steps", f"Rota does not start the bootstep {step!r}. Use Celery's worker signals."
-    for name in _NEVER_SENT:
+        yield "app.steps", f"rota worker does not start the bootstep {step!r}. Run celery worker to use it."
+    for name, command in _NEVER_SENT.items():
         if any(uid != __package__ for (uid, _), _ in getattr(signals, name).receivers):
-            yield f"signals.{name}", "A Rota worker does not send this signal."
+            yield f"signals.{name}", f"rota worker does not send this signal. Run {command} to receive it."
     for queue in celery.amqp.queues.values():
         if queue.exchange is not None and queue.exchange.type == "fanout":
             yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."
@@ -81,9 +85,9 @@ def _of_tasks(tasks: Sequence[Any], options: Options) -> Iterator[tuple[str, str
     if options.priority_order is None and any(task.priority for task in tasks):
         yield "priority", UNKNOWN_ORDER
     if limited := sorted(task.name for task in tasks if _rate(task)):
-        yield "rate_limit", f"It applies to all workers together, not to each: {', '.join(limited)}."
+        yield "rate_limit", f"It applies to all workers together, and with celery worker to each: {', '.join(limited)}."
     for task in (task for task in tasks if task.Strategy != DEFAULT_STRATEGY):
-        yield f"{task.name}.Strategy", "Rota calls the task once for each message."
+        yield f"{task.name}.Strategy", "rota worker calls the task for each message. Run celery worker to use it."
 
 
 def worker_settings(celery: Any) -> dict[str, Any]:
