@@ -29,6 +29,7 @@ class Entry:
         help: Its one-line description in a list of commands.
         takes_unknown_options: Whether unknown options are passed on to the program that the command runs.
         adds: Subcommands of this group that are defined in other modules.
+        options_from: A module whose `parameters()` returns options that the command's function does not declare.
     """
 
     module: str
@@ -36,6 +37,7 @@ class Entry:
     help: str
     takes_unknown_options: bool = False
     adds: Mapping[str, "Entry"] = field(default_factory=dict)
+    options_from: str | None = None
 
     def load(self, name: str) -> Any:
         """Imports the command, and returns it as a command object of typer's bundled copy of click."""
@@ -49,6 +51,8 @@ class Entry:
             else:
                 parent.command(name, short_help=self.help)(found)
             command = get_group(parent).commands[name]
+            if self.options_from is not None:
+                command.params += import_module(f"rota.cli.{self.options_from}").parameters()
             # After the name of a pass-through command, `--env-file` belongs to the program that it runs.
             return command if self.takes_unknown_options else _with_shared_options(command)
         parent.add_typer(found, name=name, short_help=self.help)

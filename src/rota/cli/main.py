@@ -21,7 +21,7 @@ from rota.io.terminal import write
 from rota.version import __version__
 
 COMMANDS: Final = {
-    "worker": Entry("worker", "worker", "Run a program's jobs until a signal stops it."),
+    "worker": Entry("worker", "worker", "Run a program's jobs until a signal stops it.", options_from="celery_flags"),
     "dev": Entry("dev", "dev", "Run a program's workers on an embedded PostgreSQL."),
     "console": Entry("console", "console", "Serve the web console and the admin API."),
     "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),

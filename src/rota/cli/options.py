@@ -7,7 +7,7 @@ import typer
 
 from rota import settings as settings_module
 from rota.app import App
-from rota.cli import database_option, django_project
+from rota.cli import celery_flags, database_option, django_project
 from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.formats.units import parse_duration
@@ -107,10 +107,14 @@ def load_app(name: str, *, is_worker: bool = False, **flags: Any) -> App:
     """
     preload.run()
     if celery_app.is_named_by(name):
-        celery_app.select(name, {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}, is_worker=is_worker)
+        flags, options = celery_flags.translate(flags)
+        early = {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}
+        celery_app.select(name, early, options, is_worker=is_worker)
         from rota.contrib.celery.program import app as found  # noqa: PLC0415 - the import loads the selected app
     else:
         found = import_app(name, App)
+        if celery_flags.given:
+            raise SettingsError(f"Remove the flags that are only for a Celery app: {', '.join(celery_flags.given)}.")
     flags = {"database": database_option.given, **flags}
     given = {key: value for key, value in flags.items() if value is not None}
     if given:

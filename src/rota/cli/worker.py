@@ -16,7 +16,7 @@ from typing import Annotated
 import typer
 
 from rota.app import App
-from rota.cli import database_option
+from rota.cli import celery_flags, database_option
 from rota.cli.each_database import covered
 from rota.cli.exit_status import exiting_on_error
 from rota.cli.health import ServiceHealth
@@ -25,6 +25,7 @@ from rota.cli.runtime import on_signals, run
 from rota.cli.worker_health import SOCKET_OPTION, WorkerHealth, follow_tree
 from rota.cli.worker_metrics import retire_stats, serve_metrics, stats_folder, stats_reader, stats_recorder
 from rota.cli.worker_restart import restart
+from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
@@ -108,6 +109,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         list[str] | None,
         typer.Option(
             "--queue",
+            "--queues",
             "-Q",
             help="Run only the jobs of this queue: those sent to it, and those in it by default (role=NAME). "
             "Can be repeated.",
@@ -156,6 +158,8 @@ def worker(  # noqa: PLR0917 - the options of a command
 
     Each worker is a separate process that is restarted if it exits. A worker exits on purpose when that is the only way
     to stop a blocked event loop or a thread. For a thread, it first lets its other jobs finish.
+
+    With a Celery app, the command also accepts most flags of celery worker, and warns about those that it ignores.
     """
     flush.use_line_buffering()
     restart_s = 0.0
@@ -193,6 +197,9 @@ def worker(  # noqa: PLR0917 - the options of a command
     if supervised:
         exit_guard.protect_parent()
     setup_logging(app, program)
+    if celery_app.is_loaded() and not (supervised or recycled):
+        for flag, reason in celery_flags.not_honoured(pool=pool, child_memory=max_memory_per_child):
+            log.get_logger("rota.worker").warning("a Celery setting is not honoured", setting=flag, reason=reason)
     if not supervised:
         service.configure(app.settings, metrics_port=app.settings.metrics_port)
         # Report invalid settings once here, instead of in every worker process or after a wait for the database.
@@ -318,7 +325,7 @@ def worker_commands(program: str, *, count: int, settings: Settings, meters: Pat
 
 
 def _worker_argv(program: str, mode: str, *, settings: Settings, meters: Path | None) -> list[str]:
-    argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", mode, program]
+    argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", mode, program, *celery_flags.argv()]
     argv += [f"{option}={limit}" for name, option in RECYCLE_OPTIONS.items() if (limit := getattr(settings, name))]
     argv += [f"--concurrency={places}"] if (places := concurrency_of(roles_of(settings), settings)) else []
     argv += [f"--pool={settings.pool}"]

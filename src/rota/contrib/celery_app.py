@@ -12,7 +12,7 @@ from rota.io.importing import ProgramImportError, import_app
 
 VARIABLE: Final = "_ROTA_CELERY"
 """Passes the arguments of `select` to `rota.contrib.celery.program`, also in other processes."""
-WORKER_FLAGS: Final = ("queue", "role", "concurrency")
+WORKER_FLAGS: Final = ("queue", "role", "concurrency", "log_level")
 """The flags that decide how a Celery app is set up. `select` takes them."""
 NEEDS_CELERYS_WORKER: Final = "rota worker ignores it. Run celery worker to use it."
 
@@ -20,6 +20,11 @@ NEEDS_CELERYS_WORKER: Final = "rota worker ignores it. Run celery worker to use 
 def is_named_by(name: str) -> bool:
     """Imports a program such as `shop.celery:app`, and returns whether its app is Celery's and not Rota's."""
     return not _has(name, App) and "celery.app" in sys.modules and _has(name, sys.modules["celery.app"].Celery)
+
+
+def is_loaded() -> bool:
+    """Returns whether this process has loaded a Celery app as its program."""
+    return "rota.contrib.celery.program" in sys.modules
 
 
 def _has(name: str, app_type: type) -> bool:
@@ -32,6 +37,9 @@ def _has(name: str, app_type: type) -> bool:
     return True
 
 
-def select(name: str, flags: Mapping[str, Any], *, is_worker: bool) -> None:
-    """Names the app that importing `rota.contrib.celery.program` loads. Only a worker sends Celery's start signals."""
-    os.environ.update({VARIABLE: json.dumps([name, is_worker, flags])})
+def select(name: str, flags: Mapping[str, Any], options: Mapping[str, Any], *, is_worker: bool) -> None:
+    """Names the app that importing `rota.contrib.celery.program` loads. Only a worker sends Celery's start signals.
+
+    `flags` are Rota's settings, and `options` the flags of `celery worker`.
+    """
+    os.environ.update({VARIABLE: json.dumps([name, is_worker, flags, options])})

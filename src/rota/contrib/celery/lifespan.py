@@ -19,7 +19,7 @@ from celery.app import trace
 from rota.contrib.celery import beat, reports, settings
 from rota.contrib.celery.broker import uses_django
 from rota.contrib.celery.node import Node
-from rota.errors import DatabaseError, RotaError
+from rota.errors import DatabaseError, RotaError, SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.logs.records import has_program_handler
 
@@ -43,12 +43,20 @@ def before_fork(node: Node, options: Mapping[str, Any], *, log_level: str) -> No
     signals.worker_init.send(sender=node)
     of_logging = (signals.setup_logging, signals.after_setup_logger, signals.after_setup_task_logger)
     if (
-        any(signal.receivers for signal in of_logging)
+        (logfile := options.get("logfile"))
+        or any(signal.receivers for signal in of_logging)
         or any(settings.is_changed(celery, name) for name in settings.LOG_SETTINGS)
         or (celery.conf.worker_hijack_root_logger and has_program_handler(logging.root))
     ):
-        celery.log.setup(log_level.upper(), hostname=node.hostname)
-    elif log_level != "debug" and not (trace.logger.level or logging.getLogger("celery").level):
+        try:
+            celery.log.setup(log_level.upper(), logfile, hostname=node.hostname)
+        except (OSError, ValueError) as error:
+            if not logfile:
+                raise
+            raise SettingsError(f"Cannot log to --logfile {logfile!r}: {error}") from None
+    elif log_level != "debug" and not (
+        "loglevel" in options or trace.logger.level or logging.getLogger("celery").level
+    ):
         # As on Celery by default, a success and its result are not logged.
         trace.logger.setLevel(logging.WARNING)
     for step in filter(settings.is_setup_step, [*celery.steps["worker"], *celery.steps["consumer"]]):

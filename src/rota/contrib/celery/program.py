@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from celery import Celery
-from celery.utils.nodenames import default_nodename
+from celery.utils.nodenames import default_nodename, host_format
 
 from rota.app import App
 from rota.contrib.celery import lifespan, running, settings, versions
@@ -59,24 +59,27 @@ def celery_signals() -> Iterator[None]:
         yield from lifespan.of_worker(node)
 
 
-def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, App]:
+def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping[str, Any]) -> tuple[Node, App]:
     versions.check(versions.OF_WORKERS)
     celery = import_app(name, Celery)
     with program_errors(name):
         celery.set_default()
         celery.loader.init_worker()
+        for module in options.get("include", ()):
+            celery.loader.import_task_module(module)
+        settings.apply_flags(celery, options)
         celery.finalize()
     settings.check(celery)
     broker = broker_of(celery.connection_for_write())
     app = _rota_app(broker, is_worker=is_worker).override(**flags)
     concurrency = app.settings.concurrency or settings.worker_settings(celery)["concurrency"] or cpu_count()
-    node, queues = Node(celery, broker, default_nodename(None), concurrency), celery.amqp.queues
+    node, queues = Node(celery, broker, _node_name(options.get("hostname")), concurrency), celery.amqp.queues
     if app.settings.queue:
         # `select` alone would refuse a queue that Celery does not know, such as that of a Rota task.
         queues.select(list(queues))
         queues.deselect([name for name in queues if name not in app.settings.queue])
     if is_worker:
-        options = {"queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
+        options = {**options, "queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
         lifespan.before_fork(node, options, log_level=app.settings.log_level)
     # A receiver may have added queues. Before Celery 5.7, routing the tasks below would add theirs too.
     selected = list(celery.amqp.queues.consume_from)
@@ -89,7 +92,14 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any]) -> tuple[Node, A
         for setting, value in settings.worker_settings(celery).items()
         if setting not in given and getattr(app.settings, setting) == getattr(usual, setting)
     }
-    return node, app.override(**defaults, queue=_queues(celery, app, selected))
+    return node, app.override(**defaults, queue=_queues(celery, app, selected, options.get("exclude_queues", ())))
+
+
+def _node_name(given: str | None) -> str:
+    try:
+        return str(host_format(default_nodename(given)))
+    except ValueError as error:
+        raise SettingsError(f"Invalid --hostname {given!r}: {error}") from None
 
 
 def _rota_app(broker: Broker, *, is_worker: bool) -> App:
@@ -112,17 +122,24 @@ def _rota_app(broker: Broker, *, is_worker: bool) -> App:
     return others[0] if others else broker.app
 
 
-def _queues(celery: Any, app: App, selected: Sequence[str]) -> tuple[str, ...] | None:
+def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[str]) -> tuple[str, ...] | None:
     """Returns the queues to serve. By default, they are Celery's `task_queues` and the roles of Rota's own tasks."""
-    queues, named = celery.amqp.queues, app.settings.queue
-    if named:
-        names = [*(getattr(queues.aliases.get(one), "name", one) for one in named), *selected]
+
+    def resolved(names: Sequence[str]) -> list[str]:
+        return [queue_name(getattr(celery.amqp.queues.aliases.get(one), "name", one)) for one in names]
+
+    if app.settings.queue:
+        names = [*app.settings.queue, *selected]
     elif ALL_ROLES in app.settings.role:
         own = [handler.kind.role for handler in app.handlers.values() if handler.function is not run_task]
         names = [*selected, *own, WEBHOOK_ROLE]
+    elif excluded:
+        raise SettingsError("--exclude-queues cannot be combined with --role. Name the queues with -Q.")
     else:
         return None
-    return tuple(dict.fromkeys(map(queue_name, names)))
+    if not (served := [one for one in resolved(names) if one not in resolved(excluded)]):
+        raise SettingsError("--exclude-queues leaves this worker no queue. Name another one with -Q.")
+    return tuple(dict.fromkeys(served))
 
 
 node, app = _load(*json.loads(os.environ[VARIABLE]))

@@ -1,6 +1,6 @@
 """Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from math import ceil
 from typing import Any, Final
@@ -45,6 +45,19 @@ def check(celery: Any) -> None:
         raise SettingsError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
     if str(celery.backend_cls or celery.conf.result_backend).partition(":")[0] == "rpc":
         raise SettingsError('The result_backend rpc:// needs an AMQP broker. Use "rota.contrib.celery:Backend".')
+
+
+def apply_flags(celery: Any, options: Mapping[str, Any]) -> None:
+    """Applies the flags of `celery worker` that override a setting."""
+    values = {
+        "task_time_limit": options.get("time_limit"),
+        "task_soft_time_limit": options.get("soft_time_limit"),
+        "beat_scheduler": options.get("scheduler") if options.get("beat") else None,
+    }
+    for name, value in values.items():
+        if value is not None:
+            # With a namespace, Celery looks for the prefixed name first.
+            celery.conf.update(dict.fromkeys(celery.conf._to_keys(name), value))
 
 
 def is_changed(celery: Any, name: str) -> bool:
