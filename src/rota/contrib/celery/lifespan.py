@@ -13,7 +13,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 import billiard
-from celery import signals
+from celery import current_task, signals
 from celery.app import trace
 
 from rota.contrib.celery import beat, reports, settings
@@ -22,6 +22,7 @@ from rota.contrib.celery.node import Node
 from rota.errors import DatabaseError, RotaError, SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.logs.records import has_program_handler
+from rota.worker.io.children import child_logs
 
 HEARTBEAT_S: Final = 2.0
 """The interval of Celery's signal `heartbeat_sent`, on which liveness probes are often built."""
@@ -76,6 +77,7 @@ def of_child(node: Node) -> Iterator[None]:
     """The lifespan of a child process."""
     # Celery's children run the callbacks of `register_after_fork`, which reset connection pools.
     multiprocessing.util._run_after_forkers()  # type: ignore[attr-defined]
+    child_logs.RECORD_CONTEXT.append(_task_attributes)
     with socket.socket(socket.AF_UNIX) as lock:
         process = billiard.current_process()
         process.index = _free_index(lock, node.concurrency)
@@ -84,6 +86,11 @@ def of_child(node: Node) -> Iterator[None]:
         signals.worker_process_init.send(sender=node.hostname)
         yield
     signals.worker_process_shutdown.send(sender=node.hostname, pid=os.getpid(), exitcode=0)
+
+
+def _task_attributes() -> dict[str, str]:
+    """Returns the attributes that Celery's `TaskFormatter` uses outside the task's process."""
+    return {"task_name": current_task.name, "task_id": str(current_task.request.id)} if current_task else {}
 
 
 def _free_index(lock: socket.socket, count: int) -> int:

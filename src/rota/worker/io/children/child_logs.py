@@ -34,6 +34,8 @@ from rota.worker.child_messages import Logged, LogSetup
 
 MESSAGE_CHARS_MAX: Final = 1 << 20
 """A longer message is cut, so that its record fits into a frame."""
+RECORD_CONTEXT: Final[list[Callable[[], Mapping[str, Any]]]] = []
+"""Functions that return further attributes of a forwarded record, which a formatter cannot look up in the worker."""
 _HOOK: Final = "hook"
 _STRUCTLOG: Final = "structlog"
 _SENTRY_DEBUG: Final = "sentry_sdk.errors"
@@ -140,6 +142,8 @@ class ChildLogs:
             for key, value in vars(record).items()
             if key not in {"msg", "args", "exc_info", "message"}
         }
+        for context in RECORD_CONTEXT:
+            attributes = {**context(), **attributes}
         attributes["msg"] = message or record.getMessage()[:MESSAGE_CHARS_MAX]
         exc_info = exc_info_of(record.exc_info) if record.exc_info and record.exc_info[1] is not None else None
         if exc_info is not None:
