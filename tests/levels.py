@@ -89,6 +89,7 @@ FILES: Final = {
         "faults/test_twenty_thousand_with_bad_jobs.py",
         "faults/test_webhook_workers.py",
         "integration/celery_apps/test_celery_integrations.py",
+        "integration/celery_apps/test_celery_prefork.py",
         "integration/celery_apps/test_celery_tasks.py",
         "integration/cli/test_cli.py",
         "integration/cli/test_cli_fleet.py",
