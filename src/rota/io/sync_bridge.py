@@ -7,13 +7,14 @@ without a loop.
 
 import asyncio
 import contextlib
+import os
 import threading
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, wait
 from typing import Any, Final, TypeVar
 
 from rota.io import at_exit, gevent_support
-from rota.io.at_fork import after_fork_in_child
+from rota.io.at_fork import after_fork_in_child, is_uwsgi_master
 from rota.io.timeouts import is_set_within
 
 IDLE_S: Final = 1.0
@@ -42,6 +43,9 @@ class _Loop:
     """The loop and its thread, from the first call until it has been idle."""
 
     def __init__(self) -> None:
+        self.pid = os.getpid()
+        """Reveals a fork from C code, which runs none of Python's fork hooks."""
+        self.ends_with_call = is_uwsgi_master()
         self.calls = 0
         self.recently_used = False
         self.kept_open = False
@@ -64,6 +68,9 @@ class _Loop:
             # An app that has just been garbage-collected is still closing its connections.
             if tasks := asyncio.all_tasks(loop):
                 loop.run_until_complete(asyncio.wait(tasks, timeout=EXIT_S))
+            if self.ends_with_call:
+                with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
+                    loop.run_until_complete(loop.shutdown_default_executor())
 
     async def _until_idle(self) -> None:
         while self.open:
@@ -89,7 +96,7 @@ class _Process:
     @classmethod
     def at_exit(cls) -> None:
         """Closes the connections cleanly, so that the server does not log them as broken."""
-        if cls.serving is not None:
+        if cls.serving is not None and cls.serving.pid == os.getpid():
             cls.serving.exit()
 
 
@@ -102,7 +109,7 @@ def running_loop(*, keep_open: bool = False) -> Iterator[asyncio.AbstractEventLo
     """Provides the shared event loop, and keeps it running during the block, or with `keep_open` until exit."""
     with _Process.lock:
         serving = _Process.serving
-        if serving is None or not serving.open:
+        if serving is None or not serving.open or serving.pid != os.getpid():
             serving = _Process.serving = _Loop()
         serving.calls, serving.recently_used = serving.calls + 1, True
         serving.kept_open |= keep_open
@@ -111,6 +118,8 @@ def running_loop(*, keep_open: bool = False) -> Iterator[asyncio.AbstractEventLo
     finally:
         with _Process.lock:
             serving.calls -= 1
+        if serving.ends_with_call and not serving.calls:
+            serving.exit()
 
 
 def wait_for(work: Coroutine[Any, Any, T]) -> T:
