@@ -4,7 +4,6 @@ Its chords work like those of the Redis backend: they need no polling, and no st
 counts once, and the callback is sent once.
 """
 
-import functools
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -13,12 +12,13 @@ from typing import Any, Final
 
 from celery import exceptions, maybe_signature, states
 from celery.backends.base import KeyValueStoreBackend
-from celery.result import GroupResult, allow_join_result
+from celery.result import GroupResult, ResultSet, allow_join_result
 from celery.utils.log import get_logger
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
 from rota.contrib.celery.broker import Broker, broker_of, sent_once
 from rota.errors import DatabaseAway
+from rota.reflection.lazy_attribute import lazy_attribute
 
 POLL_S_MIN: Final = 0.002
 POLL_S_MAX: Final = 0.5
@@ -32,13 +32,22 @@ class Backend(KeyValueStoreBackend):
 
     supports_autoexpire = supports_native_join = True
 
-    @functools.cached_property
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        # `get()` calls this before any method of the backend. Each Celery app has its own subclass.
+        self.app.AsyncResult._maybe_reraise_parent_error = _raise_earlier_error
+
+    @lazy_attribute
     def _broker(self) -> Broker:
         return broker_of(self.app.connection_for_write())
 
     def as_uri(self, include_password: bool = False) -> str:
         """Returns the backend's name for banners and logs."""
         return "rota://"
+
+    def exception_safe_to_retry(self, exc: Exception) -> bool:
+        """Returns whether `result_backend_always_retry` applies to an error."""
+        return isinstance(exc, DatabaseAway)
 
     def get(self, key: bytes) -> bytes | None:
         """Returns a value, or None."""
@@ -159,3 +168,28 @@ class Backend(KeyValueStoreBackend):
             return values
         with allow_join_result():
             return header.join_native(timeout=self.app.conf.result_chord_join_timeout)
+
+
+def _raise_earlier_error(result: Any) -> None:
+    """Raises the first error of the tasks that precede a result in its workflow.
+
+    Celery's method reads them one by one, regardless of the caller's timeout, and fails during an outage.
+    """
+    backend, earlier = result.backend, list(_tasks_of(reversed(list(result._parents()))))
+    ids = {task.id for task in earlier if task._cache is None and _share_database(task.backend, backend)}
+    ready = dict(backend.get_many(ids, max_iterations=1)) if ids else {}
+    for task in earlier:
+        if task.id in ready:
+            task._maybe_set_cache(dict(ready[task.id]))
+        if task._cache is not None or task.id not in ids:
+            task.maybe_throw()
+
+
+def _tasks_of(results: Iterable[Any]) -> Iterator[Any]:
+    for result in results:
+        yield from _tasks_of(result.results) if isinstance(result, ResultSet) else [result]
+
+
+def _share_database(one: Any, other: Any) -> bool:
+    """A task can name another backend, and each thread has its own instance of the app's."""
+    return isinstance(one, Backend) and type(one) is type(other) and one.app is other.app
