@@ -17,6 +17,7 @@ from rota.io.importing import import_app
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.job import NewJob, throttle_key
+from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.loading import django_settings_module
 from rota.worker.io.execution.current import CURRENT
 
@@ -51,7 +52,7 @@ class Broker:
         self.options = options
         self._dsn = dsn
 
-    @functools.cached_property
+    @lazy_attribute
     def app(self) -> App:
         """The app that enqueues the jobs."""
         if self.options.app is not None:
@@ -70,6 +71,14 @@ class Broker:
         from rota.contrib.django import conf  # noqa: PLC0415 - needs Django
 
         return conn if (conn := conf.connection()).in_atomic_block else None
+
+    def check_available(self) -> None:
+        """Raises `DatabaseAway` during an outage, unless a send may not need this database's pool."""
+        app = self.app
+        if app._replacement is not None or self.transaction() is not None:
+            return
+        if not app.settings.databases or app._router.default():
+            _through_outage(lambda: app._client.backend.fetch_sync("SELECT 1", ()))
 
     def run(self, work: Callable[[Statements], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine function that uses this package's statements, and returns its result."""
