@@ -169,6 +169,11 @@ class Transport(virtual.Transport):
         """None, or kombu would warn about a missing host name."""
         return {}
 
+    def establish_connection(self) -> Any:
+        """Fails during an outage. kombu applies the intervals of a retry policy only to attempts to connect."""
+        broker_of(self.client).check_available()
+        return super().establish_connection()
+
     def as_uri(self, *_: Any, **__: Any) -> str:
         """Returns the broker's name for banners and logs."""
         return "rota://"
