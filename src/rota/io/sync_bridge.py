@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, wait
 from typing import Any, Final, TypeVar
 
-from rota.io import at_exit, gevent_support
+from rota.io import at_exit, eventlet_support, gevent_support
 from rota.io.at_fork import after_fork_in_child, is_uwsgi_master
 from rota.io.timeouts import is_set_within
 
@@ -34,7 +34,7 @@ class _LoopThread(threading.Thread):
     """A new event loop in a thread. `serve` runs the loop there, and closes it."""
 
     def __init__(self, serve: Callable[[asyncio.AbstractEventLoop], None]) -> None:
-        self.loop = asyncio.new_event_loop()
+        self.loop = eventlet_support.EventLoop() if eventlet_support.is_patched() else asyncio.new_event_loop()
         super().__init__(target=serve, args=(self.loop,), name="rota-sync", daemon=True)
         self.start()
 

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Sequence
 from typing import Any, Final
 
-from rota.io import gevent_support
+from rota.io import eventlet_support, gevent_support
 from rota.io.postgres import redirect
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
@@ -64,7 +64,8 @@ class Bursts:
         if now >= self._window_ends_at:
             self._calls, self._window_ends_at = 0, now + WINDOW_S
         self._calls += 1
-        if self._calls == BURST_CALLS:
+        # Under eventlet, the connection's loop would share a native thread with this one.
+        if self._calls == BURST_CALLS and not eventlet_support.is_patched():
             self._task = asyncio.create_task(self._keep(database))
 
     async def stop(self) -> None:
