@@ -3,7 +3,6 @@
 Parameters are in the order given in each statement's header. This module does no I/O.
 """
 
-import json
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from operator import itemgetter, neg
@@ -14,15 +13,11 @@ from msgspec import structs
 
 from rota.model.ids import BatchId, Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.capacity_report import decode_facts
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
 from rota.queue.metadata import as_revoked
 from rota.queue.new_job import values_of
-from rota.queue.pause import Pause, PauseScope
 from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
-from rota.queue.periodic import Declared
-from rota.queue.servers import ServerRow
 
 STATES: Final = {state.value: state for state in State}
 _SCOPES: Final = {None: None} | {scope.value: scope for scope in Scope}
@@ -170,26 +165,3 @@ def job_from_row(row: Mapping[str, Any]) -> JobRow:
     values["state"] = State(values["state"])
     values["dedupe_scope"] = None if values["dedupe_scope"] is None else Scope(values["dedupe_scope"])
     return JobRow(**values)
-
-
-def server_from_row(row: Mapping[str, Any]) -> ServerRow:
-    """Converts a row of servers.sql."""
-    values = dict(row)
-    values["holder"] = Holder(values["holder"])
-    for name in ("kinds", "running", "limits"):
-        values[name] = json.loads(values[name])
-    values["settings"] = json.loads(values["settings"] or "null")
-    values["facts"] = decode_facts(values["facts"])
-    expiries = json.loads(values.pop("pass_expiries") or "{}")
-    values["passes"] = {
-        name: Declared(**declared, expires_s=expiries.get(name))
-        for name, declared in json.loads(values["passes"]).items()
-    }
-    return ServerRow(**values)
-
-
-def pause_from_row(row: Mapping[str, Any]) -> Pause:
-    """Converts a row of pauses.sql or resume.sql."""
-    values = dict(row)
-    values["scope"] = PauseScope(values["scope"])
-    return Pause(**values)

@@ -5,12 +5,14 @@
 the jobs that it receives are already validated.
 """
 
+from __future__ import annotations
+
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
-from typing import Any, Final, Protocol, TypeVar
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from rota.errors import EnqueueError, RotaError
-from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal, in_event_loop
 from rota.io.postgres.bursts import Bursts, may_run_directly
@@ -22,15 +24,26 @@ from rota.queue.client.io.results import Decode, Results, as_json
 from rota.queue.client.io.single import statement_for
 from rota.queue.client.io.streams import NextItems, StreamReaders
 from rota.queue.io.rows import enqueue_statement, many_jobs
-from rota.queue.io.schedules import schedule_rows, schedule_statement
 from rota.queue.io.statements import queue_sql
-from rota.queue.io.store import Store
 from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
-from rota.queue.monitor.waits import Waiting
-from rota.queue.pause import Pause, PauseScope
-from rota.queue.schedules import ScheduleRequest, ScheduleRow
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem, StreamPage
+from rota.reflection.lazy_types import lazy_type
+
+if TYPE_CHECKING:
+    from rota.interfaces.commands import QueuePosition
+    from rota.queue.io.store import Store
+    from rota.queue.monitor.waits import Waiting
+    from rota.queue.pause import Pause, PauseScope
+    from rota.queue.schedules import ScheduleRequest, ScheduleRow
+else:
+    QueuePosition = lazy_type("rota.interfaces.commands", "QueuePosition")
+    Store = lazy_type("rota.queue.io.store", "Store")
+    Waiting = lazy_type("rota.queue.monitor.waits", "Waiting")
+    Pause = lazy_type("rota.queue.pause", "Pause")
+    PauseScope = lazy_type("rota.queue.pause", "PauseScope")
+    ScheduleRequest = lazy_type("rota.queue.schedules", "ScheduleRequest")
+    ScheduleRow = lazy_type("rota.queue.schedules", "ScheduleRow")
 
 T = TypeVar("T")
 
@@ -248,7 +261,7 @@ class DatabaseBackend:
 
     async def asked(self) -> Store:
         """Returns a store on the app's own pool."""
-        return Store(await self._database())
+        return _store_class()(await self._database())
 
     def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the coroutine on the event loop that all synchronous callers share."""
@@ -261,7 +274,7 @@ class DatabaseBackend:
         from rota.queue.monitor.io.queries import MonitorQueries  # noqa: PLC0415 - slow to load
 
         database = await self._database()
-        rows = await Store(database).show(job_id)
+        rows = await (await self.asked()).show(job_id)
         return await MonitorQueries(database).place(rows[0]) if rows else None
 
     async def waits(self, job_id: JobId) -> list[Waiting]:
@@ -352,9 +365,10 @@ class DatabaseBackend:
 
     async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
         database = await self._database()
-        enqueued = await Store(database).enqueue(job)
+        name, args = enqueue_statement(job)
+        rows = await database.fetch(self._sql(name), *args)
         self._bursts.get().count(database)
-        return enqueued
+        return _enqueued(rows[0])
 
     def fetch_sync(self, text: str, args: Sequence[Any]) -> list[Any]:
         """Runs an adapter's statement. It uses the connection of a burst of enqueues, but never opens one."""
@@ -442,6 +456,8 @@ class DatabaseBackend:
             return await (await self.asked()).schedules.apply(request)
         if adapters.is_sync(conn):
             raise EnqueueError("This connection is synchronous. Use app.sync.schedules with it, without await.")
+        from rota.queue.io.schedules import schedule_rows, schedule_statement  # noqa: PLC0415 - slow to load
+
         name, args = schedule_statement(request)
         return schedule_rows(await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))
 
@@ -451,6 +467,8 @@ class DatabaseBackend:
             return self.wait_for(lambda: self.schedules(request, conn=None))
         if adapters.is_async(conn):
             raise EnqueueError("This connection is asynchronous. Use app.schedules with it, and await the call.")
+        from rota.queue.io.schedules import schedule_rows, schedule_statement  # noqa: PLC0415 - slow to load
+
         name, args = schedule_statement(request)
         return schedule_rows(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema()))
 
@@ -462,6 +480,13 @@ def check_no_running_loop(instead: str = "await app.result(…)") -> None:
     """Raises `RotaError` if waiting for a result in this thread would block an event loop."""
     if in_event_loop():
         raise RotaError(f"An event loop runs in this thread: use `{instead}`, which does not block it.")
+
+
+@cache
+def _store_class() -> type[Store]:
+    from rota.queue.io.store import Store  # noqa: PLC0415 - slow to load, and a synchronous enqueue does not need it
+
+    return Store
 
 
 def _enqueued(row: adapters.Row) -> Enqueued:

@@ -1,12 +1,13 @@
 """The backend of an app with several databases: it sends each call to one of them, or refuses to guess."""
 
+from __future__ import annotations
+
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
-from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
@@ -15,14 +16,17 @@ from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_
 from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode
 from rota.queue.client.io.streams import NextItems
-from rota.queue.io.store import Store
 from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, NewJob
-from rota.queue.monitor.waits import Waiting
-from rota.queue.schedules import ScheduleRequest, ScheduleRow
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
+
+if TYPE_CHECKING:
+    from rota.interfaces.commands import QueuePosition
+    from rota.queue.io.store import Store
+    from rota.queue.monitor.waits import Waiting
+    from rota.queue.schedules import ScheduleRequest, ScheduleRow
 
 T = TypeVar("T")
 
@@ -102,7 +106,7 @@ class Router:
         source = f" from @app.tenant_database for the tenant {tenant!r}"
         return check_name(self.database_of(tenant), self._settings().databases, source=source)
 
-    def inheriting(self, tenant: str | None) -> "Router":
+    def inheriting(self, tenant: str | None) -> Router:
         """Returns a router that keeps this tenant's jobs with the running job, which may wait for them."""
         router = copy.copy(self)
         router._inherited = tenant

@@ -4,19 +4,19 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
+from typing import Any
 
 import msgspec
 
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
-from rota.queue.capacity_report import NO_FACTS, ServerFacts, encode_facts
+from rota.queue.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.handler_waits import HandlerWait
-from rota.queue.io.rows import pause_from_row, server_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.periodic import MarkPass, PassRow, PutPass
+from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
@@ -70,7 +70,7 @@ class Fleet(StorePart):
 
     async def servers(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[ServerRow]:
         """Returns the worker processes by host and start time. Those seen in the last `live_s` seconds are `live`."""
-        return [server_from_row(row) for row in await self._sql.fetch("servers.sql", live_s, now)]
+        return [_server_from_row(row) for row in await self._sql.fetch("servers.sql", live_s, now)]
 
     async def orphan_kinds(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[OrphanKind]:
         """Returns the kinds with due jobs, and the passes, that no live worker runs."""
@@ -136,8 +136,31 @@ class Fleet(StorePart):
     async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""
         rows = await self._sql.fetch("resume.sql", scope.value, name, now)
-        return pause_from_row(rows[0]) if rows else None
+        return _pause_from_row(rows[0]) if rows else None
 
     async def pauses(self, *, now: datetime | None = None) -> list[Pause]:
         """Returns the pauses that are in effect."""
-        return [pause_from_row(row) for row in await self._sql.fetch("pauses.sql", now)]
+        return [_pause_from_row(row) for row in await self._sql.fetch("pauses.sql", now)]
+
+
+def _server_from_row(row: Mapping[str, Any]) -> ServerRow:
+    """Converts a row of servers.sql."""
+    values = dict(row)
+    values["holder"] = Holder(values["holder"])
+    for name in ("kinds", "running", "limits"):
+        values[name] = json.loads(values[name])
+    values["settings"] = json.loads(values["settings"] or "null")
+    values["facts"] = decode_facts(values["facts"])
+    expiries = json.loads(values.pop("pass_expiries") or "{}")
+    values["passes"] = {
+        name: Declared(**declared, expires_s=expiries.get(name))
+        for name, declared in json.loads(values["passes"]).items()
+    }
+    return ServerRow(**values)
+
+
+def _pause_from_row(row: Mapping[str, Any]) -> Pause:
+    """Converts a row of pauses.sql or resume.sql."""
+    values = dict(row)
+    values["scope"] = PauseScope(values["scope"])
+    return Pause(**values)
