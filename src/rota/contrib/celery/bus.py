@@ -5,7 +5,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, Protocol
 from uuid import uuid4
 
 from kombu.transport.virtual.exchange import TopicExchange
@@ -23,6 +23,21 @@ RENEW_S: Final = 2.0
 """How often a receiver checks its subscription, which a crash of the database deletes."""
 RELAYS: Final[dict[tuple[int, Broker], Callable[[str | None, str, str], None]]] = {}
 """By process ID: a worker leaves its messages to its sidecar, so that its event loop never waits for the database."""
+REPLIES: Final[dict[str, "Inbox"]] = {}
+"""The replies to commands, by queue. Each thread has its own, and may read it through any connection."""
+
+
+class Inbox(Protocol):
+    """A queue that the transport polls."""
+
+    def next(self, *, is_last: bool) -> Envelope | None:
+        """Returns the next message, if there is one. The last poll is the one at the caller's timeout."""
+
+    def pause_s(self, waited_s: float, /) -> float:
+        """Returns the time until the next poll."""
+
+    def close(self) -> None:
+        """Stops receiving."""
 
 
 def store(broker: Broker, exchange: str | None, key: str, envelope: Envelope) -> list[Any]:

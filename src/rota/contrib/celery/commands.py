@@ -23,12 +23,10 @@ NEED_CELERYS_WORKER: Final = frozenset({
     "revoke_by_stamped_headers", "shutdown", "time_limit",
 })  # fmt: skip
 """The commands that raise an error if only Rota's workers would get them."""
-REPLIES: Final[dict[str, "Replies"]] = {}
-"""By queue. Each thread has its own, and may read it through any connection."""
 
 
 def send(broker: Broker, exchange: str, envelope: Envelope, celery_apps: Sequence[Any]) -> None:
-    """Sends a command. If it asks for replies, they can then be read from `REPLIES`."""
+    """Sends a command. If it asks for replies, they can then be read from `bus.REPLIES`."""
     command = _decode(envelope, envelope["content-type"])
     method, arguments, done = command["method"], command["arguments"], None
     if method in ("revoke", "terminate"):
@@ -50,7 +48,7 @@ def send(broker: Broker, exchange: str, envelope: Envelope, celery_apps: Sequenc
         answers = {node: done or _answer(broker, command, node, host, celery_apps) for node, host in hosts.items()}
     address = "{routing_key}.{exchange}".format(**command["reply_to"])
     template = envelope | {"headers": {"ticket": command["ticket"]}}
-    REPLIES[address] = Replies(broker, address, template, awaited, answers)
+    bus.REPLIES[address] = Replies(broker, address, template, awaited, answers)
 
 
 class Replies:

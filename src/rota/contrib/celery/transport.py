@@ -10,7 +10,7 @@ from typing import Any, Final
 from celery import _state, signals
 from kombu.transport import virtual
 
-from rota.contrib.celery import bus, commands, control
+from rota.contrib.celery import bus
 from rota.contrib.celery.broker import Broker, broker_of, uses_rota
 from rota.contrib.celery.messages import Envelope, job_of, queue_name
 from rota.contrib.celery.node import Node
@@ -57,6 +57,8 @@ class Channel(virtual.Channel):
             if "ticket" in message["headers"]:
                 bus.publish(self._broker, None, f"{routing_key}.{exchange}", message)
             elif exchange.endswith(_MAILBOX):
+                from rota.contrib.celery import commands  # noqa: PLC0415 - slow to load
+
                 commands.send(self._broker, exchange, message, self._apps())
             else:
                 bus.publish(self._broker, exchange, routing_key, message)
@@ -90,8 +92,8 @@ class Channel(virtual.Channel):
         if bindings := [one for one in self.state.queue_bindings(queue) if self._has_events(one.exchange)]:
             keys = [one.routing_key for one in bindings]
             self.connection.inboxes[queue] = bus.Subscription(self._broker, bindings[0].exchange, keys)
-        elif queue in commands.REPLIES:
-            self.connection.inboxes[queue] = commands.REPLIES[queue]
+        elif queue in bus.REPLIES:
+            self.connection.inboxes[queue] = bus.REPLIES[queue]
         elif queue.endswith(_MAILBOX):
             MAILBOXES[queue] = self
         elif self.on_settled is None:
@@ -137,9 +139,11 @@ class Channel(virtual.Channel):
 
     def after_reply_message_received(self, queue: str) -> None:
         """Drops the replies beyond the caller's limit."""
-        commands.REPLIES.pop(queue, None)
+        bus.REPLIES.pop(queue, None)
 
     def _purge(self, queue: str) -> int:
+        from rota.contrib.celery import control  # noqa: PLC0415 - slow to load
+
         return control.purge(self._broker, queue_name(queue))
 
 
@@ -156,7 +160,7 @@ class Transport(virtual.Transport):
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
-        self.inboxes: dict[str, bus.Subscription | commands.Replies] = {}
+        self.inboxes: dict[str, bus.Inbox] = {}
         self.wait: Callable[[float], bool | None] = time.sleep
         """Passes the time between two polls. A worker delivers tasks instead, and returns True."""
         if "celery.beat" in sys.modules:
