@@ -84,7 +84,8 @@ def test_a_pool_reports_outcomes_and_a_warm_shutdown_returns_prefetched_tasks(sh
 @pytest.mark.parametrize(
     ("killed", "pool"),
     [("worker", "prefork"), pytest.param("machine", "threads", marks=pytest.mark.ci),
-     pytest.param("worker", "gevent", marks=pytest.mark.soak), pytest.param("sidecar", "prefork", marks=pytest.mark.soak),
+     pytest.param("worker", "gevent", marks=pytest.mark.soak),
+     pytest.param("sidecar", "prefork", marks=pytest.mark.soak),
      pytest.param("sidecar", "threads", marks=pytest.mark.soak)],
 )  # fmt: skip
 def test_a_killed_worker_loses_only_started_tasks_without_acks_late(shop, killed, pool):

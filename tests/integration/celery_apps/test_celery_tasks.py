@@ -140,7 +140,7 @@ def test_a_result_that_cannot_be_stored_fails_the_job(shop):
         ("late", ["wait"], {"soft_time_limit": 2}, "SoftTimeLimitExceeded", 1),
     ],
 )
-def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(
+def test_a_task_that_is_cut_short_is_a_dead_letter_and_calls_its_errback(  # noqa: PLR0917
     shop, start, task, actions, options, expected, runs
 ):
     result = shop.s(task, *actions).apply_async(link_error=shop.s("errback"), **options)

@@ -24,8 +24,12 @@ def revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[A
     """Carries out the command `revoke`, and returns the text of the reply."""
     ids, terminate = sorted(set(map(str, maybe_list(arguments["task_id"]) or ()))), bool(arguments.get("terminate"))
     number = platforms.signals.signum(arguments.get("signal") or "TERM") if terminate else 0
-    if number in (signal.SIGUSR1, signal.SIGUSR2):
-        raise SettingsError(f"Rota cannot send {arguments['signal']} to a task. Without signal=, it kills the task.")
+    if number in (signal.SIGUSR1, signal.SIGUSR2) and any(
+        job["state"] == "leased" and not job["gets_commands"] for job in broker.fetch("lock_tasks.sql", ids)
+    ):
+        raise SettingsError(
+            f"rota worker cannot send {arguments['signal']} to a task. Use another signal, or celery worker."
+        )
     broker.fetch("set.sql", [f"revoked:{task_id}" for task_id in ids], b"%d" % number, REVOKED_S)
     jobs = broker.run(lambda sql: _cancel(sql, "lock_tasks.sql", ids, running=terminate, reason="Revoked"))
     running = {job["execution_id"] for job in jobs if job["state"] == "leased"}

@@ -43,7 +43,9 @@ def main(parent: int, tasks: int, control: int) -> None:
         signal.signal(number, signal.SIG_IGN)
 
     async def serve() -> None:
-        celery = CeleryWorker(parent, ChildSocket(socket.socket(fileno=tasks)), ChildSocket(socket.socket(fileno=control)))
+        celery = CeleryWorker(
+            parent, ChildSocket(socket.socket(fileno=tasks)), ChildSocket(socket.socket(fileno=control))
+        )
         messages = _messages(celery.tasks)
         await Sidecar(celery, await anext(messages)).run(messages)
 

@@ -37,6 +37,8 @@ class Rota(bootsteps.StartStopStep):
         versions.check(versions.OF_WORKERS)
         settings.check(celery)
         self._broker, mailbox = broker_of(celery.connection_for_read()), celery.control.mailbox
+        # Before Celery 5.7, looking up the tasks' routes would otherwise add their queues to this worker.
+        celery.amqp.queues.select(list(celery.amqp.queues.consume_from))
         _ = self._broker.app.target  # It raises if no database is set.
         exchange = mailbox.exchange.name if celery.conf.worker_enable_remote_control else None
         self._mailbox = mailbox.get_queue(consumer.hostname).name
