@@ -24,7 +24,7 @@ class System:
         succeeded: The query for the numbers of the jobs that it reports as successful, likewise.
         workloads: The workloads in which it takes part.
         needs_restarts: Whether it relies on a service manager after a crash.
-        switched: Whether it is the Celery project with Rota as its broker and worker.
+        switched: Whether it is the Celery project with Rota as its broker.
         persistent: Whether Django keeps its connections open between jobs.
     """
 
@@ -46,6 +46,13 @@ _ROTA: Final = System(
     "SELECT count(*) FROM rota.open_jobs",
     "SELECT (payload->'kwargs'->>'number')::int FROM rota.jobs WHERE state = 'done'",
 )
+_SWITCHED: Final = replace(
+    _ROTA,
+    queue="celery",
+    worker=f"rota worker bench.application.queues.celery:app --concurrency={CONCURRENCY}",
+    workloads=("backlog", "crash", "timeouts", "idle"),
+    switched=True,
+)
 _SYSTEMS: Final = {
     "rota": _ROTA,
     "rota_pool": replace(
@@ -60,13 +67,8 @@ _SYSTEMS: Final = {
         "celery", f"{_CELERY} --concurrency={CONCURRENCY}", workloads=("backlog", "timeouts", "idle")
     ),
     "celery_two": System("celery", f"{_CELERY} --concurrency=2", workloads=("timeouts", "idle")),
-    "switched": replace(
-        _ROTA,
-        queue="celery",
-        worker=f"rota worker bench.application.queues.celery:app --concurrency={CONCURRENCY}",
-        workloads=("backlog", "crash", "timeouts", "idle"),
-        switched=True,
-    ),
+    "switched": _SWITCHED,
+    "celery_on_rota": replace(_SWITCHED, worker=f"{_CELERY} --concurrency={CONCURRENCY}"),
     "procrastinate": System(
         "procrastinate",
         "bench.application.queues.procrastinate",
@@ -78,7 +80,7 @@ _SYSTEMS: Final = {
 }
 SYSTEMS: Final = _SYSTEMS | {
     f"{name}_persistent": replace(_SYSTEMS[name], workloads=("backlog",), persistent=True)
-    for name in ("rota", "rota_pool", "celery", "switched")
+    for name in ("rota", "rota_pool", "celery", "switched", "celery_on_rota")
 }
 
 

@@ -37,7 +37,21 @@ class Row(NamedTuple):
     rota: str = "rota"
 
 
-_switched: Final = partial(Row, variant="celery", rota="switched")
+def _switched(name: str, label: str, *, rate_min: float, memory: tuple[str, float] | None = None) -> list[Row]:
+    """Returns the rows that compare the Celery project on Rota with the same project on Redis."""
+    row = partial(Row, variant="celery", rota=name)
+    return [
+        row("rate", f"{label}: jobs a second", 1, "celery", ("≥", rate_min)),
+        row("failed", "… healthy jobs that fail", target=("=", 0), combine=max),
+        row("crash_failed", "… healthy jobs that fail beside a crash, of 50", target=("=", 0), combine=max),
+        row("job_cpu", "… worker CPU per job (ms)", 1, "celery"),
+        row("job_database_cpu", "… PostgreSQL CPU per job (ms)", 1, "celery"),
+        row("urgent_p50", "… an urgent job's wait, p50 (ms)", 0, "celery"),
+        row("backlog_mb", "… memory under the backlog (MB)", 0, "celery", memory),
+        row("idle_mb", "… idle memory (MB)", 0, "celery", memory),
+    ]
+
+
 _persistent: Final = partial(Row, digits=1, base="celery", variant="celery_persistent")
 ROWS: Final = (
     Row("failed", "Healthy jobs that fail", target=("=", 0), combine=max),
@@ -79,20 +93,15 @@ ROWS: Final = (
     Row("at_once", "Most jobs at once", combine=max),
     Row("import_app", "Importing the library and creating an app (ms)", 0, "celery", ("≤", 1)),
     Row("import_task", "… and declaring a task", 0, "celery"),
-    _switched("rate", "The Celery project on Rota: jobs a second", 1, "celery", ("≥", 1)),
-    _switched("failed", "… healthy jobs that fail", target=("=", 0), combine=max),
-    _switched("crash_failed", "… healthy jobs that fail beside a crash, of 50", target=("=", 0), combine=max),
-    _switched("job_cpu", "… worker CPU per job (ms)", 1, "celery"),
-    _switched("job_database_cpu", "… PostgreSQL CPU per job (ms)", 1, "celery"),
-    _switched("urgent_p50", "… an urgent job's wait, p50 (ms)", 0, "celery"),
-    _switched("backlog_mb", "… memory under the backlog (MB)", 0, "celery", ("≤", 1)),
-    _switched("idle_mb", "… idle memory (MB)", 0, "celery", ("≤", 1)),
+    *_switched("switched", "The Celery project on Rota", rate_min=1, memory=("≤", 1)),
+    *_switched("celery_on_rota", "Celery's worker on Rota", rate_min=0.95),
     *(
         row
         for label, name in (
             ("Persistent connections", "rota_persistent"),
             ("Persistent connections, `--pool process`", "rota_pool_persistent"),
             ("Persistent connections, the Celery project on Rota", "switched_persistent"),
+            ("Persistent connections, Celery's worker on Rota", "celery_on_rota_persistent"),
         )
         for row in (
             _persistent("rate", f"{label}: jobs a second", rota=name),

@@ -18,6 +18,8 @@ ADDRESS: Final = os.environ.get("BENCH_ADDRESS", "")
 """The address of PostgreSQL or of Redis."""
 STYLE: Final = os.environ.get("BENCH_STYLE", "thread")
 """Where handlers run: `async`, `thread` or `process`."""
+REDIS: Final = os.environ.get("BENCH_REDIS", "")
+"""The socket of the Redis server, if one runs."""
 VARIANT: Final = os.environ.get("BENCH_VARIANT", "")
 """Selects among the forms of a program that has several."""
 SLEEP_S: Final = float(os.environ.get("BENCH_SLEEP_S", "0"))

@@ -39,10 +39,15 @@ WORKLOADS: Final = {
         "rota", "bare_same", "bare_commit", "bare_minimal", "rota_psycopg", "rota_django", "procrastinate", "celery",
         "dramatiq",
     ),
-    "tasks": ("switched", "celery_tasks", "rota_tasks", "rota_tasks_pool"),
-    **dict.fromkeys(("delay", *CALLS), ("switched", "celery_tasks")),
+    "tasks": ("switched", "celery_tasks", "celery_on_rota", "rota_tasks", "rota_tasks_pool"),
+    "delay": ("switched", "celery_tasks", "celery_on_rota"),
+    **dict.fromkeys(CALLS, ("switched", "celery_tasks", "celery_on_rota", "celery_on_rota_redis_results")),
 }  # fmt: skip
 """The systems that take part in each workload."""
+CELERY_ON_ROTA: Final = {
+    "celery_on_rota": "Celery's worker on Rota",
+    "celery_on_rota_redis_results": "Celery's worker on Rota, results in Redis",
+}
 UNUSED: Final = {"rota_timeout": "an unused timeout", "rota_middleware": "a pass-through middleware"}
 
 
@@ -78,6 +83,14 @@ def _switched(workload: str, label: str, bound: float) -> Line:
     return Line(workload, f"{label} : Celery on Redis", key, base, target=Target(f"{workload} / Celery", bound))
 
 
+def _celery_on_rota(workload: str, bound: float | None = None) -> Iterator[Line]:
+    for name, label in CELERY_ON_ROTA.items():
+        if name in WORKLOADS[workload]:
+            key, base = f"{workload}.{name}", f"{workload}.celery_tasks"
+            target = None if bound is None else Target(f"{workload}, {label} / Celery", bound)
+            yield Line(workload, f"{label} : Celery on Redis", key, base, target=target)
+
+
 def _tasks_cpu(name: str, target: Target | None = None) -> Iterator[Line]:
     yield Line("tasks", "… worker's CPU : Celery on Redis", f"tasks_cpu.{name}", "tasks_cpu.celery_tasks", "ms/job", 2)
     yield Line("tasks", "… PostgreSQL's CPU", f"tasks_database_cpu.{name}", None, "ms/job", 2, target)
@@ -104,15 +117,21 @@ LINES: Final = (
     Line("enqueue", "caller's CPU : INSERT into Rota's table", "enqueue_cpu.rota", "enqueue_cpu.bare_same", "µs/job"),
     _switched("tasks", "40 Celery tasks", 1),
     *_tasks_cpu("switched", Target("tasks: PostgreSQL's CPU in ms", 0.8, of_ratio=False, below=True)),
+    *_celery_on_rota("tasks", 0.85),
+    *_tasks_cpu("celery_on_rota"),
     Line("tasks", "40 Rota tasks, threads : Celery on Redis", "tasks.rota_tasks", "tasks.celery_tasks"),
     *_tasks_cpu("rota_tasks"),
     Line("tasks", "40 Rota tasks, --pool process : Celery on Redis", "tasks.rota_tasks_pool", "tasks.celery_tasks"),
     *_tasks_cpu("rota_tasks_pool"),
     _switched("delay", "delay() in a loop", 0.6),
     Line("delay", "… caller's CPU : Celery on Redis", "delay_cpu.switched", "delay_cpu.celery_tasks", "µs/job"),
+    *_celery_on_rota("delay"),
     _switched("get", "delay().get() in a loop", 0.6),
+    *_celery_on_rota("get"),
     _switched("chain", "tasks of a chain", 0.5),
+    *_celery_on_rota("chain", 0.5),
     _switched("chord", "tasks of a chord", 0.8),
+    *_celery_on_rota("chord"),
 )  # fmt: skip
 
 
@@ -135,7 +154,7 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     if options.jobs is not None and options.jobs < 2:
         parser.error("--jobs must be at least 2")
     options.jobs = options.jobs or (QUICK_JOBS if options.quick else None)
-    peers = {*PEERS, "celery_tasks"}
+    peers = {*PEERS, "celery_tasks", "celery_on_rota_redis_results"}
     chosen = set(options.systems or SYSTEMS.keys() - peers)
     if options.peers or not (options.quick or options.systems):
         chosen |= peers
@@ -188,7 +207,7 @@ def main(args: Sequence[str]) -> int:
             if has_peers:
                 install_peers()
             server = stack.enter_context(private_server(None))
-            needs_redis = any(system.on_redis for system in systems)
+            needs_redis = any(system.needs_redis for system in systems)
             redis = stack.enter_context(private_redis(server.folder)) if needs_redis else None
         except NotInstalled as error:
             print(error, file=sys.stderr)

@@ -41,6 +41,11 @@ class System:
         return self.program in ("celery", "dramatiq") or self.variant == "redis"
 
     @property
+    def needs_redis(self) -> bool:
+        """Whether its jobs or its results are in Redis."""
+        return self.on_redis or self.variant == "redis_results"
+
+    @property
     def module(self) -> str:
         """The name by which its program is imported."""
         return f"bench.everyday.programs.{self.program}"
@@ -70,13 +75,16 @@ PEERS: Final = {
 _ROTA: Final = System("rota", "rota worker {module}:app", "SELECT count(*) FROM rota.open_jobs", 20_000)
 _ROTA_TASKS: Final = replace(_ROTA, program="rota_tasks", worker=_ROTA.worker + " --concurrency={slots}")
 _CELERY: Final = System("celery", "celery --app={module} worker --concurrency={slots}", "LLEN celery", 2000)
+_SWITCHED: Final = replace(_ROTA_TASKS, program="celery_tasks", variant="rota")
 _RAW_JOBS: Final = "SELECT count(*) FROM raw_jobs"
 SYSTEMS: Final = {
     "rota": _ROTA,
     **{f"rota_{name}": replace(_ROTA, variant=name) for name in ("timeout", "middleware", "psycopg", "django")},
     "rota_tasks": _ROTA_TASKS,
     "rota_tasks_pool": replace(_ROTA_TASKS, worker=f"{_ROTA_TASKS.worker} --pool=process"),
-    "switched": replace(_ROTA_TASKS, program="celery_tasks", variant="rota"),
+    "switched": _SWITCHED,
+    "celery_on_rota": replace(_SWITCHED, worker=_CELERY.worker),
+    "celery_on_rota_redis_results": replace(_SWITCHED, worker=_CELERY.worker, variant="redis_results"),
     "bare_same": System("bare", "", _ROTA.queued, 0, "same"),
     "bare_minimal": System("bare", "", _RAW_JOBS, 0, "minimal"),
     "bare_commit": System("bare", "", _RAW_JOBS, 0, "commit"),

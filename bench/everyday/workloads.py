@@ -145,9 +145,10 @@ class Workloads:
         async def fill(address: str) -> None:
             await self._step(system, "fill", jobs, address)
 
+        if self.redis is not None:
+            self.redis.call("FLUSHALL")
         if system.on_redis:
             assert self.redis is not None
-            self.redis.call("FLUSHALL")
             if jobs:
                 await fill(str(self.redis.path))
             return str(self.redis.path)
@@ -174,6 +175,8 @@ class Workloads:
         self, command: Sequence[str], system: System, address: str, settings: Mapping[str, str], log: str
     ) -> contextlib.AbstractAsyncContextManager[asyncio.subprocess.Process]:
         settings = {**settings, "ADDRESS": address, "VARIANT": system.variant}
+        if self.redis is not None:
+            settings["REDIS"] = str(self.redis.path)
         return processes.running(command, settings, log=self.server.folder / log, source=self.source)
 
     def _log_tail(self, log: str) -> str:

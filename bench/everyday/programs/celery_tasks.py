@@ -1,4 +1,7 @@
-"""The 40 tasks as a Celery program with default settings. Its variants are the brokers `redis` and `rota`."""
+"""The 40 tasks as a Celery program with default settings.
+
+The variants `redis` and `rota` name the broker and result backend. `redis_results` uses Rota only as the broker.
+"""
 
 import asyncio
 import os
@@ -9,14 +12,13 @@ import celery
 from bench.everyday import job, tasks
 
 app = celery.Celery()
-if job.VARIANT == "rota":
+if job.VARIANT == "redis":
+    app.conf.broker_url = f"redis+socket://{job.ADDRESS}"
+else:
     os.environ["ROTA_DSN"] = job.ADDRESS
     app.conf.update(broker_url="redis://", broker_transport="rota.contrib.celery:Transport")
-    backend = "rota.contrib.celery:Backend"
-else:
-    backend = app.conf.broker_url = f"redis+socket://{job.ADDRESS}"
 if job.CALLS:
-    app.conf.result_backend = backend
+    app.conf.result_backend = "rota.contrib.celery:Backend" if job.VARIANT == "rota" else f"redis+socket://{job.REDIS}"
 declared = [app.task(function) for function in tasks.FUNCTIONS]
 
 
@@ -30,7 +32,7 @@ callback = app.task(collect) if job.CALLS else None
 
 def setup() -> None:
     """Installs Rota's schema, if Rota is the broker."""
-    if job.VARIANT == "rota":
+    if job.VARIANT != "redis":
         import rota
         from rota.io.postgres import migrate
 

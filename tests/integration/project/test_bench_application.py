@@ -7,6 +7,7 @@ import pytest
 
 from bench.application import measures, plan
 from bench.application.main import POSTGRES_DEFAULTS
+from bench.application.systems import SYSTEMS
 from bench.application.table import table
 from bench.report import NotMeasured, Sample
 from rota.worker.claiming.budget import DEFAULT_RESERVE
@@ -40,6 +41,13 @@ def test_persistent_connections_are_compared_only_with_each_other():
     *_, best, persistent = table([Sample(f"rate.{name}", rate) for name, rate in rates.items()]).splitlines()
     assert "best setting | 90.0 | 50.0 |" in best
     assert "| Persistent connections: jobs a second | 120.0 | 100.0 |" in persistent
+
+
+def test_celerys_worker_on_rota_is_compared_with_the_same_command_on_redis():
+    assert SYSTEMS["celery_on_rota"].worker == SYSTEMS["celery"].worker
+    rates = {"celery": 100, "celery_on_rota": 96}
+    text = table([Sample(f"rate.{name}", rate) for name, rate in rates.items()])
+    assert text.endswith("| Celery's worker on Rota: jobs a second | 96.0 | 100.0 |  | 0.96 × Celery | ≥ 0.95 | yes |")
 
 
 def test_a_job_counts_only_with_the_right_result_and_state():

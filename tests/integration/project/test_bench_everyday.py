@@ -8,6 +8,8 @@ import psycopg
 import pytest
 
 from bench.everyday import relay
+from bench.everyday.main import parse
+from bench.everyday.systems import SYSTEMS
 from tests.integration.project.test_bench import run
 
 
@@ -36,6 +38,12 @@ def test_the_programs_with_40_tasks_are_measured(tmp_path):
     results = json.loads(json_file.read_text())["medians"]
     assert all(results[f"{key}.switched"] > 0 for key in (*workloads, "tasks_cpu", "tasks_database_cpu"))
     assert results["tasks.rota_tasks_pool"] > 0
+
+
+def test_a_quick_run_includes_celerys_worker_on_rota_and_needs_no_redis():
+    names = {name for _, name in parse(["--quick"]).steps}
+    assert "celery_on_rota" in names
+    assert not any(SYSTEMS[name].needs_redis for name in names)
 
 
 def test_the_relay_delays_both_directions(dsn, fast_place, monkeypatch):
