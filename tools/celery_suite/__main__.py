@@ -17,28 +17,30 @@ from typing import Final
 
 from rota.errors import RotaError
 from tools.celery_suite.runner import FILES, Outcomes, Run, download_tests, read_outcomes, start_system
+from tools.celery_suite.systems import SYSTEMS
 
-SYSTEMS: Final = ("celery", "rota", "rota-results")
-SHARE_MIN: Final = 0.95  # of the tests that pass on Celery
 PROGRESS_INTERVAL_S: Final = 15
 REASON_CHARS_MAX: Final = 160  # the pytest log has the rest
 
 
 def main() -> int:
-    """Returns 1 if `rota` passes too few tests, and 2 if a run is incomplete."""
+    """Returns 1 if a system passes too few tests, and 2 if a run is incomplete."""
     parser = argparse.ArgumentParser(prog="./dev celery-suite", description=__doc__)
     parser.add_argument(
-        "--systems", nargs="+", choices=SYSTEMS, default=SYSTEMS,
-        help="rota keeps results in Redis, and rota-results in PostgreSQL (default: all)",
+        "--systems", nargs="+", choices=SYSTEMS, default=list(SYSTEMS),
+        help="rota is `rota worker`, and is compared with celery. celery-on-rota is Celery's worker in the tests' "
+        "process, and is compared with celery-embedded. Results are in Redis, or with the suffix -results in "
+        "PostgreSQL (default: all)",
     )  # fmt: skip
     parser.add_argument("-k", default="", metavar="EXPRESSION", help="select tests, as in pytest")
     parser.add_argument("--logs", type=Path, metavar="FOLDER", help="keep logs here, and reuse Celery's outcomes")
     args = parser.parse_args()
     if shutil.which("redis-server") is None:
         parser.error("redis-server is not on the PATH: install it (Debian: apt install redis-server).")
-    stored = f"baseline-{version('celery')}.json"
-    if "celery" not in args.systems and not (args.logs and (args.logs / stored).exists()):
-        parser.error(f"Celery's outcomes are missing: add celery to --systems, or name a --logs folder with {stored}.")
+    for system in args.systems:
+        baseline, file = SYSTEMS[system].baseline, baseline_file(system)
+        if baseline not in args.systems and not (args.logs and (args.logs / file).exists()):
+            parser.error(f"{system} has no baseline: add {baseline} to --systems, or name a --logs folder with {file}.")
     logs = Path(args.logs or tempfile.mkdtemp(prefix="rota-celery-logs-")).resolve()
     logs.mkdir(parents=True, exist_ok=True)
     print(f"Running the tests of Celery {version('celery')}. Logs: {logs}", file=sys.stderr)
@@ -53,14 +55,20 @@ def main() -> int:
         incomplete = [system for system, run in runs.items() if run.tests.poll() not in (0, 1)]
 
     outcomes = {system: read_outcomes(logs / f"{system}.json") for system in runs}
-    baseline = read_outcomes(logs / stored)
-    if "celery" in runs and "celery" not in incomplete:
-        baseline |= outcomes["celery"]  # A run with -k keeps the stored outcomes of the other tests.
-        (logs / stored).write_text(json.dumps(baseline, indent=1))
-    shares = {system: report(system, tests, baseline) for system, tests in outcomes.items() if tests}
+    stored = {system: logs / baseline_file(system) for system in runs}
+    for system, tests in outcomes.items():
+        if not SYSTEMS[system].on_rota and system not in incomplete:
+            # A run with -k keeps the stored outcomes of the other tests.
+            stored[system].write_text(json.dumps(read_outcomes(stored[system]) | tests, indent=1))
+    shares = {name: report(name, tests, read_outcomes(stored[name])) for name, tests in outcomes.items() if tests}
     for system in incomplete:
         print(f"{system} stopped early or ran no tests: see {logs / system}.*.log.", file=sys.stderr)
-    return 2 if incomplete else int(shares.get("rota", 1.0) < SHARE_MIN)
+    return 2 if incomplete else int(any(share < SYSTEMS[system].share_min for system, share in shares.items()))
+
+
+def baseline_file(system: str) -> str:
+    """Returns the name of the file with the outcomes of a system's baseline."""
+    return f"baseline{SYSTEMS[system].baseline.removeprefix('celery')}-{version('celery')}.json"
 
 
 def wait_for(runs: Mapping[str, Run], logs: Path) -> None:
@@ -87,7 +95,7 @@ def report(system: str, outcomes: Outcomes, baseline: Outcomes) -> float:
         in_file = {test: outcome for test, outcome in outcomes.items() if test.startswith(file)}
         print(f"  {Path(file).name}: {summarize(in_file)}")
     if unknown := outcomes.keys() - baseline.keys():
-        print(f"  {len(unknown)} tests have no stored outcome on Celery: add celery to --systems to compare them.")
+        print(f"  {len(unknown)} tests have no baseline: add {SYSTEMS[system].baseline} to --systems to compare them.")
     expected = [test for test, (status, _) in baseline.items() if status == "passed" and test in outcomes]
     missed = [test for test in expected if outcomes[test][0] != "passed"]
     passed = len(expected) - len(missed)

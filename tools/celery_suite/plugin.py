@@ -1,4 +1,4 @@
-"""The pytest plugin that points Celery's tests at an external worker and records their outcomes."""
+"""The pytest plugin that points Celery's tests at the system's worker and records their outcomes."""
 
 import contextlib
 import functools
@@ -14,7 +14,7 @@ from celery import Celery
 from celery.app.control import Inspect
 from celery.contrib.testing import worker
 
-from tools.celery_suite.config import configure_test_apps
+from tools.celery_suite.config import SYSTEM, configure_test_apps
 
 START_TIMEOUT_S: Final = 45.0  # all systems start at once
 TEST_TIMEOUT_S: Final = 65.0  # just above the tests' own 60 s, whose error some of them expect
@@ -23,7 +23,10 @@ OVERTIME_S: Final = 5.0  # for each subtest and teardown that follows a timeout
 
 def pytest_configure(config: pytest.Config) -> None:
     configure_test_apps()
-    worker.start_worker = external_worker
+    if SYSTEM.worker == "embedded":
+        worker.start_worker = functools.partial(worker.start_worker, ping_task_timeout=START_TIMEOUT_S)
+    else:
+        worker.start_worker = external_worker
     # There is one worker, so a broadcast need not wait for further replies.
     Inspect.__init__ = functools.partialmethod(Inspect.__init__, limit=1)
     config.pluginmanager.register(Recorder(Path(os.environ["CELERY_SUITE_OUTCOMES"])))
@@ -37,6 +40,11 @@ def external_worker(app: Celery, **_options: object) -> Iterator[None]:
     except Exception as error:
         pytest.exit(f"The worker did not run a first task: {error!r}")
     yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _worker(celery_session_worker: object) -> None:
+    """Starts the worker before the first test, because some tests rely on it without requesting its fixture."""
 
 
 @pytest.hookimpl(wrapper=True)

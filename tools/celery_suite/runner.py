@@ -19,11 +19,16 @@ from redis.retry import Retry
 
 from rota.io.net.loopback import free_port
 from rota.io.postgres.embedded.server import EmbeddedPostgres
+from tools.celery_suite.systems import SYSTEMS
 
 ROOT: Final = Path(__file__).parents[2]
 FILES: Final = ("t/integration/test_canvas.py", "t/integration/test_tasks.py")
 APP: Final = "tools.celery_suite.worker_app:app"
 CONCURRENCY: Final = "1"  # as in Celery's own fixture: some tests rely on the order of tasks
+WORKERS: Final = {
+    "celery": ("celery", "-A", APP, "worker", "-l", "info", "--without-mingle", "--without-gossip"),
+    "rota": ("rota", "worker", APP),
+}
 STOP_TIMEOUT_S: Final = 10.0  # an idle worker exits in a few seconds
 
 Outcomes = dict[str, Sequence[str]]
@@ -34,11 +39,11 @@ Outcomes = dict[str, Sequence[str]]
 class Run:
     """The running processes of one system."""
 
-    worker: subprocess.Popen[bytes]
+    worker: subprocess.Popen[bytes] | None
     tests: subprocess.Popen[bytes]
 
     def is_running(self) -> bool:
-        return self.tests.poll() is None and self.worker.poll() is None
+        return self.tests.poll() is None and (self.worker is None or self.worker.poll() is None)
 
 
 def read_outcomes(path: Path) -> Outcomes:
@@ -79,6 +84,7 @@ def start_system(system: str, *, source: Path, logs: Path, keyword: str) -> Iter
         "TEST_BACKEND": f"redis://127.0.0.1:{port}",
         "PYTHONPATH": os.pathsep.join([str(ROOT), str(source)]),
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "WORKER_LOGLEVEL": "INFO",  # Some tests read the embedded worker's log.
     }
     with contextlib.ExitStack() as stack:
 
@@ -88,18 +94,18 @@ def start_system(system: str, *, source: Path, logs: Path, keyword: str) -> Iter
         start("redis", "redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "")
         with redis.Redis("127.0.0.1", port, retry=Retry(ConstantBackoff(0.1), retries=100)) as client:
             client.ping()
-        if system == "celery":
-            command = ["celery", "-A", APP, "worker", "-l", "info", "--without-mingle", "--without-gossip"]
-        else:
+        if SYSTEMS[system].on_rota:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rota-celery-suite-")))
             folder.chmod(0o711)  # The server may run as another user.
             env["ROTA_DSN"] = stack.enter_context(EmbeddedPostgres(folder / "postgres", fsync=False)).dsn
             migrate = [sys.executable, "-m", "rota", "migrate", "up"]
             subprocess.run(migrate, cwd=source, env=env, stdout=subprocess.DEVNULL, check=True)  # noqa: S603
-            command = ["rota", "worker", APP]
-        worker = start("worker", sys.executable, "-m", *command, "-c", CONCURRENCY)
+        command = WORKERS.get(SYSTEMS[system].worker)
+        worker = start("worker", sys.executable, "-m", *command, "-c", CONCURRENCY) if command else None
         plugins = ["-p", "celery.contrib.pytest", "-p", "tools.celery_suite.plugin", "-p", "no:cacheprovider"]
         options = ["-v", "--tb=short", "--durations=20", "-o", "xfail_strict=false", "-k", keyword]
+        if worker is None:
+            options.append(f"--log-file={logs / system}.worker.log")
         yield Run(worker, start("pytest", sys.executable, "-m", "pytest", *plugins, *options, *FILES))
 
 
