@@ -44,7 +44,7 @@ class Link:
         self._lock, self.is_open = threading.RLock(), True
         # In a session of its own, it survives a signal to the worker's process group, and returns the jobs at once.
         self._process = subprocess.Popen(  # noqa: S603 - this interpreter
-            child_launcher.command(f"{__package__}.sidecar", os.getpid(), *theirs),
+            child_launcher.command("rota.cli.celery_sidecar", os.getpid(), *theirs),
             stdin=subprocess.DEVNULL,
             pass_fds=theirs,
             start_new_session=True,

@@ -89,8 +89,16 @@ class Stop(Struct, tag=True):
     tag: str
 
 
+class Log(Struct, tag=True):
+    """A record of the sidecar's log."""
+
+    name: str
+    level: int
+    text: str
+
+
 _DECODER: Final = msgpack.Decoder(
-    Setup | Consume | Drain | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop
+    Setup | Consume | Drain | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop | Log
 )
 
 

@@ -1,9 +1,9 @@
 """The sidecar: a process beside Celery's worker that does its database work, whatever its pool blocks or patches."""
 
 import asyncio
+import logging
 import os
 import pickle
-import signal
 import socket
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
@@ -13,13 +13,11 @@ from typing import Any, Final, cast
 
 from rota.app import App
 from rota.app.worker_setup import new_worker
-from rota.cli import runtime
-from rota.cli.worker_metrics import serve_metrics, stats_recorder
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker
 from rota.contrib.celery.consumer.relay import Relay
 from rota.contrib.celery.consumer.worker import MARK_AFTER_S, WINDOW_MAX, SidecarWorker
-from rota.io.logs.log import setup_as
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
 from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
 from rota.settings import Settings
@@ -36,50 +34,26 @@ async def celery_task() -> None:
 vars(celery_task)[PREFORK] = True
 
 
-def main(parent: int, tasks: int, control: int) -> None:
-    """The entry point. The arguments are the worker's process ID, and the descriptors that `Link` describes."""
-    # A service manager sends these to all processes, but the leases must last until the worker has stopped.
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT):
-        signal.signal(number, signal.SIG_IGN)
-
-    async def serve() -> None:
-        celery = CeleryWorker(
-            parent, ChildSocket(socket.socket(fileno=tasks)), ChildSocket(socket.socket(fileno=control))
-        )
-        messages = _messages(celery.tasks)
-        await Sidecar(celery, await anext(messages)).run(messages)
-
-    runtime.run(serve())
-
-
-async def _messages(sock: ChildSocket) -> AsyncIterator[Any]:
-    decoder = protocol.decoder()
-    while data := await sock.receive():
-        for message in decoder.feed(data):
-            yield message
-
-
 class Sidecar:
     """Handles the messages of one Celery worker."""
 
     def __init__(self, celery: CeleryWorker, setup: protocol.Setup) -> None:
         self._celery, self._setup = celery, setup
         self._settings: Settings = pickle.loads(setup.pickled_settings)  # noqa: S301 - from the parent process
-        self._app = App(settings=self._settings)
-        self._recorder = stats_recorder(self._settings, folder=None, alone=True)
+        self.app = App(settings=self._settings)
+        self.recorder: StatsRecorder | None = None
         self._workers: list[SidecarWorker] = []
         self._current: SidecarWorker | None = None
         self._wanted = protocol.Consume([], {}, 0, 0)
-        self._relay = Relay(self._app, setup, celery.control)
+        self._relay = Relay(self.app, setup, celery.control)
         self._group = asyncio.TaskGroup()
 
     async def run(self, messages: AsyncIterator[Any]) -> None:
         """Returns when Celery's worker has shut down or died, and its jobs are settled."""
-        # Celery logs the ordinary course of things.
-        setup_as(self._settings.log_format, self._settings.log_level.replace("info", "warning"))
+        logging.root.addHandler(_LogForwarder(self._celery.control, is_read=lambda: self._current is not None))
         loop, address = asyncio.get_running_loop(), self._setup.address
         server = await loop.create_unix_server(partial(_PoolConnection, self._start), address, backlog=socket.SOMAXCONN)
-        async with serve_metrics(self._app, self._recorder.snapshot if self._recorder else None), self._group as group:
+        async with self._group as group:
             reading = group.create_task(self._read(messages))
             loops = [reading, group.create_task(self._relay.run())]
             # The worker's forks may keep its sockets open.
@@ -135,7 +109,7 @@ class Sidecar:
             app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
         make = partial(SidecarWorker, self._celery, self._relay.wake)
         return cast(
-            "SidecarWorker", new_worker(app, clients=app, ends_process=False, metering=self._recorder, make=make)
+            "SidecarWorker", new_worker(app, clients=app, ends_process=False, metering=self.recorder, make=make)
         )
 
     async def _run_worker(self, worker: SidecarWorker) -> None:
@@ -185,3 +159,17 @@ class _PoolConnection(asyncio.Protocol):
     def _reply(self, data: bytes) -> None:
         if not self._transport.is_closing():
             self._transport.write(data)
+
+
+class _LogForwarder(logging.StreamHandler):  # type: ignore[type-arg]
+    """Passes warnings and errors to the worker's log. Once that stops reading, they go to standard error."""
+
+    def __init__(self, control: ChildSocket, *, is_read: Callable[[], bool]) -> None:
+        super().__init__()
+        self._send, self._is_read = partial(asyncio.get_running_loop().call_soon_threadsafe, control.send), is_read
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self._is_read() and record.levelno < logging.CRITICAL:
+            self._send(protocol.Log(record.name, record.levelno, self.format(record)))
+        else:
+            super().emit(record)

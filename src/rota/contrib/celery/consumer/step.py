@@ -1,5 +1,6 @@
 """The bootstep that connects Celery's consumer to the sidecar. The transport adds it to every worker."""
 
+import logging
 import os
 import threading
 from contextlib import suppress
@@ -150,6 +151,8 @@ class Rota(bootsteps.StartStopStep):
                     self._commands.append(message.envelope)
                 case protocol.Stop():
                     self._deliveries.stop(message.tag)
+                case protocol.Log():
+                    logging.getLogger(message.name).log(message.level, "%s", message.text)
                 case protocol.Ready():
                     self._is_ready = True
 

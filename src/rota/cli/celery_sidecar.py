@@ -1,0 +1,37 @@
+"""The program that `celery worker` starts as its sidecar. It is not a command."""
+
+import signal
+import socket
+from collections.abc import AsyncIterator
+from typing import Any
+
+from rota.cli import runtime
+from rota.cli.worker_metrics import serve_metrics, stats_recorder
+from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.consumer.forwarder import CeleryWorker
+from rota.contrib.celery.consumer.sidecar import Sidecar
+from rota.worker.io.children.child_socket import ChildSocket
+
+
+def main(parent: int, *descriptors: int) -> None:
+    """Takes the worker's process ID, and the two sockets that `Link` describes."""
+    # A service manager sends these to all processes, but the leases must last until the worker has stopped.
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT):
+        signal.signal(number, signal.SIG_IGN)
+    runtime.run(_serve(parent, descriptors))
+
+
+async def _serve(parent: int, descriptors: tuple[int, ...]) -> None:
+    tasks, control = (ChildSocket(socket.socket(fileno=one)) for one in descriptors)
+    messages = _messages(tasks)
+    sidecar = Sidecar(CeleryWorker(parent, tasks, control), await anext(messages))
+    sidecar.recorder = recorder = stats_recorder(sidecar.app.settings, folder=None, alone=True)
+    async with serve_metrics(sidecar.app, recorder.snapshot if recorder else None):
+        await sidecar.run(messages)
+
+
+async def _messages(sock: ChildSocket) -> AsyncIterator[Any]:
+    decoder = protocol.decoder()
+    while data := await sock.receive():
+        for message in decoder.feed(data):
+            yield message
