@@ -32,6 +32,8 @@ from rota.worker.claiming.subscription import Subscription
 
 COALESCE_S: Final = 0.002
 """How long a freed slot waits for more to free up before the next claim: about the duration of a claim."""
+BATCH_WAIT_S: Final = 0.05
+"""How long after a full claim the next one waits for the budget's `batch`."""
 RESERVE_AFTER_S: Final = 0.25
 """The budget's reserve opens when no job has started for this long. Otherwise a waiting kind soon gets a place."""
 
@@ -149,7 +151,9 @@ class Planner:
         assert self._in_flight is None, "the previous statement has no reply yet"
         self._sent_at = now
         if (statement := next(self._round, None)) is None and self.slots.paused is not None:
-            if self._at_once or self._has_batch(now):
+            if self._waits_for_batch(now):
+                self._wake_by(self._last_start_at + BATCH_WAIT_S)
+            elif self._at_once or self._has_batch(now):
                 self._at_once, self._round = False, self._plan_round()
                 statement = next(self._round, None)
             elif self._due.highest or self._subscription.full_since:
@@ -162,7 +166,7 @@ class Planner:
 
     def completes_soon(self, kinds: Collection[str]) -> bool:
         """Returns whether the end of these kinds' jobs probably leads to a claim that writes their completions."""
-        return self._completes and self.slots.sharing.issuperset(kinds)
+        return (self._completes or self.slots.budget.batch > 0) and self.slots.sharing.issuperset(kinds)
 
     def _wake_by(self, at: float) -> None:
         self.wake_at = min(self.wake_at, at)
@@ -173,6 +177,10 @@ class Planner:
         self._at_once = True
 
     # Planning
+
+    def _waits_for_batch(self, now: float) -> bool:
+        batch = self.slots.budget.batch
+        return batch > 0 and self._completes and self.slots.places < batch and now < self._last_start_at + BATCH_WAIT_S
 
     def _has_batch(self, now: float) -> bool:
         slots, prefetcher = self.slots, self.prefetcher

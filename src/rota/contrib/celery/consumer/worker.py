@@ -46,7 +46,8 @@ class SidecarWorker(Worker):
 
     def resize(self, window: int, concurrency: int) -> None:
         """Applies the size of Celery's prefetch window and of its pool."""
-        self._slots.budget = replace(self._slots.budget, size=max(concurrency, min(window or WINDOW_MAX, WINDOW_MAX)))
+        size = max(concurrency, min(window or WINDOW_MAX, WINDOW_MAX))
+        self._slots.budget = replace(self._slots.budget, size=size, batch=(size - concurrency) * 2 // 3)
         self._concurrency = concurrency
         self.look_again()
 
