@@ -29,8 +29,8 @@ _HONOURED: Final = {
     "beat_cron_starting_deadline", "control_exchange",
 }  # fmt: skip
 _NEED_CELERYS_WORKER: Final = ("worker_", "event_serializer", "event_exchange", "task_send_sent_event")
-_NEED_ANOTHER_BROKER: Final = ("worker_detect_quorum_queues", "worker_disable_prefetch")
-_NEVER_SENT: Final = {"task_unknown": "celery worker", "task_rejected": "celery worker", "beat_init": "celery beat"}
+_NEED_ANOTHER_BROKER: Final = ("worker_detect_quorum_queues",)
+_NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "beat_init": "celery beat"}
 
 
 def check(celery: Any) -> None:
@@ -83,7 +83,8 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
         yield "app.steps", f"rota worker does not start the bootstep {step!r}. Run celery worker to use it."
     for name, command in _NEVER_SENT.items():
         if any(uid != __package__ for (uid, _), _ in getattr(signals, name).receivers):
-            yield f"signals.{name}", f"rota worker does not send this signal. Run {command} to receive it."
+            advice = f"Run {command} to receive it." if command else "An unknown task stays queued."
+            yield f"signals.{name}", f"rota worker does not send this signal. {advice}"
     for queue in celery.amqp.queues.values():
         if queue.exchange is not None and queue.exchange.type == "fanout":
             yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."

@@ -5,7 +5,7 @@ import os
 import secrets
 import signal
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any
 
@@ -17,7 +17,6 @@ from rota.queue.metadata import REVOKED, metadata_of
 from rota.queue.new_job import payload_of
 from rota.settings import WEBHOOK_KIND
 from rota.worker import transitions
-from rota.worker.claiming import prefetch
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.job_run import JobRun
@@ -66,12 +65,9 @@ class Forwarder(Executor):
         self._add_task()
         # Only Celery's own time limits apply.
         run.held.quiet_s = inf
-        if (
-            (job.crashes and await self._admission.enter(run, on_suspend=self._add_task))
-            or run.must_stop()
-            or not self.is_open
-        ):
-            return prefetch.give_back(job)
+        held_back = job.crashes and await self._admission.enter(run, on_suspend=self._add_task)
+        if held_back or run.must_stop() or not self.is_open:
+            return _unstarted(run)
         tag, metadata, loop = secrets.token_hex(16), metadata_of(job.trace), asyncio.get_running_loop()
         one = self._celery.jobs[tag] = Forwarded(run, self, now, loop.create_future())
         task_id, queue = metadata.get(ID) or str(job.id), job._queue or kind.role
@@ -102,10 +98,11 @@ class Forwarder(Executor):
             run.started = True
             if report.result == "":
                 report = structs.replace(report, result=payload_of(run.job))
+            # A task without `acks_late` is on its last try.
             job = structs.replace(run.job, max_tries=0) if one.start and one.start.once else run.job
             return transitions.settle_child(job, kind=run.handler.kind, ended=report, random=self._random)
         if one.start is None or (ended is not None and not ended.started):
-            return prefetch.give_back(run.job)
+            return _unstarted(run)
         if ended is None and one.start.pid != self._celery.pid:
             run.killed = True
             with suppress(OSError):
@@ -115,3 +112,8 @@ class Forwarder(Executor):
         # After the worker's death, the sweep decides which job is to blame.
         self.has_lost_jobs |= ended is None
         return None if ended is None else transitions.give_back(run.job)
+
+
+def _unstarted(run: JobRun) -> Write:
+    """Gives back a job whose task was not called, and withdraws its start if that was stored."""
+    return transitions.give_back_unstarted(run.job, kind=replace(run.handler.kind, at_most_once=True))

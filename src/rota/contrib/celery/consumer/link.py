@@ -48,7 +48,6 @@ class Link:
             stdin=subprocess.DEVNULL,
             pass_fds=theirs,
             start_new_session=True,
-            env=os.environ | {"PYTHONPATH": os.pathsep.join(str(one) for one in sys.path if one)},
         )
         for descriptor in theirs:
             os.close(descriptor)
