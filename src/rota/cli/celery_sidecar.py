@@ -3,6 +3,7 @@
 import signal
 import socket
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from typing import Any
 
 from rota.cli import runtime
@@ -10,6 +11,8 @@ from rota.cli.worker_metrics import serve_metrics, stats_recorder
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker
 from rota.contrib.celery.consumer.sidecar import Sidecar
+from rota.errors import SettingsError
+from rota.io.logs.log import get_logger
 from rota.worker.io.children.child_socket import ChildSocket
 
 
@@ -26,7 +29,11 @@ async def _serve(parent: int, descriptors: tuple[int, ...]) -> None:
     messages = _messages(tasks)
     sidecar = Sidecar(CeleryWorker(parent, tasks, control), await anext(messages))
     sidecar.recorder = recorder = stats_recorder(sidecar.app.settings, folder=None, alone=True)
-    async with serve_metrics(sidecar.app, recorder.snapshot if recorder else None):
+    async with AsyncExitStack() as stack:
+        try:
+            await stack.enter_async_context(serve_metrics(sidecar.app, recorder.snapshot if recorder else None))
+        except SettingsError as error:  # The workers of `celery multi` share their environment.
+            get_logger("rota.metrics").warning("this worker serves no metrics", error=str(error))
         await sidecar.run(messages)
 
 

@@ -1,5 +1,6 @@
 """Celery's own worker on Rota: its pools, its death, remote control, and what Rota's operators see and do."""
 
+import importlib.util
 import json
 import signal
 import socket
@@ -9,6 +10,7 @@ import pytest
 
 from tests.integration.celery_apps.rig import Shop, kill_tree, outcome
 from tests.integration.programs import ROTA, WAIT_S, nothing_runs, until
+from tests.postgres_servers import unavailable
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 NODE = f"celery@{socket.gethostname()}"
@@ -18,6 +20,7 @@ import ctypes
 from celery.worker.control import inspect_command
 
 ACTIONS["hold the GIL"] = lambda task: ctypes.PyDLL(None).sleep(7)
+ACTIONS["block"] = lambda task: ctypes.PyDLL(None).usleep(200_000)
 
 @inspect_command()
 def stock(state, item):
@@ -129,6 +132,8 @@ def test_operators_see_pause_and_cancel_running_and_prefetched_tasks(shop, pool)
         expired, paused = prefetch(shop, "early", expires=600), prefetch(shop, "early")
         until(lambda: shop.sql("TABLE rota.servers")[0].running == {"late": 1}, "the worker's report")
         assert "concurrency" in rota(shop, "jobs", "why", shop.s("echo", 1).delay().id)
+        assert "prefetched" in rota(shop, "jobs", "why", paused.id)
+        assert shop.sql("SELECT rota.workers_needed('celery')")[0][0] == 6
         shop.sql("UPDATE rota.open_jobs SET expires_at = now() WHERE expires_at IS NOT NULL RETURNING id")
         revoked.revoke()
         rota(shop, "pause", "--queue", "celery")
@@ -155,6 +160,26 @@ def test_a_greenlet_that_is_cut_short_is_not_done(shop):
         revoked.revoke(terminate=True)
         assert ends(shop, timed, revoked) == [("failed", 1, 1), ("cancelled", 1, 1)]
         assert [outcome(timed), outcome(revoked)] == ["TimeLimitExceeded", "TaskRevokedError"]
+
+
+@pytest.mark.soak
+def test_a_greenlets_time_limit_begins_with_its_task(shop):
+    conf = {"task_ignore_result": True}
+    with Shop(shop.folder, shop.dsn, MORE, **conf) as own:
+        results = [own.s("early", "block").apply_async(time_limit=2, ignore_result=True) for _ in range(90)]
+        with own.celery_worker("-P", "gevent", "-c", "100"):
+            assert set(ends(own, *results)) == {("done", 1, 1)}
+
+
+@pytest.mark.soak
+def test_terminating_a_prefetched_task_ends_its_job_and_other_queues_are_left_alone(shop):
+    other, long_name = shop.s("echo", 1).apply_async(queue="webhooks"), "q" * 200
+    with shop.celery_worker("-P", "threads", "-c", "1", "-Q", f"celery,{long_name}", ROTA_LIMIT_OF_A_ROTA_TASK="1"):
+        running, waiting = start(shop, "early", "wait"), prefetch(shop, "early", queue=long_name)
+        waiting.revoke(terminate=True, wait=True, timeout=WAIT_S)
+        shop.release(running)
+        assert (shop.ended(waiting).state, shop.events(waiting).count("run")) == ("cancelled", 0)
+    assert shop.jobs(other)[0].lease_epoch == 0
 
 
 @pytest.mark.ci
@@ -187,6 +212,8 @@ def test_commands_and_events_beside_a_rota_worker_of_the_same_name(shop):
 
 @pytest.mark.soak
 def test_the_jobs_of_a_batch_end_as_it_does_and_stats_hide_the_password(shop):
+    if importlib.util.find_spec("celery_batches") is None:
+        unavailable("celery-batches", "celery-batches is not installed")
     with (
         Shop(shop.folder, shop.dsn, BATCHES, broker_url="redis://:hunter2@127.0.0.1:1") as own,
         own.celery_worker("-c", "1"),

@@ -17,6 +17,7 @@ import rota
 from tests.integration import loaded
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import WAIT_S, run
+from tests.postgres_servers import unavailable
 
 QUICKLY = {"interval_start": 0.01, "interval_step": 0.01, "interval_max": 0.05}
 
@@ -151,7 +152,7 @@ def test_forks_send_with_and_without_the_fork_hooks(shop):
 @pytest.mark.parametrize("library", ["gevent", "eventlet"])
 def test_hundreds_of_green_threads_send_and_read(shop, library):
     if importlib.util.find_spec(library) is None:
-        pytest.skip(f"{library} is not installed")
+        unavailable(library, f"{library} is not installed")
     patch, end = {
         "gevent": ("import gevent.monkey; gevent.monkey.patch_all(); from gevent.pool import Pool", IN_BILLIARD),
         "eventlet": ("import eventlet; eventlet.monkey_patch(); Pool = eventlet.GreenPool", "use(), use()"),
@@ -174,7 +175,7 @@ def application(environ, respond):
 @pytest.mark.soak
 def test_uwsgi_forks_from_a_master_that_has_sent_and_has_no_other_thread(shop):
     if (uwsgi := shutil.which("pyuwsgi")) is None:
-        pytest.skip("pyuwsgi is not installed")
+        unavailable("pyuwsgi", "pyuwsgi is not installed")
     (shop.folder / "web.py").write_text(USES + SITE)
     client = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with socket.create_server(("127.0.0.1", 0)) as listener:

@@ -222,6 +222,7 @@ def test_inspection(shop, start):
     assert [queue["name"] for queue in inspect.active_queues()[node]] == ["celery"]
     later = shop.s("early", "ok").apply_async(countdown=3600)
     assert later.id in [one["request"]["id"] for one in inspect.scheduled()[node]]
+    assert inspect.query_task(later.id)[node][later.id][0] == "scheduled"
     if start is Shop.worker:
         assert inspect.stats() is None
         with pytest.raises(rota.SettingsError, match="'pool_grow' needs celery worker"):

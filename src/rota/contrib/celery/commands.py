@@ -41,11 +41,18 @@ def send(broker: Broker, exchange: str, envelope: Envelope, celery_apps: Sequenc
     if "reply_to" not in command:
         return
     hosts = _rota_nodes(broker, command, awaited)
+    answers: dict[str, Any] = {
+        node: done or _answer(broker, command, node, host, celery_apps) for node, host in hosts.items()
+    }
+    served = [(row["node"], row["queues"]) for row in workers] + [(node, hosts[node]["queues"]) for node in hosts]
     if method == "scheduled":
-        served = [(row["node"], row["queues"]) for row in workers] + [(node, hosts[node]["queues"]) for node in hosts]
-        answers: dict[str, Any] = {node: [] for node in hosts} | _scheduled(broker, served)
-    else:
-        answers = {node: done or _answer(broker, command, node, host, celery_apps) for node, host in hosts.items()}
+        for node, job in _scheduled(broker, served, None):
+            # Celery gives the timer of every task this priority.
+            entry = {"eta": job["run_after"].isoformat(), "priority": 6, "request": _info(job, node)}
+            answers.setdefault(node, []).append(entry)
+    elif method == "query_task":
+        for node, job in _scheduled(broker, served, list(map(str, arguments["ids"]))):
+            answers.setdefault(node, {})[job["task_id"]] = ["scheduled", _info(job, node)]
     address = "{routing_key}.{exchange}".format(**command["reply_to"])
     template = envelope | {"headers": {"ticket": command["ticket"]}}
     bus.REPLIES[address] = Replies(broker, address, template, awaited, answers)
@@ -138,19 +145,13 @@ def _answer(broker: Broker, command: Mapping[str, Any], node: str, host: Any, ce
             known = {queue_name(name): queue for app in celery_apps for name, queue in app.amqp.queues.items()}
             names = sorted(name for name in set(host["queues"]) if name != WEBHOOK_ROLE or name in known)
             return [known.get(name, Queue(name, Exchange(name), name)).as_dict(recurse=True) for name in names]
-    return {"ping": {"ok": "pong"}, "reserved": []}.get(command["method"])
+    return {"ping": {"ok": "pong"}, "reserved": [], "scheduled": []}.get(command["method"])
 
 
-def _scheduled(broker: Broker, served: Sequence[tuple[str, list[str]]]) -> dict[str, Any]:
-    """Lists each task that waits for its time under the first node that serves its queue."""
-    nodes, entries = {queue: node for node, queues in reversed(served) for queue in queues}, dict[str, Any]()
-    for job in broker.fetch("scheduled.sql", list(nodes)):
-        node = nodes[job["queue"]]
-        # Celery gives every timer of a task this priority.
-        entries.setdefault(node, []).append(
-            {"eta": job["run_after"].isoformat(), "priority": 6, "request": _info(job, node)}
-        )
-    return entries
+def _scheduled(broker: Broker, served: Sequence[tuple[str, list[str]]], ids: list[str] | None) -> list[tuple[str, Any]]:
+    """Returns each job that waits for its time, with the first node that serves its queue."""
+    nodes = {queue: node for node, queues in reversed(served) for queue in queues}
+    return [(nodes[job["queue"]], job) for job in broker.fetch("scheduled.sql", list(nodes), ids)]
 
 
 def _info(job: Mapping[str, Any], node: str, *, safe: bool | None = None) -> dict[str, Any]:

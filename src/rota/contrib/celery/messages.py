@@ -8,6 +8,7 @@ import base64
 import json
 import re
 import warnings
+import zlib
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
@@ -32,6 +33,8 @@ ID: Final = "celery_id"
 """A key of a job's metadata, which a correction keeps and a copy drops."""
 READABLE_BYTES_MAX: Final = 64 * 1024
 """Larger arguments are not stored a second time."""
+QUEUE_CHARS_MAX: Final = 100
+"""The longest name of a queue in Rota. A longer one ends in a checksum."""
 UNKNOWN_ORDER: Final = (
     "Rota ignores Celery's priorities, because broker_url does not show which come first. In broker_transport_options, "
     'set priority_order to "lowest_first", as on Redis, or to "highest_first", as on RabbitMQ.'
@@ -53,6 +56,8 @@ class Call(Struct, frozen=True, forbid_unknown_fields=True):
 def queue_name(name: str) -> str:
     """Returns Rota's name for a Celery queue, which may have any characters."""
     name = re.sub(r"[^a-z0-9_.:@/-]", "_", name.lower())
+    if len(name) > QUEUE_CHARS_MAX:
+        return f"{name[: QUEUE_CHARS_MAX - 9]}-{zlib.crc32(name.encode()):08x}"
     return "all_" if name == "all" else name
 
 

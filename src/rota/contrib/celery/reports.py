@@ -62,7 +62,7 @@ def _report(node: Node, job: Mapping[str, Any], eventer: Any) -> None:
         request._announce_revoked("terminated", True, node.terminate_signal(task_id), False)
     elif job["state"] == "cancelled":
         request._announce_revoked("revoked", False, None, False)
-    elif (job["error_class"] or "").endswith("JobTimeout"):
+    elif (job["error_class"] or "").endswith(("JobTimeout", ".TimeLimitExceeded")):
         request.on_timeout(False, hard_limit(request.task, request.time_limits[0]))
     else:
         try:

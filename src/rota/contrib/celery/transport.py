@@ -205,7 +205,7 @@ class Transport(virtual.Transport):
 def _not_consumable(queue: str) -> SettingsError:
     return SettingsError(
         f"Celery cannot consume the queue {queue!r} from Rota, which delivers only tasks to workers, commands and "
-        "events. Use another result_backend than rpc://."
+        "events. The result_backend rpc:// and a ConsumerStep with its own queue need another broker."
     )
 
 

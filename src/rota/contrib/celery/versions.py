@@ -21,7 +21,8 @@ OF_ALL: Final = {
 OF_WORKERS: Final = {
     "celery.app.trace": "setup_worker_optimizations trace_task",
     "celery.beat:Scheduler": "apply_async apply_entry",
-    "celery.worker.request:Request": "_announce_revoked _context on_accepted on_failure on_success on_timeout",
+    "celery.worker.request:Request": "_announce_revoked _context _terminate_on_ack "
+    "on_accepted on_failure on_success on_timeout",
     "multiprocessing.util": "_run_after_forkers",
 }
 

@@ -186,7 +186,8 @@ def _running(facts: Facts) -> Blocker:
         details.append("That worker is not registered: it may have died.")
     elif facts.holder_seen_s > 60:
         details.append(f"That worker was last seen {duration(facts.holder_seen_s)} ago: it may have died.")
-    return Blocker("running", f"It is running on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
+    state = "prefetched, and waits for a free slot or a rate limit" if facts.is_prefetched else "running"
+    return Blocker("running", f"It is {state} on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
 
 
 def _expired_on_last_try(facts: Facts, expired_s: float, details: Sequence[str]) -> Blocker:

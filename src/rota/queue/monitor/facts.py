@@ -242,6 +242,7 @@ class Facts:
         pauses: The pauses that apply to the job.
         fleet: The limits of its kind across all workers.
         holder_seen_s: The time since the worker that holds its lease was last seen, or None if that is not registered.
+        is_prefetched: Whether it waits in Celery's worker.
         ahead: The due jobs of its kind that are ahead of it.
         ahead_higher: How many of those have a higher priority.
         ahead_top: The highest priority among them.
@@ -279,6 +280,7 @@ class Facts:
     end: EndFacts = field(default_factory=EndFacts)
     unread: int = 0
     """How many messages an ended job has not received."""
+    is_prefetched: bool = False
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

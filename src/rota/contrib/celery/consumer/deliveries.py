@@ -1,6 +1,7 @@
 """Follows each job through the main process of Celery's worker, and tells the sidecar how it has ended."""
 
 import signal
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -26,6 +27,8 @@ from rota.worker.transitions import report_of
 START_WAIT_SHARE: Final = 0.1
 START_WAIT_S_MIN: Final = 0.25
 """A task's time limit is already running while its start is stored. After this long, the task is given back."""
+NEVER_S: Final = 1e9
+"""The gevent pool catches a timeout only if it has a time limit of its own."""
 _decode_call: Final = msgspec.json.Decoder(messages.Call).decode
 
 
@@ -127,11 +130,20 @@ class Deliveries:
             one.update(delivery.hidden)
         limits = [options.get("timeout") or self._limits[0], options.get("soft_timeout") or self._limits[1]]
         wait_s = min((max(START_WAIT_S_MIN, START_WAIT_SHARE * float(one)) for one in limits if one), default=None)
-        callbacks = {
+        callbacks: dict[str, Any] = {
             "callback": partial(self._on_return, tags, delivery, options),
             "error_callback": partial(self._on_error, tags, delivery, options),
             "timeout_callback": partial(self._on_timeout, tags, delivery, options),
         }
+        if request is not None and not self._pool.uses_semaphore:
+            callbacks["accept_callback"] = partial(_on_accepted, request)
+        if self._pool.is_green:
+            # Other tasks run while a greenlet waits for its start, so that must not count against its time limit.
+            wait_s = None
+            if limits[0] and self._pool.Timer.__module__ == "celery.concurrency.gevent":
+                target = partial(_with_gevent_timeout, limits[0], target)
+                callbacks["timeout"] = NEVER_S
+                callbacks["timeout_callback"] = lambda *_: self._on_timeout(tags, delivery, options, False, limits[0])
         start = (self._link.address, tags, wait_s)
         return self._apply(in_pool.run, (start, delivery.kind, single, target, args), **options | callbacks)
 
@@ -154,11 +166,11 @@ class Deliveries:
     def _on_timeout(
         self, tags: list[str], delivery: _Delivery, options: Mapping[str, Any], soft: bool, timeout: float
     ) -> None:
-        tell = partial(options.get("timeout_callback", lambda *_: None), soft, timeout)
-        if soft or not self._pool.is_green:
-            tell()  # The prefork pool also reports an error.
+        tell = options.get("timeout_callback", lambda *_, **__: None)
+        if self._pool.is_green:
+            self._fail(tags, delivery, TimeLimitExceeded(timeout), partial(tell, soft, timeout))
         else:
-            self._fail(tags, delivery, TimeLimitExceeded(timeout), tell)
+            tell(soft=soft, timeout=timeout)  # The prefork pool also reports an error.
 
     def _on_error(self, tags: list[str], delivery: _Delivery, options: Mapping[str, Any], info: Any) -> None:
         error = getattr(info.exception, "exc", info.exception)
@@ -185,6 +197,17 @@ class Deliveries:
         for tag in tags:
             if self._open.pop(tag, None) is not None:
                 self._link.send(protocol.Ended(tag, report, started))
+
+
+def _on_accepted(request: Any, *args: Any) -> None:
+    """A task that is terminated here would never call back. The database refuses the start of a revoked one."""
+    request._terminate_on_ack = None
+    request.on_accepted(*args)
+
+
+def _with_gevent_timeout(limit_s: float, target: Callable[..., Any], *args: Any) -> Any:
+    with sys.modules["gevent"].Timeout(limit_s):
+        return target(*args)
 
 
 def _runs_again(task: Any, error: BaseException) -> bool:

@@ -21,10 +21,14 @@ from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
 from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
 from rota.settings import Settings
+from rota.settings.fields import LIMIT_TABLES, unknown_limits
+from rota.webhooks.io.kind import WebhookKind
 from rota.worker.handler import PREFORK
 from rota.worker.io.children.child_socket import ChildSocket
 
 START_BYTES_MAX: Final = 64 * WINDOW_MAX
+NO_QUEUE: Final = "rota-none"
+"""Stands in for an empty list of queues, which would mean all of them."""
 
 
 async def celery_task() -> None:
@@ -100,14 +104,26 @@ class Sidecar:
         self._current.resize(wanted.window, wanted.concurrency)
 
     def _new_worker(self, wanted: protocol.Consume) -> SidecarWorker:
+        queues = tuple(wanted.queues) or (NO_QUEUE,)
+        # The settings may also limit the program's own Rota tasks.
+        others = unknown_limits(self._settings, list(wanted.roles))
+        limits: dict[str, Any] = {
+            table: {name: limit for name, limit in getattr(self._settings, table).items() if name not in others}
+            for table in LIMIT_TABLES
+        }
         app = App(settings=replace(
-            self._settings, queue=(*wanted.queues, WEBHOOK_ROLE), role=(ALL_ROLES,), roles={}, role_concurrency={},
+            self._settings, queue=queues, role=(ALL_ROLES,), roles={}, role_concurrency={},
             concurrency=wanted.concurrency, pool=Settings().pool, prefetch=False, max_jobs_per_worker=None,
-            max_memory_per_worker_mib=None,
+            max_memory_per_worker_mib=None, **limits,
         ))  # fmt: skip
         for kind, role in wanted.roles.items():
             app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
-        make = partial(SidecarWorker, self._celery, self._relay.wake)
+        # With this among its queues, the worker would also claim the tasks in a Celery queue of that name.
+        webhooks = WebhookKind.of(replace(app.settings, queue=(WEBHOOK_ROLE,)))
+
+        def make(*args: Any, **options: Any) -> SidecarWorker:
+            return SidecarWorker(self._celery, self._relay.wake, *args, **options | {"built_in": webhooks})
+
         return cast(
             "SidecarWorker", new_worker(app, clients=app, ends_process=False, metering=self.recorder, make=make)
         )
@@ -166,10 +182,12 @@ class _LogForwarder(logging.StreamHandler):  # type: ignore[type-arg]
 
     def __init__(self, control: ChildSocket, *, is_read: Callable[[], bool]) -> None:
         super().__init__()
-        self._send, self._is_read = partial(asyncio.get_running_loop().call_soon_threadsafe, control.send), is_read
+        self._loop, self._control, self._is_read = asyncio.get_running_loop(), control, is_read
 
     def emit(self, record: logging.LogRecord) -> None:
         if self._is_read() and record.levelno < logging.CRITICAL:
-            self._send(protocol.Log(record.name, record.levelno, self.format(record)))
+            self._loop.call_soon_threadsafe(
+                self._control.send, protocol.Log(record.name, record.levelno, self.format(record))
+            )
         else:
             super().emit(record)

@@ -113,7 +113,9 @@ class Rota(bootsteps.StartStopStep):
     def _update(self, queues: list[str]) -> None:
         """Tells the sidecar of any change in the worker's queues, tasks or size."""
         consumer = self._consumer
-        concurrency = consumer.controller.max_concurrency or consumer.pool.num_processes or consumer.pool.limit
+        # An older gevent pool counts only its busy greenlets.
+        size = None if consumer.pool.is_green else consumer.pool.num_processes
+        concurrency = consumer.controller.max_concurrency or size or consumer.pool.limit
         window = self._channel.qos.prefetch_count
         if (wanted := (queues, len(consumer.strategies), window, concurrency)) == self._wanted:
             return

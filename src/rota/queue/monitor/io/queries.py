@@ -158,6 +158,7 @@ class MonitorQueries:
                 override=Override.from_dict(override),
             ),
             holder_seen_s=row["holder_seen_s"],
+            is_prefetched=row["is_prefetched"],
             ahead=row["ahead"],
             ahead_higher=row["ahead_higher"],
             ahead_top=row["ahead_top"],
