@@ -124,6 +124,11 @@ def envelope_of(call: Call, *, task: str, task_id: str, accept: set[str], tries:
 
 
 def _is_unchanged(call: Call, envelope: Envelope) -> bool:
+    if call.args is not UNSET and call.kwargs is not UNSET and envelope["content-type"] == JSON:
+        # Most bodies begin with the very text of the copy.
+        start = json.dumps([call.args, call.kwargs]).removesuffix("]")
+        if _body(envelope).startswith(start.encode()):
+            return True
     copy = {
         name: value for name, value in structs.asdict(call).items() if name != "message" and value not in (UNSET, "")
     }
