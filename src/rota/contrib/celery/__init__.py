@@ -5,7 +5,7 @@ broker_transport = "rota.contrib.celery:Transport"
 result_backend = "rota.contrib.celery:Backend"  # optional
 ```
 
-`rota worker shop.celery:app` then replaces `celery worker` and `celery beat`. See docs/reference/celery.md.
+`celery worker` then consumes from Rota, and so does `rota worker shop.celery:app`. See docs/reference/celery.md.
 """
 
 from rota.contrib.celery import versions as _versions
