@@ -122,5 +122,6 @@ async def test_a_withheld_grant_stays_withheld_beside_a_role_with_old_grants(con
 @pytest.mark.ci
 def test_the_command_grants_all_that_the_last_manual_did(conn):
     conn.execute(PRIVATE_FUNCTIONS + upgrade(is_new=True))
-    added = privileges_after(conn, current_grants("past")) ^ privileges_after(conn, released_grants("0.4.0", "past"))
+    completed = released_grants("0.4.0", "past") + "; SELECT rota.complete_grants()"
+    added = privileges_after(conn, current_grants("past")) ^ privileges_after(conn, completed)
     assert added == {"past_enqueuer SELECT migrations", "past_worker INSERT forever_keys"}
