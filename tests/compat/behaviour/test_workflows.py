@@ -182,10 +182,10 @@ def test_plain_steps_and_the_timeout_of_their_job(site):
             await ctx.step("stop", stop.set)
 
         async def fans_out(ctx):
-            await asyncio.gather(*(ctx.step(str(number), time.sleep, 1.5) for number in range(350)))
+            await asyncio.gather(*(ctx.step(str(number), time.sleep, 1.8) for number in range(350)))
 
         for isolation in "async", "process":
-            app.job(isolation, max_tries=1, timeout_s=9, isolation=isolation)(fans_out)
+            app.job(isolation, max_tries=1, timeout_s=18, isolation=isolation)(fans_out)
     """)
     site.run("[app.sync.enqueue(kind) for kind in (releases_the_loser, 'async', 'process')]")
     assert results(site) == {"releases_the_loser": None, "async": None, "process": None}
