@@ -63,7 +63,11 @@ def test_no_task_vanishes_and_only_a_killed_one_with_acks_late_runs_again(tmp_pa
             runs, successes = events[job.execution_id, "run"], events[job.execution_id, "on_success"]
             summary[job.kind, job.state, runs, successes] += 1
             assert runs <= 1 + (job.kind == "late") * lost[job.id]
-            assert successes if job.state == "done" else (job.kind, job.state, lost[job.id]) == ("early", "failed", 1)
+            if job.state == "done":
+                assert successes, job
+            else:
+                # It may also have lost an earlier lease, just after it was prefetched.
+                assert (job.kind, job.state, lost[job.id] > 0) == ("early", "failed", True), job
             assert shop.app.AsyncResult(job.execution_id).ready()
         print("task, state, runs, successes:", sorted(summary.items()))
         assert 0 < sum(job.state == "failed" for job in jobs) <= ROUNDS * SLOTS
