@@ -18,10 +18,20 @@ from rota.queue.servers import SEEN_EVERY_S
 
 ANSWERS_S: Final = 2 * SEEN_EVERY_S
 """How long after its last registration a `rota worker` still counts as answering."""
-NEED_CELERYS_WORKER: Final = frozenset({
-    "add_consumer", "autoscale", "cancel_consumer", "pool_grow", "pool_restart", "pool_shrink", "rate_limit",
-    "revoke_by_stamped_headers", "shutdown", "time_limit",
-})  # fmt: skip
+NEED_CELERYS_WORKER: Final = frozenset(
+    {
+        "add_consumer",
+        "autoscale",
+        "cancel_consumer",
+        "pool_grow",
+        "pool_restart",
+        "pool_shrink",
+        "rate_limit",
+        "revoke_by_stamped_headers",
+        "shutdown",
+        "time_limit",
+    }
+)
 """The commands that raise an error if only Rota's workers would get them."""
 
 
@@ -158,10 +168,16 @@ def _info(job: Mapping[str, Any], node: str, *, safe: bool | None = None) -> dic
     arguments = {name: job[name] if safe else json.loads(job[name]) for name in ("args", "kwargs")}
     route = {"exchange": "", "routing_key": job["queue"], "priority": abs(job["priority"]), "redelivered": False}
     return {
-        "id": job["task_id"], "name": job["kind"], "type": job["kind"], **arguments, "hostname": node,
-        "time_start": job["started_at"] and job["started_at"].timestamp(), "acknowledged": job["acknowledged"],
-        "delivery_info": route, "worker_pid": None,
-    }  # fmt: skip
+        "id": job["task_id"],
+        "name": job["kind"],
+        "type": job["kind"],
+        **arguments,
+        "hostname": node,
+        "time_start": job["started_at"] and job["started_at"].timestamp(),
+        "acknowledged": job["acknowledged"],
+        "delivery_info": route,
+        "worker_pid": None,
+    }
 
 
 def _decode(envelope: Envelope, accepted: str) -> Any:

@@ -116,9 +116,12 @@ def envelope_of(call: Call, *, task: str, task_id: str, accept: set[str], tries:
         serializer = serialization.registry.type_to_name[envelope.get("content-type", JSON)]
         content_type, encoding, data = serialization.dumps(tuple(body), serializer)
         envelope = {
-            "body": base64.b64encode(ensure_bytes(data)), "content-type": content_type, "content-encoding": encoding,
-            "headers": message.headers, "properties": {**message.properties, "body_encoding": "base64"},
-        }  # fmt: skip
+            "body": base64.b64encode(ensure_bytes(data)),
+            "content-type": content_type,
+            "content-encoding": encoding,
+            "headers": message.headers,
+            "properties": {**message.properties, "body_encoding": "base64"},
+        }
     envelope["properties"]["delivery_info"] = _delivery_info(envelope["headers"], envelope["properties"], tries)
     return envelope
 

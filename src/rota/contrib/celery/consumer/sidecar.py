@@ -111,11 +111,21 @@ class Sidecar:
             table: {name: limit for name, limit in getattr(self._settings, table).items() if name not in others}
             for table in LIMIT_TABLES
         }
-        app = App(settings=replace(
-            self._settings, queue=queues, role=(ALL_ROLES,), roles={}, role_concurrency={},
-            concurrency=wanted.concurrency, pool=Settings().pool, prefetch=False, max_jobs_per_worker=None,
-            max_memory_per_worker_mib=None, **limits,
-        ))  # fmt: skip
+        app = App(
+            settings=replace(
+                self._settings,
+                queue=queues,
+                role=(ALL_ROLES,),
+                roles={},
+                role_concurrency={},
+                concurrency=wanted.concurrency,
+                pool=Settings().pool,
+                prefetch=False,
+                max_jobs_per_worker=None,
+                max_memory_per_worker_mib=None,
+                **limits,
+            )
+        )
         for kind, role in wanted.roles.items():
             app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
         # With this among its queues, the worker would also claim the tasks in a Celery queue of that name.
