@@ -9,10 +9,11 @@ from uuid import uuid4
 
 import pytest
 
+from rota.runners.client.io.http import GatewayClient
 from rota.runners.gateway import api
 from rota.runners.gateway.io.main import Replica
 from rota.runners.records import idempotency_key
-from tests.integration.runners.gateways import Engine, connected, gateway, pair
+from tests.integration.runners.gateways import TOKEN, Engine, connected, gateway, pair
 
 ROUTES = (
     ("POST", "/jobs"), ("GET", f"/jobs/{uuid4()}"), ("DELETE", f"/jobs/{uuid4()}"), ("GET", "/runners"),
@@ -89,6 +90,22 @@ async def test_long_polling_validates_wait_and_drops_disconnected_clients(replic
             await asyncio.sleep(0.01)
     await engine.request("DELETE", path)
     assert (await long)[1]["state"] == "Cancelled" and not waiting
+
+
+async def test_waits_for_a_runner_continue_after_a_restart(migrated_dsn, replica, engine, caplog):
+    ids = [(await engine.create())["jobId"] for _ in range(8)]
+    client, port = GatewayClient(engine.base, token=TOKEN), replica.server.serving.port
+    async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+        waits = [group.create_task(client.job(one, wait_s=60, until="running")) for one in ids]
+        while len(replica._waiters.job_ids()) < len(ids):
+            await asyncio.sleep(0.01)
+        await replica.stop()
+        async with gateway(migrated_dsn, gateway_port=port):
+            for one in ids:
+                await client.cancel(one)
+            assert [(await wait).state for wait in waits] == ["Cancelled"] * len(ids)
+    await client.close()
+    assert "Traceback" not in caplog.text
 
 
 async def test_malformed_and_oversized_bodies_are_refused(engine: Engine) -> None:

@@ -19,7 +19,8 @@ from dataclasses import dataclass
 from typing import Any, Final, cast
 
 import uvicorn
-from starlette.types import ASGIApp
+from starlette.responses import JSONResponse
+from starlette.types import ASGIApp, Receive, Scope, Send
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from rota.errors import SettingsError
@@ -136,6 +137,7 @@ class HttpServer:
         private_api.require(HttpToolsProtocol, *_HTTP_NAMES)
         options: dict[str, Any] = {"ws": "none", "timeout_graceful_shutdown": 1, **self._options}
         protocol: Any = functools.partial(_IdleLimitProtocol, idle={})
+        app = _with_shutdown_response(app)
         config = uvicorn.Config(
             app, http=protocol, loop="none", lifespan="off", log_config=None, access_log=False, server_header=False,
             proxy_headers=False, backlog=BACKLOG, timeout_keep_alive=IDLE_AFTER_S, **options,
@@ -180,6 +182,22 @@ class HttpServer:
         bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         ports.reserved.add(port)
         return bound
+
+
+def _with_shutdown_response(app: ASGIApp) -> ASGIApp:
+    """Responds with 503 to the requests that a shutdown cancels. uvicorn would send 500, which clients do not retry."""
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        try:
+            await app(scope, receive, send)
+        except asyncio.CancelledError:
+            if scope["type"] != "http":
+                raise
+            response = JSONResponse({"code": "shutting_down", "message": "The server is shutting down."}, 503)
+            with contextlib.suppress(RuntimeError):  # A response has begun, so uvicorn closes the connection.
+                await response(scope, receive, send)
+
+    return serve
 
 
 class _Server(uvicorn.Server):
