@@ -76,6 +76,7 @@ FILES: Final = {
         "faults/test_exec_faults.py",
         "faults/test_failover.py",
         "faults/test_gateway_replicas.py",
+        "faults/test_killed_container.py",
         "faults/test_orphans_are_reaped.py",
         "faults/test_paused_gateway.py",
         "faults/test_process_exits.py",

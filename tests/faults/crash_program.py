@@ -67,6 +67,13 @@ def in_child(seconds: float) -> None:
     work(seconds)
 
 
+@app.task
+def exhausts_memory() -> None:
+    held = b"x" * 200_000_000
+    work(until="never")
+    del held
+
+
 @app.task(lease_s=2)
 async def with_lease(seconds: float) -> None:
     await asyncio.sleep(seconds)

@@ -16,6 +16,7 @@ from typing import Any
 
 import psutil
 
+from rota.worker.io.leases.lock_file import PREFIX
 from rota.worker.io.leases.watchdog import PROGRAM
 from rota.worker.io.leases.watchdog_process import EVENT
 from tests.faults.records import Pause
@@ -75,10 +76,12 @@ class WorkerProcess:
         self.stopped = False
         self.signal(signal.SIGCONT)
 
-    def kill(self, *, watchdog: bool = False) -> None:
-        """Kills the process (SIGKILL), and waits until it is gone. If its watchdog dies too, its leases remain."""
-        if watchdog:
+    def kill(self, *, machine: bool = False) -> None:
+        """Kills the process (SIGKILL), and waits until it is gone. If its machine dies too, its leases remain."""
+        if machine:
             self.stop()
+            (lock,) = [file.path for file in psutil.Process(self.pid).open_files() if PREFIX in file.path]
+            os.unlink(lock)
             for child in psutil.Process(self.pid).children():
                 with suppress(psutil.Error):
                     if str(PROGRAM) in child.cmdline():

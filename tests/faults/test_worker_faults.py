@@ -36,12 +36,12 @@ def now_ns() -> int:
 
 
 def test_a_job_of_a_killed_worker_is_claimed_again_when_its_lease_expires(jobs: Jobs, team: Workers) -> None:
-    """A replacement worker on the same host neither speeds up the recovery nor delays it."""
+    """A replacement worker that has only the same host name neither speeds up the recovery nor delays it."""
     job = jobs.add("work", until="go")
     first = team.start()
     jobs.until_step(job, MOVE)
     lease_until = jobs[job].lease_until
-    first.kill(watchdog=True)
+    first.kill(machine=True)
     held = jobs[job]
     jobs.conn.execute("TRUNCATE rota.waiting")  # Recovery must not depend on this table.
 
@@ -68,7 +68,7 @@ def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) ->
     first = team.start()
     for job in lost:
         jobs.until_step(job, START)
-    first.kill(watchdog=True)
+    first.kill(machine=True)
     waiting = [jobs.add("long_work", until="go") for _ in range(2)]
     team.start()
     for job in waiting:

@@ -6,12 +6,14 @@ suspected kind run apart too, or a stream of culprits would never let a suspect 
 """
 
 from collections import Counter
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import count
 from math import inf
 from typing import Final
 
+from rota.model.ids import JobId
 from rota.queue.crashes import is_suspect
 from rota.queue.job import ClaimedJob
 
@@ -25,6 +27,24 @@ SETTLE_S: Final = 0.1
 """The pause before a solo run, in which the previous completion is written and the rest of a claim arrives."""
 QUARANTINE_S: Final = 600.0
 """How long a kind keeps running in child processes after one of its jobs has killed one."""
+NOISE_MIB: Final = 16
+"""Processes that do the same work differ by about this much memory."""
+
+
+def must_run_solo(job: ClaimedJob) -> bool:
+    """Returns whether a child process has not been enough to keep a job's worker alive."""
+    return bool(job.solo_crashes) or (job.crashes or 0) >= SOLO_AFTER
+
+
+def largest_jobs(jobs_mib: Mapping[JobId, int], *, workers_mib: Collection[int]) -> list[JobId]:
+    """Returns the jobs that may have exhausted a container's memory: all of them, unless some process stands out.
+
+    Args:
+        jobs_mib: The memory of the jobs in child processes, just before the container was killed.
+        workers_mib: That of their workers, in which other jobs ran.
+    """
+    sizes = [*jobs_mib.values(), *workers_mib]
+    return [job_id for job_id, mib in jobs_mib.items() if mib + NOISE_MIB >= (min(sizes) + max(sizes)) / 2]
 
 
 @dataclass(slots=True, eq=False)
@@ -66,7 +86,7 @@ class Suspects:
 
     def add(self, job: ClaimedJob, *, movable: bool, now: float) -> Placement:
         """Queues a job for a place. Suspects go before new jobs, and the least suspect of them first."""
-        placement = Placement(job, in_child=movable, solo=not movable or (job.crashes or 0) >= SOLO_AFTER)
+        placement = Placement(job, in_child=movable, solo=not movable or must_run_solo(job))
         if job.crashes:
             self._present[job.kind] += 1
             self._suspected_until[job.kind] = now + PATIENCE_S

@@ -2,9 +2,11 @@
 
 from uuid import uuid4
 
+import pytest
+
 from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
-from rota.worker.suspects import CHILDREN_MAX, PATIENCE_S, QUARANTINE_S, SOLO_AFTER, Suspects
+from rota.worker.suspects import CHILDREN_MAX, PATIENCE_S, QUARANTINE_S, SOLO_AFTER, Suspects, largest_jobs
 
 
 def job(**crashes: int) -> ClaimedJob:
@@ -31,6 +33,15 @@ def test_children_take_turns_if_workers_keep_dying_and_the_least_suspect_goes_fi
     suspects.remove(other, now=2)
     assert suspects.admit(now=3) == [likely]
     assert likely.in_child and likely.solo
+
+
+@pytest.mark.parametrize(
+    ("jobs_mib", "worker_mib", "largest"),
+    [([40, 45, 300], 60, "c"), ([250, 40, 300], 60, "ac"), ([40, 42, 45], 60, "abc"), ([40, 42, 90], 400, "")],
+    ids=["one culprit", "too many large jobs", "nothing stands out", "a job in the worker"],
+)
+def test_only_jobs_that_may_have_exhausted_the_memory_run_solo(jobs_mib, worker_mib, largest):
+    assert largest_jobs(dict(zip("abc", jobs_mib, strict=True)), workers_mib=[worker_mib]) == list(largest)
 
 
 def test_a_quarantine_lasts_its_time_and_while_a_suspect_runs() -> None:

@@ -74,13 +74,16 @@ from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.memory_sampler import MemorySampler
 from rota.worker.io.execution.threads import DefaultExecutor
 from rota.worker.io.failure_handlers import FailureHandlers
 from rota.worker.io.hooks.in_worker import WorkerHooks
 from rota.worker.io.hooks.registry import NO_HOOKS, Hooks
 from rota.worker.io.journals import Journals
 from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, FINAL_WRITES_SHARE, FinalWrites, HeartbeatThread
+from rota.worker.io.leases.lock_file import LockFile
 from rota.worker.io.leases.overlap import OverlapReporter
+from rota.worker.io.leases.predecessors import release_predecessors
 from rota.worker.io.leases.renewals import Answers
 from rota.worker.io.leases.retirement import Retirement
 from rota.worker.io.leases.table import LockedLeaseTable
@@ -206,6 +209,7 @@ class Worker:
         self._database = Database(target, size=self._options.job_pool_size)
         self._store = Store(self._database, holder=self.holder, served=options.served)
         self._leases = LockedLeaseTable()
+        self._lock_file = LockFile(target, self.holder)
         self._claimer = Claimer(
             self._store, holder=self.holder, holds_expired=self._leases.has_expired, built_in=built_in,
             queues=options.served.queues, roles={name: handler.kind.role for name, handler in handlers.items()},
@@ -241,6 +245,7 @@ class Worker:
             commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
             sessions=None if sessions is None else lambda: self._job_sessions(sessions()),
             lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
+            memory=MemorySampler(self._lock_file.record_memory),
             hooks=self._hooks.active,
             moves_suspects=options.ends_process,
             children=ChildOptions(self._hooks.for_children, options.recycle_children, options.fork),
@@ -484,6 +489,7 @@ class Worker:
             heartbeat.start()
             # The renewal connection opens before the pool grows, in case the database has few connections left.
             await heartbeat.connected()
+            await release_predecessors(self._database, movable=self._executor.movable_kinds)
             await self._warm()
             if self._options.ends_process:
                 # In a dedicated process, garbage collections can skip the objects created at import time.
@@ -510,6 +516,7 @@ class Worker:
             self._leases,
             target=self._target,
             holder=self.holder,
+            lock_file=self._lock_file,
             through_pool=self._renew_through_pool,
             stop=lambda lease, loss: self._call_on_loop(self._executor.lose, lease, loss),
             cancelled=self._on_cancelled,

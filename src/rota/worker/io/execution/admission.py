@@ -19,7 +19,7 @@ from rota.worker.child_messages import RunEnded
 from rota.worker.handler import Handler
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.task_handler import find_handler
-from rota.worker.suspects import SETTLE_S, SOLO_AFTER, Placement, Suspects
+from rota.worker.suspects import SETTLE_S, Placement, Suspects, must_run_solo
 from rota.worker.transitions import Write
 
 UNRECORDED_WAIT_S: Final = 1.0
@@ -41,13 +41,14 @@ class Admission:
 
     Attributes:
         kinds: The kinds whose jobs must `enter`, as must every job that has lost a lease.
+        movable: The kinds whose suspects move to child processes.
         placements: The runs that must `leave`.
     """
 
     def __init__(self, handlers: Mapping[str, Handler], store: Store, *, moves: bool) -> None:
         self._store = store
         self._suspects = Suspects()
-        self._movable = {name for name, handler in handlers.items() if moves and _can_move(handler)}
+        self.movable = {name for name, handler in handlers.items() if moves and _can_move(handler)}
         self._waiters: dict[Placement, asyncio.Future[None]] = {}
         self._timer: asyncio.TimerHandle | None = None
         self.kinds = {name for name, handler in handlers.items() if handler.kind.at_most_once}
@@ -95,7 +96,7 @@ class Admission:
         started = transitions.unstarted_outcome(report) is None
         if started and not forbid_retry(report.ancestries, retry_on=None, fail_on=_NEEDS_WORKER):
             return None
-        self._movable.discard(run.job.kind)
+        self.movable.discard(run.job.kind)
         return transitions.give_back(run.job)
 
     def leave(self, run: JobRun) -> None:
@@ -108,8 +109,8 @@ class Admission:
         job, now = run.job, lease_clock()
         in_child = run.handler.runs_in_child(job)
         # A move may have to be undone, which repeats the job.
-        movable = in_child or (job.kind in self._movable and may_repeat(job, run.handler.kind))
-        if (in_child and (job.crashes or 0) < SOLO_AFTER) or not self._suspects.includes(job, movable=movable, now=now):
+        movable = in_child or (job.kind in self.movable and may_repeat(job, run.handler.kind))
+        if (in_child and not must_run_solo(job)) or not self._suspects.includes(job, movable=movable, now=now):
             return None
         if job.crashes:
             log.info("job runs apart after a crash", job_id=str(job.id), kind=job.kind, crashes=job.crashes)

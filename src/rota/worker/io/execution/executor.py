@@ -55,6 +55,7 @@ from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.job_logger import log_codec_failure, log_failure, log_final_outcome
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
 from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.memory_sampler import MemorySampler
 from rota.worker.io.execution.run_spans import begin_span, end_span
 from rota.worker.io.execution.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
@@ -104,6 +105,7 @@ class Executor:
         cancel_grace_s: How long a cancelled job may take to stop.
         job_pool_size: How many connections handlers may hold through `ctx.connection`.
         lost: Called with the lease and the end time of each run that ended after its lease was lost.
+        memory: Samples the child processes of jobs that have lost a lease.
         recorder: Records metrics, if given.
         commands: Returns the exec client for handlers, if the worker has one.
         sessions: Returns the client that opens sessions on runners, if the worker has one.
@@ -113,6 +115,7 @@ class Executor:
 
     Attributes:
         idle_runs: The runs that wait at steps without being suspended.
+        movable_kinds: The kinds whose suspects move to child processes.
         reports: What Sentry gets for each failed run, until its completion is confirmed.
         on_ended: Receives the kind and the completion of each run that ends. The completion is None if there is
             nothing to write, as when the lease is lost. Set it before calling `start`.
@@ -131,6 +134,7 @@ class Executor:
         cancel_grace_s: float,
         job_pool_size: int,
         lost: Callable[[Lease, float], None],
+        memory: MemorySampler,
         recorder: StatsRecorder | None = None,
         commands: Callable[[], Commands] | None = None,
         sessions: Callable[[], Sessions] | None = None,
@@ -143,6 +147,7 @@ class Executor:
         self._random = random
         self._log_writer = log_writer
         self._on_lost = lost
+        self._memory = memory
         self._recorder = recorder
         self._tracer: tracing.Tracer | None = None
         self.reports: dict[Lease, FailureReport] = {}
@@ -151,6 +156,7 @@ class Executor:
         writer = StepWriter(store.steps.write, held_rows=store.held_rows, random=random)
         self._streams = StreamWriter(store.streams.append, lose=self.lose, random=random)
         self._admission = Admission(handlers, store, moves=moves_suspects)
+        self.movable_kinds = self._admission.movable
         self.idle_runs = IdleRuns(
             store, leases, random, suspects=self._admission.placements, lacks_connections=self._lacks_connections
         )
@@ -649,6 +655,8 @@ class Executor:
     async def _child_outcome(self, run: JobRun) -> Write | None:
         job, kind = run.job, run.handler.kind
         self._add_task()
+        if job.crashes:
+            self._memory.add(run)
         entry = self._leases.watchdog_state.add(job.id)
         try:
             report = await run_in_child(run, self._pool, replays_steps=self._steps.replays and not kind.at_most_once)

@@ -33,6 +33,7 @@ from rota.model.lease import Lease, Loss, Renewal
 from rota.queue.io.rows import has_outcome_already
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Release, State
+from rota.worker.io.leases.lock_file import LockFile
 from rota.worker.io.leases.renewals import Answers, RenewalConnection
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.leases.watchdog import Watchdog
@@ -89,6 +90,7 @@ class HeartbeatThread:
         leases: The worker's lease table.
         target: The database, to which the thread opens its own connection.
         holder: The holder of the leases.
+        lock_file: Created and deleted together with the watchdog.
         through_pool: Sends renewals through the worker's pool when the thread's own connection fails.
         stop: Called with a job that must stop and the reason, possibly more than once.
         cancelled: Called with a job that was cancelled, possibly more than once.
@@ -107,6 +109,7 @@ class HeartbeatThread:
         *,
         target: Target,
         holder: Holder,
+        lock_file: LockFile,
         through_pool: Callable[[Sequence[Renewal]], Awaitable[Answers]],
         stop: Callable[[Lease, Loss], None],
         cancelled: Callable[[JobId], None],
@@ -136,10 +139,12 @@ class HeartbeatThread:
         self._final_writes = final_writes
         self._on_final_writes = on_final_writes
         self._thread: threading.Thread | None = None
+        self._lock_file = lock_file
         self._watchdog = Watchdog(
             leases.watchdog_state,
             target=replace(target, application="rota warden"),
             holder=holder,
+            lock_file=lock_file,
             owns_process=owns_process,
         )
         self._timer = KillTimer()
@@ -155,6 +160,7 @@ class HeartbeatThread:
     def start(self) -> None:
         """Starts the watchdog and the thread."""
         if self._thread is None:
+            self._lock_file.create()
             self._watchdog.start()
             self._leases.notify_watchdog = self._watchdog.announce
             self._leases.wake_heartbeat = self._wake_before
@@ -190,6 +196,7 @@ class HeartbeatThread:
             # has given back jobs that still run in it, because one of them could take the GIL and prevent the exit.
             if self._leases.table.exit_by == inf:
                 self._watchdog.close()
+                self._lock_file.delete()
                 self._timer.close()
 
     def _run(self) -> None:

@@ -92,6 +92,19 @@ class Family:
         return certain or session == self.session or pid in self.children
 
 
+def has_orphans(worker: int) -> bool:
+    """Returns whether a dead worker's session or its `MARK` still has a process, whichever parent has adopted it."""
+    found = set()
+    for pid in psutil.pids():
+        with contextlib.suppress(psutil.Error, OSError):
+            process = psutil.Process(pid)
+            is_related = worker in (pid, os.getsid(pid)) or _mark_of(process) == str(worker)
+            if is_related and process.status() != psutil.STATUS_ZOMBIE:
+                found.add(pid)
+    # A restarted container uses the same IDs again. Linux does not reuse the ID of a session that has processes.
+    return bool(found) and worker not in found
+
+
 def _started_s(process: psutil.Process) -> float:
     # A change of the system's time moves both.
     return round(process.create_time() - psutil.boot_time(), 2)

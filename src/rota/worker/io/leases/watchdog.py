@@ -24,6 +24,7 @@ from rota.io.logs.log import get_logger, log_settings
 from rota.io.postgres.database import Target
 from rota.model.ids import Holder
 from rota.worker.io.leases import watchdog_process
+from rota.worker.io.leases.lock_file import LockFile
 from rota.worker.io.leases.orphans import Family
 from rota.worker.io.leases.watchdog_state import WatchdogState
 
@@ -39,10 +40,14 @@ class Watchdog:
         state: The shared memory in which the worker records the executing jobs.
         target: The database, for giving back jobs after a kill.
         holder: The holder of those jobs.
+        lock_file: The worker's lock file, which the watchdog keeps locked until it has released the jobs.
         owns_process: Whether the process exists only for the worker.
     """
 
-    def __init__(self, state: WatchdogState, *, target: Target, holder: Holder, owns_process: bool = False) -> None:
+    def __init__(
+        self, state: WatchdogState, *, target: Target, holder: Holder, lock_file: LockFile, owns_process: bool = False
+    ) -> None:
+        self._lock_file = lock_file
         self._owns_process = owns_process
         self._state = state
         self._config = {"target": asdict(target), "holder": holder}
@@ -68,14 +73,14 @@ class Watchdog:
             self._log_failure(error)
             return
         os.set_blocking(self._pipe, False)
-        state = self._state.descriptor
+        state, lock = self._state.descriptor, self._lock_file.descriptor
         argv = [sys.executable, "-I", "-S", str(PROGRAM), str(read_end), str(state), str(os.getpid()), _format()]
         try:
             self._process = subprocess.Popen(  # noqa: S603 - our own interpreter
                 argv,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
-                pass_fds=(read_end, state),
+                pass_fds=(read_end, state) if lock is None else (read_end, state, lock),
                 start_new_session=True,
             )
             self._send_config(self._process)
@@ -98,6 +103,7 @@ class Watchdog:
         config: dict[str, Any] = {
             **self._config,
             "family": asdict(Family.of_this_process(owns_process=self._owns_process)),
+            "lock_file": self._lock_file.path,
             "path": list(map(str, sys.path)),
             "log_format": log_format,
             "log_level": log_level,

@@ -5,6 +5,8 @@ When all of the worker's processes are gone, it expires the remaining leases, an
 """
 
 import asyncio
+from collections.abc import Sequence
+from pathlib import Path
 from typing import Any, Final
 from uuid import UUID
 
@@ -44,13 +46,13 @@ async def give_back(target: Target, holder: Holder, *, left: list[JobId]) -> int
         await database.stop()
 
 
-async def expire(target: Target, holder: Holder) -> int:
-    """Makes the leases of a dead holder expire, and returns their number."""
+async def expire(target: Target, holder: Holder, *, kept: Sequence[JobId] = ()) -> int:
+    """Makes the leases of a dead holder expire, except for the jobs in `kept`, and returns their number."""
     database, count = Database(target, size=1), 0
     try:
         async with asyncio.timeout(STATEMENTS_S):
             while True:
-                (row,) = await queue_statements(database).fetch("expire_leases.sql", holder)
+                (row,) = await queue_statements(database).fetch("expire_leases.sql", holder, kept)
                 count += int(row["expired"])
                 if not row["locked"]:
                     return count
@@ -77,6 +79,8 @@ def _expire_all(config: dict[str, Any]) -> None:
     else:
         if count:
             log.warning("the jobs of a dead worker were released", holder=holder, jobs=count)
+        if path := config.get("lock_file"):
+            Path(path).unlink(missing_ok=True)
 
 
 def _give_back_others(config: dict[str, Any]) -> None:

@@ -19,7 +19,12 @@ def test_the_thread_checks_in_time_for_the_watchdog_if_a_job_ends_just_after_a_c
         monkeypatch.setattr(module, "lease_clock", lambda: now)
     leases, ending = table.LockedLeaseTable(), Lease(uuid4(), 1)
     thread = heartbeat.HeartbeatThread(
-        leases, target=Target("postgresql://"), holder="test", random=Random(0), **dict.fromkeys(CALLBACKS)
+        leases,
+        target=Target("postgresql://"),
+        holder="test",
+        lock_file=None,
+        random=Random(0),
+        **dict.fromkeys(CALLBACKS),
     )
     leases.table.grant(ending, leases.table.terms(lease_s=2, heartbeat_s=0.5, sent_at=0))
     if has_other_job:

@@ -7,6 +7,7 @@ import pytest
 
 from rota.io.postgres.database import Target
 from rota.model.ids import Holder
+from rota.worker.io.leases.lock_file import LockFile
 from rota.worker.io.leases.watchdog import Watchdog
 from rota.worker.io.leases.watchdog_state import WatchdogState
 
@@ -18,7 +19,8 @@ def open_files() -> set[str]:
 def test_a_worker_out_of_file_descriptors_runs_without_a_watchdog_and_warns_once(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    watchdog = Watchdog(WatchdogState(), target=Target("postgresql:///"), holder=Holder("here:1:00000001"))
+    target, holder = Target("postgresql:///"), Holder("here:1:00000001")
+    watchdog = Watchdog(WatchdogState(), target=target, holder=holder, lock_file=LockFile(target, holder))
     lowest = os.dup(0)
     os.close(lowest)
     before, (soft, hard) = open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)
