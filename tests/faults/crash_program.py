@@ -79,6 +79,11 @@ async def with_lease(seconds: float) -> None:
     await asyncio.sleep(seconds)
 
 
+@app.job(lease_s=5)
+async def with_long_lease() -> None:
+    await asyncio.Event().wait()
+
+
 @app.job(fair=True)
 async def with_steps(ctx: rota.Context) -> int:
     await ctx.step("first", record_start)

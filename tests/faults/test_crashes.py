@@ -114,6 +114,19 @@ def test_a_quiet_task_outlives_its_lease_but_not_the_stall_limit(jobs: Jobs, tea
     assert "task_stall_s (4 s)" in jobs.wait(hung, "failed").last_error
 
 
+@pytest.mark.ci
+def test_a_recovery_time_shortens_leases_but_stalls_no_job_sooner(jobs: Jobs, team: Workers) -> None:
+    quiet = [jobs.add(kind, max_tries=1, until="go") for kind in ("plain", "coroutine", "child_once")]
+    hung = jobs.add("with_long_lease", max_tries=1)
+    team.start(ROTA_RECOVERY_S="4", ROTA_LEASE_S="90")
+    stalled = jobs.wait(hung, "failed")
+    assert "no progress for the lease time (5 s)" in stalled.last_error
+    assert (stalled.finished_at - stalled.started_at).total_seconds() >= 5
+    assert [(row.lease_until - row.heartbeat_at).total_seconds() for row in (jobs[job] for job in quiet)] == [4] * 3
+    jobs.set_flag("go")
+    assert [jobs.wait(job, "done", "failed").state for job in quiet] == ["done"] * 3
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["shutdown", "crash"])
 def test_an_interrupted_at_most_once_job_fails(jobs: Jobs, team: Workers, number: int) -> None:

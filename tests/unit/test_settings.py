@@ -106,6 +106,7 @@ INVALID: dict[str, list[Any]] = {
     "stop_grace_s": [-0.1, 3601],
     "start_s": [0.9, 3601, "never"],
     "pool": ["gevent", 2],
+    "recovery_s": [0, 86_401],
     "task_stall_s": [-1, 366 * 86_400],
     "timeout_grace_s": [-1, 3601],
     "lifespan_timeout_s": [0, "never"],

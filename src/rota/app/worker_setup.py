@@ -28,6 +28,7 @@ from rota.worker.io.children.pooling import in_children
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
+from rota.worker.time_limit import with_recovery_time
 
 
 class _Clients(Protocol):
@@ -54,8 +55,9 @@ def new_worker(
     """Returns a worker for the app's database. `App.worker` describes the options."""
     settings = app.settings
     served.only_jobs |= ends_process
+    handlers = in_children(app.taken(), app=app) if settings.pool == "process" else app.taken()
     worker = make(
-        in_children(app.taken(), app=app) if settings.pool == "process" else app.taken(),
+        {name: with_recovery_time(handler, settings.recovery_s) for name, handler in handlers.items()},
         target=replace(clients.target, application="rota worker"),
         options=WorkerOptions(
             poll_s=settings.poll_s,

@@ -68,6 +68,7 @@ class Kind:
         compensate: Whether the cancellation of a job is raised by its step calls, instead of stopping it.
         quiet_s: How long the worker renews the lease of a job that reports no progress.
         repeats_only_try: Whether a job with one try runs again after a crash for which it is not to blame.
+        stall_s: The declared `lease_s`, if the setting `recovery_s` has shortened it. It adds to `quiet_s`.
     """
 
     name: str
@@ -97,6 +98,7 @@ class Kind:
     compensate: bool = False
     quiet_s: float = 0.0
     repeats_only_try: bool = False
+    stall_s: float = 0.0
 
     def check(self) -> None:
         """Validates the settings.

@@ -133,7 +133,8 @@ class Settings:
         _LEASE_NOT_SET,
         checks.seconds(1, 86_400),
         WORKERS,
-        "How long a job may run without reporting progress, unless its task sets this.",
+        "How long a job may run without reporting progress, unless its task sets this. To retry the jobs of a dead "
+        "machine sooner, set `recovery_s` instead.",
     )
     heartbeat_s: _Duration = _setting(
         30.0,
@@ -861,6 +862,13 @@ class Settings:
         "Whether an e-mail address counts as verified if the provider sends no `email_verified`. Set it only if the "
         "provider's users cannot choose their own address.",
     )
+    recovery_s: float | None = _setting(
+        None,
+        checks.seconds(1, 86_400),
+        WORKERS,
+        "How soon this worker's jobs are retried if its machine dies. It shortens longer leases, but not the time for "
+        "which a job may run without progress. A database outage of more than half this time can stop running jobs.",
+    )
 
     def __post_init__(self) -> None:
         # Code that builds its own Settings often reads a secret from a file, with the trailing newline.
@@ -933,7 +941,7 @@ PER_SERVER: Final = frozenset(
         "database", *DATABASE_TABLES, "concurrency", "role_concurrency", "fork", "queue", "pool",
         "timeout_grace_s", "task_stall_s", "health_port", "health_host", "pipe_host", "pipe_port",
         "max_memory_per_worker_mib", "max_jobs_per_child", "max_memory_per_child_mib", "webhook_proxy",
-        "webhook_proxy_resolves",
+        "webhook_proxy_resolves", "recovery_s",
         *(name for name in CHECKS if name.startswith(("runner_", "gateway_", "console_", "credits_"))),
     }
 )  # fmt: skip

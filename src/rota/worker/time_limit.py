@@ -1,5 +1,6 @@
 """Decides which time limit applies to a try, and describes the failure of a try that exceeds it."""
 
+from dataclasses import replace
 from typing import Final
 
 from msgspec import Struct
@@ -53,9 +54,19 @@ def default_quiet_s(function: object, settings: Settings) -> float:
     return 0.0 if is_set(settings.lease_s) else settings.task_stall_s
 
 
+def with_recovery_time(handler: Handler, recovery_s: float | None) -> Handler:
+    """Shortens a handler's lease to `recovery_s`, without making its jobs stall any sooner."""
+    kind = handler.kind
+    if recovery_s is None or recovery_s >= kind.lease_s:
+        return handler
+    heartbeat_s = min(kind.heartbeat_s, recovery_s / 3)
+    return replace(handler, kind=replace(kind, lease_s=recovery_s, heartbeat_s=heartbeat_s, stall_s=kind.lease_s))
+
+
 def quiet_time_of(job: ClaimedJob, kind: Kind) -> float:
-    """Returns how long a task may run without reporting progress: until its timeout, if it has one."""
-    return kind.quiet_s if job.timeout_s is None and kind.timeout_s is None else time_limit_of(job, kind).timeout_s
+    """Returns how long a job's lease is renewed without progress: for a task, until its timeout, if it has one."""
+    has_timeout = job.timeout_s is not None or kind.timeout_s is not None
+    return kind.stall_s + (time_limit_of(job, kind).timeout_s if kind.quiet_s and has_timeout else kind.quiet_s)
 
 
 def refuse_timeout(job: ClaimedJob, handler: Handler) -> Finish | None:

@@ -428,7 +428,7 @@ def describe_error(error: BaseException) -> str:
 
 
 def _stall_error(kind: Kind) -> str:
-    return HUNG.format(quiet_s=kind.quiet_s) if kind.quiet_s else STALLED.format(lease_s=kind.lease_s)
+    return HUNG.format(quiet_s=kind.quiet_s) if kind.quiet_s else STALLED.format(lease_s=kind.stall_s or kind.lease_s)
 
 
 def _clamp_wait(wait_s: float) -> float:

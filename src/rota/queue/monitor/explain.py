@@ -178,7 +178,7 @@ def _running(facts: Facts) -> Blocker:
             "has requeued it.", details, "Start a worker: every worker recovers expired leases of all kinds.",
         )  # fmt: skip
     details.append(
-        f"The lease lasts until {job.lease_until:%H:%M:%S} UTC. Without progress the job is stopped within "
+        f"The lease lasts until {job.lease_until:%H:%M:%S} UTC. Unless it is renewed, the job stops within "
         f"{duration(lease_left_s)}, and {_after_stall(job)}."
     )
     details += [_describe_call(call) for call in facts.calls]

@@ -222,7 +222,7 @@ def test_a_running_job_shows_its_worker_progress_and_lease() -> None:
     assert entry.words == "It is running on web-1:7:aa."
     assert entry.details == [
         "Last progress 2 s ago.",
-        "The lease lasts until 12:04:58 UTC. Without progress the job is stopped within 5 min, "
+        "The lease lasts until 12:04:58 UTC. Unless it is renewed, the job stops within 5 min, "
         "and it gets another try; 2 tries are left.",
     ]
     assert entry.opens == f"To stop it: rota jobs cancel {ID}"

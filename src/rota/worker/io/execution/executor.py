@@ -554,7 +554,7 @@ class Executor:
         if held.prefetched:
             held.report_start(now=now)
         run.started = True
-        if handler.kind.quiet_s:
+        if handler.kind.quiet_s or handler.kind.stall_s:
             held.quiet_s = quiet_time_of(job, handler.kind)
         run.span = None if self._tracer is None else begin_span(self._tracer, job, handler.kind)
         if sentry.SDK in sys.modules:
