@@ -61,7 +61,7 @@ def test_a_job_of_a_killed_worker_is_claimed_again_when_its_lease_expires(jobs: 
     jobs.check_runs()
 
 
-@pytest.mark.ci
+@pytest.mark.soak
 def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) -> None:
     """A concurrency limit counts only the jobs that run in the worker itself."""
     lost = [jobs.add("long_work", until="go") for _ in range(2)]
@@ -120,7 +120,7 @@ def add_and_lose_claim(jobs: Jobs, network: Proxy, kind: str = "work") -> UUID:
     return job
 
 
-@pytest.mark.ci
+@pytest.mark.soak
 def test_a_job_that_was_claimed_but_not_started_is_claimed_again(jobs: Jobs, team: Workers) -> None:
     """The claim has committed, and the worker dies before it gets the reply."""
     with proxy(jobs.dsn) as network:
@@ -217,7 +217,7 @@ def test_a_job_whose_thread_ignores_shutdown_restarts_only_after_the_old_worker_
     jobs.check_runs()
 
 
-@pytest.mark.ci
+@pytest.mark.soak
 def test_jobs_interrupted_by_sigkill_during_shutdown_run_again(jobs: Jobs, team: Workers) -> None:
     """Claiming stops at SIGTERM. The unfinished jobs run again when their leases expire."""
     worker = ready(team.start())
@@ -509,7 +509,7 @@ def test_a_completion_under_an_expired_lease_is_rejected(jobs: Jobs, team: Worke
     jobs.check_runs()
 
 
-@pytest.mark.ci
+@pytest.mark.soak
 def test_jobs_end_exactly_once_when_connections_break_at_random(jobs: Jobs, team: Workers) -> None:
     """This includes breaks between a commit and its reply."""
     jobs.conn.execute(ENDS)
