@@ -200,6 +200,8 @@ SQLITE = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"
 def test_the_system_checks(tmp_path, folder, tasks, settings, expected):
     settings = add_app(tmp_path / folder, tasks) | settings
     variables = environ(f"host={tmp_path} dbname=unused", **settings)
+    # The Helm chart names the project's database too, in another spelling than Django's.
+    variables["ROTA_DSN"] = f"postgres://worker@/unused?host={tmp_path}&port=5432&connect_timeout=5"
     done = run([*MANAGE, "check", "--pythonpath", tmp_path / folder], folder=tmp_path, environ=variables)
     assert expected in done.out + done.err
 

@@ -9,7 +9,9 @@ from rota.contrib.django import conf, project
 from rota.contrib.django.dsn import project_dsn
 from rota.contrib.django.isolation import DATABASES
 from rota.errors import RotaError
+from rota.formats import dsn
 from rota.io.importing import ProgramImportError
+from rota.io.postgres.parameters import defaults_for
 
 
 def messages(backend: Any) -> list[Any]:
@@ -41,10 +43,21 @@ def _about_project() -> Iterator[Any]:
         return
     settings = app.settings
     served = settings.databases.values() or [settings.dsn or settings.fallback_dsn or project_dsn()]
-    if project_dsn() not in served or settings.schema != conf.schema():
+    if _database(project_dsn()) not in map(_database, served) or settings.schema != conf.schema():
         yield Warning(
             f"Tasks are enqueued in the schema {conf.schema()!r} of Django's database {conf.alias()!r}, "
             "but the workers have a database address or a schema of their own.",
-            hint="Create the app with make_app() and unset ROTA_DSN. If both name one database, silence this check.",
+            hint="Give the workers the same host, port, database name and schema. "
+            "If both addresses lead to one database, as through a pooler, silence this check.",
             id="rota.W001",
         )
+
+
+def _database(address: str) -> object:
+    """Returns the servers and the database name, which do not depend on a DSN's spelling, password or options."""
+    try:
+        given = dsn.parse(address)
+        parameters = defaults_for(given) | given
+        return set(dsn.hosts_of(parameters)), parameters.get("dbname") or parameters.get("user")
+    except dsn.DsnError:
+        return address
