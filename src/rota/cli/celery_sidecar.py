@@ -7,6 +7,7 @@ from contextlib import AsyncExitStack
 from typing import Any
 
 from rota.cli import runtime
+from rota.cli.health import ServiceHealth
 from rota.cli.worker_metrics import serve_metrics, stats_recorder
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker
@@ -29,10 +30,17 @@ async def _serve(parent: int, descriptors: tuple[int, ...]) -> None:
     messages = _messages(tasks)
     sidecar = Sidecar(CeleryWorker(parent, tasks, control), await anext(messages))
     sidecar.recorder = recorder = stats_recorder(sidecar.app.settings, folder=None, alone=True)
+    health = ServiceHealth()
+    health.unready = sidecar.unready
+    health.watch_loop()
+    try:
+        health.configure(sidecar.app.settings)
+    except SettingsError as error:  # The workers of `celery multi` share their environment, and so their ports.
+        get_logger("rota.health").warning("this worker answers no probes", error=str(error))
     async with AsyncExitStack() as stack:
         try:
-            await stack.enter_async_context(serve_metrics(sidecar.app, recorder.snapshot if recorder else None))
-        except SettingsError as error:  # The workers of `celery multi` share their environment.
+            await stack.enter_async_context(serve_metrics(sidecar.app, recorder.snapshot if recorder else None, health))
+        except SettingsError as error:
             get_logger("rota.metrics").warning("this worker serves no metrics", error=str(error))
         await sidecar.run(messages)
 

@@ -17,6 +17,7 @@ from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker
 from rota.contrib.celery.consumer.relay import Relay
 from rota.contrib.celery.consumer.worker import MARK_AFTER_S, WINDOW_MAX, SidecarWorker
+from rota.io.health.state import DRAINING, STARTING
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
 from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
@@ -51,6 +52,12 @@ class Sidecar:
         self._wanted = protocol.Consume([], {}, 0, 0)
         self._relay = Relay(self.app, setup, celery.control)
         self._group = asyncio.TaskGroup()
+
+    def unready(self) -> str | None:
+        """Returns why Celery's worker is not ready, or None if it is. Any thread may call it."""
+        if (worker := self._current) is not None:
+            return worker.unready
+        return DRAINING if self._wanted.roles else STARTING
 
     async def run(self, messages: AsyncIterator[Any]) -> None:
         """Returns when Celery's worker has shut down or died, and its jobs are settled."""
