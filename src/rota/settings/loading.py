@@ -167,6 +167,11 @@ def aws_variables() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name.startswith("AWS_")}
 
 
+def chart_variables() -> dict[str, str]:
+    """Returns the variables that the Helm chart gives a worker beside its settings. Older images ignore them."""
+    return {name: value for name, value in os.environ.items() if name.startswith("_ROTA_CHART")}
+
+
 def django_settings_module() -> str | None:
     """Returns the settings module of the Django project that this process belongs to, if there is one."""
     return os.environ.get("DJANGO_SETTINGS_MODULE", "").strip() or None
