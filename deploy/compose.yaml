@@ -18,7 +18,7 @@ x-container: &container
 x-service: &service
   <<: *container
   restart: unless-stopped
-  # A worker needs up to 45 seconds to stop, and an exec server 35.
+  # An exec server needs up to 35 seconds to stop.
   stop_grace_period: 60s
   healthcheck:
     test: [CMD, rota, probe, ready]
@@ -87,6 +87,8 @@ services:
   worker:
     <<: [*service, *program]
     command: [worker]
+    # A Celery app drains for up to an hour, and any other for 25 seconds.
+    stop_grace_period: 3635s
     depends_on: *migrated
 
   console:

@@ -9,8 +9,9 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
+from celery import Celery
 
-from rota.settings import Settings
+from rota.contrib.celery.settings import worker_settings
 from tests.integration.programs import run, run_rota
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
@@ -114,4 +115,4 @@ def test_the_unit_of_a_queue_is_that_of_a_role_with_another_selection():
 def test_a_worker_has_time_to_drain():
     values = values_of("worker@")
     assert values["KillMode"] == ["mixed"]
-    assert int(values["TimeoutStopSec"][0]) > Settings().stop_grace_s + 20
+    assert int(values["TimeoutStopSec"][0]) > worker_settings(Celery(set_as_current=False))["stop_grace_s"] + 20
