@@ -349,6 +349,8 @@ def schema() -> Schema:
         **deployment,
         roles=list_of(text(role), at_least=1) | {"uniqueItems": True},
         queues=list_of(text("[a-z0-9_.:@/-]{1,100}") | {"not": {"const": "all"}}, at_least=1) | {"uniqueItems": True},
+        command=one_of("rota", "celery"),
+        args=list_of({"type": ["string", "number"]}),
         processes=whole(1, 64),
         autoscaling=record(**scaling, jobsPerReplica=whole(1), kinds=list_of(text(".{1,200}"), at_least=1)),
     )

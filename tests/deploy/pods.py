@@ -6,6 +6,7 @@ Service's host name becomes the address of a pod that the Service selects.
 
 import os
 import re
+import sys
 import urllib.error
 import urllib.request
 from contextlib import ExitStack
@@ -131,6 +132,7 @@ class Node(ExitStack):
                 case _:
                     value = local(re.sub(r"\$\((\w+)\)", lambda match: environ[match[1]], variable["value"]))
             environ[variable["name"]] = value
-        argv = [*ROTA, *map(local, container["args"])]
+        command = [sys.executable if word == "python3" else word for word in container.get("command", ROTA)]
+        argv = [*command, *map(local, container["args"])]
         pod.program = self.enter_context(running(argv, folder=self.folder / "app", environ=environ, name=pod.name))
         return pod

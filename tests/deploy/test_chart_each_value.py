@@ -1,6 +1,7 @@
 """Sets each value of the chart alone, beside only what it needs, so that none depends on an unrelated one."""
 
 import functools
+import itertools
 import json
 
 import pytest
@@ -52,6 +53,8 @@ SAMPLES = {
     "secrets": {"exec_token": {"secretName": MARK}},
     "settings": {"ffmpeg": MARK},
     "workers": {MARK: {}},
+    "worker.command": "celery",
+    "worker.args": [MARK],
     "service.type": "NodePort",
     "services": {MARK: {"command": ["wc"]}},
     "waitgroups": {"default": {"processes": 3}},
@@ -133,11 +136,12 @@ def test_a_value_takes_effect_on_its_own(path):
         assert changed != rendered(base)
 
 
-@pytest.mark.parametrize("name", SECRETS)
-def test_a_secret_reaches_exactly_the_pods_that_read_it(name):
-    pair = secrets("objects_key_id", "objects_secret") if name in ("objects_key_id", "objects_secret") else {}
+@pytest.mark.matrix
+@pytest.mark.parametrize("names", [pytest.param(SECRETS, id="all"), *([name] for name in SECRETS)], ids="".join)
+def test_a_secret_reaches_exactly_the_pods_that_read_it(names):
+    pair = secrets("objects_key_id", "objects_secret") if {"objects_key_id", "objects_secret"} & {*names} else {}
     for parts in ({}, EXEC | GATEWAY | RUNNERS):
-        manifests = rendered(parts | pair | secrets(name))
-        for workload in manifests.names(*WORKLOADS):
+        manifests = rendered(parts | pair | secrets(*names))
+        for workload, name in itertools.product(manifests.names(*WORKLOADS), names):
             reads = manifests.pod(workload)["metadata"]["labels"]["app.kubernetes.io/component"] in READERS[name]
             assert manifests.env(workload).get(f"ROTA_{name.upper()}") == (f"shop/{name}" if reads else None), workload

@@ -2,14 +2,18 @@
 
 import json
 import signal
+import sys
 
 import pytest
+import yaml
 
+from rota.cli.worker import KILL_AFTER_S
 from rota.errors import MediaError
 from rota.runners.media.io.tools import find_tools
 from tests.deploy.charts import SMALLEST, render, render_everything, selects
 from tests.deploy.pods import Node, get
-from tests.integration.programs import ROTA, running, until
+from tests.integration.programs import ROTA, run, running, until
+from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
 pytestmark = pytest.mark.timeout(600)
@@ -40,6 +44,29 @@ async def copy(ctx: rota.Context) -> str:
 
 @app.job("it's \\\\ odd", role="media")
 async def odd(ctx: rota.Context) -> None: ...
+"""
+CELERY_EXAMPLE = ROOT / "deploy" / "example-celery"
+CELERY_ADDITIONS = """
+import os
+
+app.conf.beat_schedule["greeting"]["schedule"] = 1
+app.conf.beat_schedule["night"] = {"task": "shop.hold", "schedule": 86_400, "options": {"queue": "night"}}
+app.conf.task_routes["shop.hold"] = {"queue": "reports"}
+
+
+@app.task
+def hold():
+    open("started", "w").close()
+    while not os.path.exists("released"):
+        time.sleep(0.05)
+"""
+SHOW_SETTINGS = """
+import json
+from rota.cli.options import load_app
+
+app = load_app("shop:app", is_worker=True)
+app.taken()
+print(json.dumps([app.settings.stop_grace_s, sorted(app.settings.queue), app.settings.concurrency]))
 """
 TOKENS = {"exec_token": "e" * 32, "gateway_token": "g" * 32, "signing-key": "k" * 32, "metrics_token": "m" * 32}
 
@@ -136,6 +163,58 @@ def test_all_parts_work_together(folder, dsn, psql, ffmpeg):
         for pod in reversed(services):
             pod.program.signal(signal.SIGTERM)
         assert [pod.program.status() for pod in services] == [0] * len(services)
+
+
+def use_celery(folder):
+    (folder / "app" / "shop.py").write_text((CELERY_EXAMPLE / "shop.py").read_text() + CELERY_ADDITIONS)
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("workers", [None, {"all": {}, "schedules": {"command": "rota"}}], ids=["example", "all"])
+@pytest.mark.parametrize("command", ["celery", "rota"])
+def test_the_celery_example_serves_its_queues_and_drains(folder, migrated_dsn, psql, command, workers):
+    use_celery(folder)
+    values = yaml.safe_load((CELERY_EXAMPLE / "values.yaml").read_text())
+    values["worker"]["command"] = command
+    # The tests turn warnings into errors, and Celery warns if it runs as root.
+    values["extraEnv"] = [{"name": "PYTHONWARNINGS", "value": "default"}]
+    values["workers"] = workers or values["workers"]
+    values |= {"metrics": {"enabled": True}, "secrets": {"metrics_token": {"secretName": "shop-rota"}}}
+    with Node(render(values=values), folder, {"shop-database": {"dsn": migrated_dsn}, "shop-rota": TOKENS}) as node:
+        for pod in [node.start(pod) for pod in node.named("-worker-")]:
+            pod.passes("readinessProbe")
+        assert result(psql, migrated_dsn, "shop.greet").startswith("done")
+        psql(migrated_dsn, """SELECT rota.enqueue_with('shop.hold', '{"args": []}', queue => 'reports')""")
+        until((folder / "app" / "started").exists, "the start of the routed task")
+
+        (pod,) = node.named("-worker-all" if workers else "-worker-reports")
+        pod.program.signal(signal.SIGTERM)
+        until(lambda: get(pod.url("health", "/readyz")) == (503, "draining\n"), "the drain")
+        assert pod.probe("livenessProbe") == 200
+        assert "rota_database_up" in get(pod.url("metrics", "/metrics"), TOKENS["metrics_token"])[1]
+        (folder / "app" / "released").touch()
+        assert pod.program.status() == 0
+        assert psql(migrated_dsn, "SELECT state, tries FROM rota.jobs WHERE kind = 'shop.hold'") == "done|1"
+
+
+def test_a_worker_has_the_queues_of_its_entry_and_the_grace_period_of_its_app(folder):
+    workers = {"all": {}, "default": {"terminationGracePeriodSeconds": 600}}
+    manifests = render(values=SMALLEST | {"workers": workers})
+    (folder / "app" / "rota.toml").write_text("[role_concurrency]\ndefault = 3\n")
+
+    def settings_of(name):
+        environ = manifests.env(name) | {"ROTA_DSN": f"host={folder}"}
+        done = run([sys.executable, "-c", SHOW_SETTINGS], folder=folder / "app", environ=environ)
+        assert done.status == 0, done.err
+        found = json.loads(done.out)
+        assert found[0] + KILL_AFTER_S < manifests.pod(name)["spec"]["terminationGracePeriodSeconds"]
+        return found
+
+    assert settings_of("all") == settings_of("default") == [25, [], None]
+    use_celery(folder)
+    assert settings_of("all") == [3600, ["celery", "night", "reports", "webhooks"], None]
+    assert settings_of("default") == [565, ["celery", "default"], 3]
+    assert manifests.container("all")["livenessProbe"]["terminationGracePeriodSeconds"] == 60
 
 
 @pytest.mark.soak

@@ -102,16 +102,14 @@ def test_the_examples_in_the_manual_render():
         assert render(values=base | example).of("Deployment")
 
 
-@pytest.mark.parametrize(
-    ("assignments", "named"),
-    [
+def test_the_schema_names_each_wrong_value():
+    cases = [
         ("wokers.a.replicas=1", "'wokers' not allowed"),
         ("workers.media.replcas=1", "'/workers/media': additional properties 'replcas'"),
         ("workers.Media.replicas=1", "'Media' not allowed"),
         ("workers.a.queues[0]=all", "/workers/a/queues/0"),
         ("console.replicas=two", "/console/replicas"),
         ("worker.replicas=-1", "/worker/replicas"),
-        ("console=null", "missing property 'console'"),
         ("image.repository=shop:1.4", "/image/repository"),
         ("resources.limits.memory=1GB", "/resources/limits/memory"),
         ("settings.keep_dayz=3", "'keep_dayz' not allowed"),
@@ -123,6 +121,20 @@ def test_the_examples_in_the_manual_render():
         ("console.settings.schema=other", "/console/settings/schema"),
         ("secrets.exec_token=canary", "/secrets/exec_token"),
         ("databases.eu.secretName=eu", "/database/secretName"),
+        ("podDisruptionBudget.minAvailable=1", "use maxUnavailable"),
+        ("extraSidecars[0].name=proxy", "missing property 'image'"),
+        ("gateway.service.type=LoadBalancer", "'type' not allowed"),
+    ]
+    done = template("--set", ",".join(assignment for assignment, _ in cases))
+    assert done.returncode == 1
+    assert [named for _, named in cases if named not in done.stderr] == []
+    assert "canary" not in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("assignments", "named"),
+    [
+        ("console=null", "missing property 'console'"),
         ("execServers.enabled=true", "missing property 'exec_token'"),
         ("execServers.enabled=true,secrets.exec_token.secretName=s", "/execServers/services"),
         ("gateway.enabled=true", "missing property 'gateway_key'"),
@@ -131,10 +143,7 @@ def test_the_examples_in_the_manual_render():
         ("metrics.enabled=true", "missing property 'metrics_token'"),
         ("ingress.enabled=true", "/ingress/consoleHost"),
         ("ingress.enabled=true,ingress.gatewayHost=a.example.com", "/gateway/enabled"),
-        ("podDisruptionBudget.minAvailable=1", "use maxUnavailable"),
-        ("extraSidecars[0].name=proxy", "missing property 'image'"),
         ("extraSidecars[0].name=a,extraSidecars[0].image=a,extraSidecars[0].restartPolicy=Never", "restartPolicy"),
-        ("gateway.service.type=LoadBalancer", "'type' not allowed"),
         # The templates check these.
         ("image.repository=", "image.repository is required"),
         ("image.tag=", "image.tag or image.digest is required"),
@@ -146,7 +155,9 @@ def test_the_examples_in_the_manual_render():
         ("worker.terminationGracePeriodSeconds=45", "worker.terminationGracePeriodSeconds is 45"),
         ("workers.a.autoscaling.enabled=true,workers.a.autoscaling.minReplicas=11", "workers.a.autoscaling.minRep"),
         ("workers.a-b.replicas=1,workers.a_b.replicas=1", "workers.a-b and workers.a_b"),
-        ("extraEnv[0].name=ROTA_STOP_GRACE_S,extraEnv[0].value=300", "extraEnv has ROTA_STOP_GRACE_S"),
+        ("extraEnv[0].name=ROTA_ROLE,extraEnv[0].value=mail", "extraEnv has ROTA_ROLE"),
+        ("worker.command=celery,worker.processes=2", "worker.processes does not apply"),
+        ("workers.a.args={-Q,mail}", "workers.a.args has -Q"),
     ],
 )
 def test_a_wrong_value_is_refused_by_its_name(assignments, named):
@@ -362,7 +373,8 @@ def test_exec_servers_and_runners_get_only_their_own_secret(everything):
         assert "objects" not in [volume["name"] for volume in everything.pod(suffix)["spec"]["volumes"]]
 
 
-@pytest.mark.parametrize("drain", [0, 300, "1m30s", "0.5h", "1500ms"])
+@pytest.mark.matrix
+@pytest.mark.parametrize("drain", ["1m30s", 0, 300, "0.5h", "1500ms"])
 def test_each_grace_period_is_longer_than_the_drain(drain, tmp_path):
     values = {
         "settings": {"stop_grace_s": drain, "runner_stop_grace_s": drain},

@@ -10,7 +10,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Your rota.App, such as shop:app. A Django project can have DJANGO_SETTINGS_MODULE in extraEnv instead.
+# Your rota.App or Celery app, such as shop:app. A Django project without Celery can have
+# DJANGO_SETTINGS_MODULE in extraEnv instead.
 app: ""
 
 # The Secret that holds the database's DSN. The chart creates no Secret, and takes no secret as a value.
@@ -38,14 +39,18 @@ secrets: {}
 
 # Rota's settings, as in docs/reference/settings.md. They become environment variables, so they override a rota.toml in
 # the image. Each component can have its own `settings` too.
-# Set stop_grace_s here and not in the image: the workers' terminationGracePeriodSeconds follows from it.
+# The workers' terminationGracePeriodSeconds follows from stop_grace_s, and allows for an hour if that is not set here.
 settings: {}
 
 # The defaults of every entry in `workers`.
 worker:
   enabled: true
   replicas: 1
-  # Worker processes in each pod.
+  # rota for `rota worker`, or celery for `celery worker`.
+  command: rota
+  # More flags for that command, such as [--pool=gevent]. Select queues in `workers`, and not with -Q or -X.
+  args: []
+  # Processes of `rota worker` in each pod.
   processes: 1
   # Needs KEDA, which then owns the number of replicas.
   autoscaling:

@@ -1,7 +1,8 @@
 {{/*
 The pod template of a component. Besides the keys in _components.tpl, it reads:
 
-  args              the arguments of `rota`
+  command           replaces the image's entry point, `rota`
+  args              its arguments
   ports             container ports by name, besides the health port
   stopSeconds       how long the process may take to exit after SIGTERM
   preStopSeconds    how long it keeps serving before SIGTERM, while Services stop sending it traffic
@@ -74,6 +75,9 @@ spec:
     - name: {{ .kind }}
       image: {{ include "rota.image" $values.image | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy | default "IfNotPresent" }}
+      {{- with .command }}
+      command: {{ toJson . }}
+      {{- end }}
       args: {{ toJson .args }}
       env:
         {{- include "rota.env" . | trim | nindent 8 }}

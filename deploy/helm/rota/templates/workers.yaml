@@ -5,7 +5,7 @@
 {{- $c := dict "root" $ "kind" "worker" "key" (empty $.Values.workers | ternary "worker" (printf "workers.%s" $group)) "layers" (list $.Values.worker $own) "suffix" (list "worker" $group $databaseName | compact | join "-") }}
 {{- include "rota.component" $c }}
 {{- if not (or $.Values.app (contains `"name":"DJANGO_SETTINGS_MODULE"` (toJson $c.values.extraEnv))) }}
-{{- fail "app is required: set it to your rota.App, such as shop:app. For Django, add DJANGO_SETTINGS_MODULE to extraEnv instead." }}
+{{- fail "app is required: set it to your rota.App or Celery app, such as shop:app. For Django, add DJANGO_SETTINGS_MODULE to extraEnv instead." }}
 {{- end }}
 {{- with get $names $c.name }}
 {{- fail (printf "%s and %s would both be named %s. Rename one of them." . $c.key $c.name) }}
@@ -17,9 +17,9 @@
 {{- $roles := $c.values.roles | default (list (empty $c.values.queues | ternary $group "all")) }}
 {{- $queues := $c.values.queues | default $c.values.settings.queue | default list | join "," | nospace | splitList "," | compact }}
 {{- include "rota.addProgram" $c }}
-{{- /* The grace period is always set, so that a rota.toml in the image cannot make the drain outlast the pod. */}}
-{{- $grace := dig "stop_grace_s" 25 $c.values.settings }}
-{{- include "rota.addSettings" (list $c (dict "role" $roles "stop_grace_s" $grace)) }}
+{{- include "rota.addSettings" (list $c (dict "role" $roles)) }}
+{{- /* With this, rota.contrib.celery.chart translates the roles to a Celery app's queues. */}}
+{{- $_ = set $c.env "_ROTA_CHART" (dict "value" "1") }}
 {{- with $queues }}
 {{- include "rota.addSettings" (list $c (dict "queue" .)) }}
 {{- $roles = concat (without $roles "all") . | uniq }}
@@ -34,9 +34,8 @@
 {{- include "rota.addSecrets" (list $c "metrics_token") }}
 {{- end }}
 {{- include "rota.addSecrets" (list $c "webhook_proxy") }}
-{{- $_ = set $c "args" (list "worker" "--processes" (include "rota.text" $c.values.processes)) }}
-{{- /* The supervisor kills a worker process 20 seconds after stop_grace_s. */}}
-{{- $_ = set $c "stopSeconds" (add (include "rota.seconds" $grace) 20) }}
+{{- include "rota.workerCommand" $c }}
+{{- include "rota.workerGrace" $c }}
 {{- include "rota.deployment" $c }}
 
 {{- $scaling := $c.values.autoscaling }}

@@ -13,7 +13,7 @@ from celery import Celery
 from celery.utils.nodenames import default_nodename, host_format
 
 from rota.app import App
-from rota.contrib.celery import lifespan, running, settings, versions
+from rota.contrib.celery import chart, lifespan, running, settings, versions
 from rota.contrib.celery.broker import Broker, broker_of, uses_django
 from rota.contrib.celery.messages import ID, Call, queue_name
 from rota.contrib.celery.node import Node
@@ -25,9 +25,10 @@ from rota.io.logs.log import get_logger
 from rota.io.process.live_objects import instances_of
 from rota.queue.job import ClaimedJob
 from rota.queue.metadata import metadata_of
-from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
+from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE, roles_of
 from rota.settings import Settings
 from rota.settings.loading import given_names
+from rota.worker.claiming.budget import concurrency_of
 from rota.worker.handler import CANCEL_SIGNAL, CANNOT_REPORT, IS_TASK, PREFORK
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.context import Context
@@ -71,7 +72,10 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
         celery.finalize()
     settings.check(celery)
     broker = broker_of(celery.connection_for_write())
-    app = _rota_app(broker, is_worker=is_worker).override(**flags)
+    app = _rota_app(broker, is_worker=is_worker).override(**flags, stop_grace_s=chart.stop_grace_s())
+    if ALL_ROLES not in app.settings.role and (names := chart.queues(celery, app.settings)):
+        slots = concurrency_of(roles_of(app.settings), app.settings)
+        app.override(role=(ALL_ROLES,), queue=tuple(names), concurrency=slots)
     concurrency = app.settings.concurrency or settings.worker_settings(celery)["concurrency"] or cpu_count()
     node, queues = Node(celery, broker, _node_name(options.get("hostname")), concurrency), celery.amqp.queues
     if app.settings.queue:
@@ -132,7 +136,7 @@ def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[s
         names = [*app.settings.queue, *selected]
     elif ALL_ROLES in app.settings.role:
         own = [handler.kind.role for handler in app.handlers.values() if handler.function is not run_task]
-        names = [*selected, *own, WEBHOOK_ROLE]
+        names = [*selected, *chart.queues(celery, app.settings), *own, WEBHOOK_ROLE]
     elif excluded:
         raise SettingsError("--exclude-queues cannot be combined with --role. Name the queues with -Q.")
     else:

@@ -120,13 +120,18 @@ def worker_settings(celery: Any) -> dict[str, Any]:
     }
 
 
-def kind_options(task: Any) -> dict[str, Any]:
-    """Returns the options of a task's kind. Celery decides on retries, so Rota's own tries are only for crashes."""
+def default_queue(task: Any) -> str:
+    """Returns the queue to which Celery routes a task, unless the caller names one."""
     queue = task.app.conf.task_default_queue
     with suppress(Exception):  # A router may need the arguments. Each message names its own queue.
         own = {"queue": task.queue} if getattr(task, "queue", None) else {}
         queue = task.app.amqp.router.route(own, task.name)["queue"].name
-    role = queue_name(queue or "")
+    return str(queue or "")
+
+
+def kind_options(task: Any) -> dict[str, Any]:
+    """Returns the options of a task's kind. Celery decides on retries, so Rota's own tries are only for crashes."""
+    role = queue_name(default_queue(task))
     options = {
         "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": hard_limit(task),
         "rate": _rate(task), "role": role if is_role(role) else "celery",

@@ -8,10 +8,11 @@ from functools import partial
 from typing import Any, Final
 
 from celery import bootsteps
+from celery.utils.nodenames import worker_direct
 from celery.worker import state as worker_state
 from kombu.utils import json as kombu_json
 
-from rota.contrib.celery import bus, lifespan, reports, settings, transport, versions
+from rota.contrib.celery import bus, chart, lifespan, reports, settings, transport, versions
 from rota.contrib.celery.broker import broker_of, uses_rota
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.deliveries import Deliveries
@@ -38,8 +39,7 @@ class Rota(bootsteps.StartStopStep):
         versions.check(versions.OF_WORKERS)
         settings.check(celery)
         self._broker, mailbox = broker_of(celery.connection_for_read()), celery.control.mailbox
-        # Before Celery 5.7, looking up the tasks' routes would otherwise add their queues to this worker.
-        celery.amqp.queues.select(list(celery.amqp.queues.consume_from))
+        self._select_queues(celery)
         _ = self._broker.app.target  # It raises if no database is set.
         exchange = mailbox.exchange.name if celery.conf.worker_enable_remote_control else None
         self._mailbox = mailbox.get_queue(consumer.hostname).name
@@ -53,6 +53,15 @@ class Rota(bootsteps.StartStopStep):
         self._commands: list[str] = []
         self._is_ready, self._stopping = False, threading.Event()
         bus.RELAYS[os.getpid(), self._broker] = lambda *message: link.send(protocol.Publish(*message))
+
+    def _select_queues(self, celery: Any) -> None:
+        queues, names = celery.amqp.queues, chart.queues(celery, self._broker.app.settings)
+        for name in set(names).difference(queues, queues.aliases):
+            queues.add(queues.new_missing(name))
+        # Before Celery 5.7, looking up the tasks' routes would add their queues to a worker without a selection.
+        queues.select(names or list(queues.consume_from))
+        if celery.conf.worker_direct:
+            queues.select_add(worker_direct(self._consumer.hostname))
 
     def start(self, consumer: Any) -> None:
         """Hooks into the consumer's loop, once the sidecar has reached the database."""
