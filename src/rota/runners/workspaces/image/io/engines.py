@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from rota.errors import RunnerError
+from rota.runners.workspaces.image import layout
 from rota.runners.workspaces.image.io.archive import REPOSITORY, tag_of
 from rota.runners.workspaces.image.io.commands import SLOW_S, output_of
 from rota.runners.workspaces.image.io.templates import DATA, copy_project, copy_templates, has_packages, sha256_of
@@ -52,6 +53,8 @@ def build_on(engine: str, base: str, templates: Mapping[str, Path], *, scratch: 
     draft = f"{REPOSITORY}:draft-{os.getpid()}"
     with tempfile.TemporaryDirectory(dir=scratch) as folder:
         context = Path(folder)
+        (context / "hosts").write_text(layout.FILES["/etc/hosts"])
+        (context / "hosts").chmod(0o644)
         copy_project(DATA / "packages", context / "packages")
         copy_templates(templates, context / "templates")
         (context / "projects").mkdir()
