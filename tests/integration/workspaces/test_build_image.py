@@ -12,12 +12,15 @@ import pytest
 
 from rota.errors import RunnerError
 from rota.runners.media.io.tools import find_tools
+from rota.runners.workspaces.image.io.additions import Additions
 from rota.runners.workspaces.image.io.build import build_from_machine
 from rota.runners.workspaces.image.io.store import CURRENT, ImageStore, find_image
 from rota.runners.workspaces.image.io.templates import DATA
+from rota.runners.workspaces.io.detect import detect_runtime
 from rota.runners.workspaces.runtime import TEMPLATES, Image
 from rota.settings import Settings
 from tests.integration.programs import ROTA, run, run_rota
+from tests.integration.runners.containers.runtimes import sandbox_of, settings_for
 from tests.integration.runners.local_apps import local_app
 from tests.workspace_image import default_image, environ_for
 
@@ -89,6 +92,42 @@ async def test_an_added_template_has_its_own_packages_room_for_caches_and_no_sec
             assert await ws.list("node_modules") == []
 
 
+async def output_in(folder, runtime, script):
+    """Runs a script as a runner would, in the image that `build` has made."""
+    settings = settings_for(runtime, runner_image=None, runner_image_store=str(folder / "state/images"))
+    detected = await detect_runtime(settings, scratch=folder)
+    async with sandbox_of(detected.runtime, folder / "session") as sandbox:
+        result = await sandbox.sh(script)
+    assert result.exit_code == 0, result.stderr
+    return result.stdout
+
+
+@pytest.mark.soak
+def test_added_programs_and_fonts_are_in_the_image(folder):
+    (folder / "a tool/bin").mkdir(parents=True)
+    (folder / "a tool/data").write_text("first\nsecond\n")
+    shutil.copy(shutil.which("tac"), folder / "a tool/bin/reverse")
+    shutil.copy(default_image().root / "node_modules/dejavu-fonts-ttf/ttf/DejaVuMathTeXGyre.ttf", folder / "MATH.TTF")
+    done = build(folder, "--program", "a tool", "--program", "factor", "--program", "grep", "--font", "MATH.TTF")
+    assert done.status == 0, done.err
+    script = """
+        factor 15
+        reverse "$(dirname "$(realpath /usr/bin/reverse)")/../data"
+        node -p 'require("@napi-rs/canvas").GlobalFonts.has("DejaVu Math TeX Gyre")'
+    """
+    assert asyncio.run(output_in(folder, "bubblewrap", script)) == "15: 3 5\nsecond\nfirst\ntrue\n"
+
+    shutil.copy(shutil.which("tac"), folder / "node")
+    assert "already has a program named node" in build(folder, "--program", "./node").err
+    assert "contains the folder for images" in build(folder, "--program", ".").err
+
+
+@pytest.mark.soak
+def test_an_outdated_lock_file_is_named(folder, template):
+    (template / "package.json").write_text('{"version": "1.0.0", "dependencies": {"other": "file:words"}}')
+    assert "from lock file" in build(folder, "--template", f"greeting={template}").err
+
+
 @pytest.mark.soak
 def test_packages_without_their_compiled_parts_give_no_image(folder):
     """npm reports no error if it cannot download an optional package, as here with a cache that lacks them."""
@@ -107,7 +146,7 @@ def test_a_disk_that_npm_has_filled_gives_no_image(folder, monkeypatch):
     default_image()
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=4096))
     with pytest.raises(RunnerError, match="is full"):
-        build_from_machine(ImageStore(folder / "images"), find_tools(), {}, print)
+        build_from_machine(ImageStore(folder / "images"), find_tools(), {}, Additions(), print)
     assert os.listdir(folder / "images") == ["lock"]
 
 
@@ -124,15 +163,28 @@ def test_pruning_keeps_the_last_image_and_the_one_that_the_setting_names(tmp_pat
     assert sorted(os.listdir(store.folder)) == ["b" * 64, "c" * 64, CURRENT, "lock"]
 
 
+@pytest.fixture
+def base(folder):
+    """A base image whose hosts file has no entries, like those of a registry."""
+    environ, name = environ_for("podman"), f"localhost/rota-test-base:{os.getpid()}"
+    (context := folder / "base").mkdir()
+    (context / "hosts").touch()
+    (context / "Containerfile").write_text(f"FROM {environ['ROTA_RUNNER_IMAGE']}\nCOPY hosts /etc/hosts\n")
+    done = run(["podman", "build", "--tag", name, "."], folder=context, environ=environ, timeout_s=BUILD_S)
+    assert done.status == 0, done.err
+    yield name
+    run(["podman", "rmi", name], folder=folder, environ=environ, timeout_s=BUILD_S)
+
+
 @pytest.mark.soak
-def test_podman_builds_on_a_base_image_and_prunes_it(folder, template):
+def test_podman_builds_on_a_base_image_and_prunes_it(folder, template, base):
     environ = environ_for("podman")
     offline = folder / "containers.conf"
     offline.write_text(
         Path(environ["CONTAINERS_CONF"]).read_text().replace("[containers]\n", '[containers]\nnetns = "none"\n')
     )
     podman = {"CONTAINERS_CONF": str(offline), "ROTA_RUNNER_CONTAINER": "podman"}
-    done = build(folder, "--base", environ["ROTA_RUNNER_IMAGE"], "--template", f"greeting={template}", environ=podman)
+    done = build(folder, "--base", base, "--template", f"greeting={template}", environ=podman)
     assert done.status == 0, done.err
     digest = done.out.strip()
     try:
@@ -140,6 +192,8 @@ def test_podman_builds_on_a_base_image_and_prunes_it(folder, template):
         argv = ["podman", "run", "--rm", "--pull=never", "--read-only", digest, "sh", "-c", f"id -u; {USE_TEMPLATE}"]
         used = run(argv, folder=folder, environ=podman, timeout_s=BUILD_S)
         assert used.out == "1001\nhello from a package\n", used.err
+        lookup = "for (const name of [`localhost`, os.hostname()]) dns.promises.lookup(name, 4).then(console.log)"
+        assert asyncio.run(output_in(folder, "podman", f"node -e '{lookup}'")).count("127.0.0.1") == 2
 
         ImageStore(folder / "state/images").record(CURRENT, environ["ROTA_RUNNER_IMAGE"])
         state = {"ROTA_RUNNER_STATE": str(folder / "state")}
@@ -150,6 +204,7 @@ def test_podman_builds_on_a_base_image_and_prunes_it(folder, template):
         run(["podman", "rmi", digest], folder=folder, environ=podman, timeout_s=BUILD_S)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("package", "args", "message"),
     [
@@ -167,6 +222,11 @@ def test_podman_builds_on_a_base_image_and_prunes_it(folder, template):
         ("", ["--load", "package.json", "--base", "a"], "cannot be combined"),
         ("", ["--save", "nowhere/image.tar"], "must be a file in an existing folder"),
         ("", ["--base", "a"], "--base needs Podman or Docker."),
+        ("", ["--program", "no-such-program"], "Cannot find the program"),
+        ("", ["--program", "package.json"], "is not a compiled, executable program"),
+        ("", ["--program", "."], "There is no compiled program"),
+        ("", ["--program", "sh", "--base", "a"], "cannot be combined"),
+        ("", ["--font", "."], "There is no font"),
     ],
 )
 def test_bad_input_is_named(tmp_path, package, args, message):

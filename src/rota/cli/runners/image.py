@@ -1,6 +1,6 @@
 """`rota runner build-image` and `prune-images`: manage the image in which a runner's workspaces run."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
 
@@ -11,15 +11,29 @@ from rota.errors import RunnerError
 from rota.io import terminal
 from rota.runners.media.io.tools import find_tools
 from rota.runners.workspaces.image.io import build, engines
+from rota.runners.workspaces.image.io.additions import Additions, find_fonts, find_program
 from rota.runners.workspaces.image.io.store import CURRENT, ImageStore, find_image, store_of
 from rota.runners.workspaces.runtime import Image
 from rota.settings import path_of
 
 
 def build_image(
+    *,
     template: Annotated[
         list[str] | None,
         typer.Option("--template", help="Add a template with its npm packages. Repeatable.", metavar="NAME=FOLDER"),
+    ] = None,
+    program: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--program",
+            help="Add a program of this machine, or a program's whole folder, such as /usr/lib/chromium. Repeatable.",
+            metavar="PATH",
+        ),
+    ] = None,
+    font: Annotated[
+        list[str] | None,
+        typer.Option("--font", help="Add a font file, or all fonts in a folder. Repeatable.", metavar="PATH"),
     ] = None,
     base: Annotated[
         str | None,
@@ -52,17 +66,21 @@ def build_image(
     templates = _templates(template or ())
     if load is not None and (templates or base is not None or save is not None):
         raise typer.BadParameter("it cannot be combined with --template, --base or --save", param_hint="--load")
-    if save is not None and (save.is_dir() or not save.parent.is_dir()):
-        raise typer.BadParameter(f"{save} must be a file in an existing folder", param_hint="--save")
-    if save is not None and any(save.resolve().is_relative_to(folder.resolve()) for folder in templates.values()):
-        raise typer.BadParameter(f"{save} is in a template, so the next image would contain it", param_hint="--save")
+    if (program or font) and (base is not None or load is not None):
+        raise typer.BadParameter("they cannot be combined with --base or --load", param_hint="--program and --font")
+    additions = Additions(
+        programs=tuple(find_program(given) for given in program or ()),
+        fonts=tuple(file for given in font or () for file in find_fonts(given)),
+    )
+    if save is not None:
+        _check_archive_path(save, templates)
     settings = read_settings()
     store, working = store_of(settings), engines.working_engines(settings.runner_container)
     if load is not None:
         _report(f"Reading {load}")
         image = build.load(store, load, working, _report)
     elif base is None:
-        image = build.build_from_machine(store, find_tools(settings.ffmpeg), templates, _report)
+        image = build.build_from_machine(store, find_tools(settings.ffmpeg), templates, additions, _report)
     elif working:
         working = working[:1]
         image = build.build_on_base(store, working[0], base, templates, _report)
@@ -121,6 +139,13 @@ def _load_into(working: Sequence[str], store: ImageStore, image: Image, *, requi
                 raise
             _report(str(error))
     return loaded
+
+
+def _check_archive_path(save: Path, templates: Mapping[str, Path]) -> None:
+    if save.is_dir() or not save.parent.is_dir():
+        raise typer.BadParameter(f"{save} must be a file in an existing folder", param_hint="--save")
+    if any(save.resolve().is_relative_to(folder.resolve()) for folder in templates.values()):
+        raise typer.BadParameter(f"{save} is in a template, so the next image would contain it", param_hint="--save")
 
 
 def _templates(given: Sequence[str]) -> dict[str, Path]:

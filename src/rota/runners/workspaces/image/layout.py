@@ -13,6 +13,8 @@ PACKAGES_SHA256: Final = f"{PACKAGES}/.rota-sha256"
 """Tells the Containerfile which packages a base image has."""
 TEMPLATE_PACKAGES: Final = "/opt/rota/packages"
 """Holds the packages of each added template, so that their versions cannot conflict with those in `PACKAGES`."""
+PROGRAM_FOLDERS: Final = "/opt/rota/programs"
+ADDED_FONTS: Final = "/usr/share/fonts/added"
 TITLE_LABEL: Final = "org.opencontainers.image.title"
 TITLE: Final = "rota-runtime"
 """The Containerfile sets this label too."""
@@ -44,7 +46,7 @@ _FAMILIES: Final = {
 FILES: Final[Mapping[str, str]] = {
     "/etc/passwd": f"root:x:0:0::/:/bin/false\nrota:x:{USER_ID}:{USER_ID}::/tmp:/bin/sh\n",
     "/etc/group": f"root:x:0:\nrota:x:{USER_ID}:\n",
-    "/etc/hosts": "127.0.0.1 localhost\n::1 localhost\n",
+    "/etc/hosts": "127.0.0.1 localhost workspace\n::1 localhost\n",
     "/etc/hostname": "",
     "/etc/resolv.conf": "",
     "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files\n",

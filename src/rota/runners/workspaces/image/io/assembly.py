@@ -1,5 +1,6 @@
 """Assembles the root folder of an image from this Linux machine's programs. It needs no root and no image registry."""
 
+import hashlib
 import shutil
 import stat
 import tempfile
@@ -10,6 +11,7 @@ from typing import Final
 from rota.errors import RunnerError
 from rota.runners.media.io.tools import Tools
 from rota.runners.workspaces.image import layout
+from rota.runners.workspaces.image.io.additions import Additions
 from rota.runners.workspaces.image.io.commands import SLOW_S, Report, output_of
 from rota.runners.workspaces.image.io.programs import Node, RootFolder
 from rota.runners.workspaces.image.io.templates import DATA, copy_project, copy_templates, has_packages, sha256_of
@@ -19,7 +21,9 @@ FREE_BYTES_MIN: Final = 16 * 1024 * 1024
 """With less left after an installation, files may be cut short: npm reports success even if the disk is full."""
 
 
-def assemble(path: Path, *, node: Node, tools: Tools, templates: Mapping[str, Path], report: Report) -> None:
+def assemble(
+    path: Path, *, node: Node, tools: Tools, templates: Mapping[str, Path], additions: Additions, report: Report
+) -> None:
     """Creates the root folder at `path`.
 
     Raises:
@@ -38,6 +42,7 @@ def assemble(path: Path, *, node: Node, tools: Tools, templates: Mapping[str, Pa
     root.add_node(node)
     root.add_program("ffmpeg", tools.ffmpeg)
     root.add_program("ffprobe", tools.ffprobe)
+    _add(additions, root, report)
 
     report("Installing the packages of the default template")
     copy_templates(templates, root.at(TEMPLATES))
@@ -51,6 +56,20 @@ def assemble(path: Path, *, node: Node, tools: Tools, templates: Mapping[str, Pa
             # Absolute, because the link is copied into workspaces.
             root.at(f"{TEMPLATES}/{name}/node_modules").symlink_to(packages)
     _set_modes(path)
+
+
+def _add(additions: Additions, root: RootFolder, report: Report) -> None:
+    for program in dict.fromkeys(additions.programs):
+        if program.is_dir():
+            report(f"Copying everything in {program}, with its libraries")
+            root.add_program_folder(program)
+        else:
+            report(f"Copying {program} and its libraries. If it needs the files beside it, name its folder instead.")
+            root.add_program(program.name, program)
+    for font in additions.fonts:
+        content = font.read_bytes()
+        # Different fonts can have the same file name.
+        root.at(f"{layout.ADDED_FONTS}/{hashlib.sha256(content).hexdigest()[:8]}-{font.name}").write_bytes(content)
 
 
 def _install(node: Node, project: Path, root: RootFolder, inside: str, *, check: bool = False) -> None:
@@ -74,7 +93,7 @@ def _install(node: Node, project: Path, root: RootFolder, inside: str, *, check:
         # It names the registry, which would make the digest depend on the machine's mirror.
         (copy / "node_modules/.package-lock.json").unlink(missing_ok=True)
         (copy / "node_modules").rename(root.at(inside))
-    root.add_libraries_of_packages(inside)
+    root.add_libraries_below(inside)
 
 
 def _set_modes(root: Path) -> None:

@@ -12,6 +12,7 @@ from rota.errors import RunnerError
 from rota.runners.media.io.tools import Tools
 from rota.runners.workspaces.image import layout
 from rota.runners.workspaces.image.io import archive, engines
+from rota.runners.workspaces.image.io.additions import Additions
 from rota.runners.workspaces.image.io.assembly import assemble
 from rota.runners.workspaces.image.io.commands import Report
 from rota.runners.workspaces.image.io.programs import Node, find_node
@@ -23,12 +24,17 @@ SYSTEM_RECORDS: Final = (Path("/etc/ld.so.cache"), Path("/var/lib/dpkg/status"))
 """These files change when a library or a package is upgraded. The image holds copies of some of those."""
 
 
-def build_from_machine(store: ImageStore, tools: Tools, templates: Mapping[str, Path], report: Report) -> Image:
+def build_from_machine(
+    store: ImageStore, tools: Tools, templates: Mapping[str, Path], additions: Additions, report: Report
+) -> Image:
     """Assembles an image from this machine's programs."""
     _check(templates, store, report)
+    for program in additions.programs:
+        if store.folder.resolve().is_relative_to(program):
+            raise RunnerError(f"{program} contains the folder for images. Move the program into a folder of its own.")
     node = _node_for_assembly()
     with store.building(report) as draft:
-        return _assemble(store, draft, node=node, tools=tools, templates=templates, report=report)
+        return _assemble(store, draft, node=node, tools=tools, templates=templates, additions=additions, report=report)
 
 
 def build_once(store: ImageStore, tools: Tools, report: Report) -> Image:
@@ -38,7 +44,7 @@ def build_once(store: ImageStore, tools: Tools, report: Report) -> Image:
     with store.building(report) as draft:
         image = store.recorded(name)
         if image is None or image.root is None:
-            image = _assemble(store, draft, node=node, tools=tools, templates={}, report=report)
+            image = _assemble(store, draft, node=node, tools=tools, templates={}, additions=Additions(), report=report)
             store.record(name, image.digest)
         return image
 
@@ -139,9 +145,16 @@ def _node_for_assembly() -> Node:
 
 
 def _assemble(
-    store: ImageStore, draft: Path, *, node: Node, tools: Tools, templates: Mapping[str, Path], report: Report
+    store: ImageStore,
+    draft: Path,
+    *,
+    node: Node,
+    tools: Tools,
+    templates: Mapping[str, Path],
+    additions: Additions,
+    report: Report,
 ) -> Image:
-    assemble(draft / ROOT, node=node, tools=tools, templates=templates, report=report)
+    assemble(draft / ROOT, node=node, tools=tools, templates=templates, additions=additions, report=report)
     report("Computing the digest")
     config = layout.image_config(archive.measure_layer(draft / ROOT)[0], platform.machine())
     return store.add(draft, archive.digest_of(config), config)

@@ -51,6 +51,7 @@ class RootFolder:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._placed: dict[Path, str] = {}
+        self._names: dict[str, Path] = {}
 
     def at(self, inside: str) -> Path:
         """Returns where a path of the image is on this machine, and creates its parent folder."""
@@ -88,14 +89,15 @@ class RootFolder:
     def add_program(self, name: str, program: Path) -> None:
         """Adds a program as `/usr/bin/NAME`, with the libraries that it loads."""
         program, on_path = program.resolve(), f"/usr/bin/{name}"
+        if self._names.get(name) == program:
+            return
+        self._reserve(name, program)
         if program in self._placed:  # One program with several names, such as BusyBox.
             self.link(on_path, self._placed[program])
             return
         if not _is_elf(program):
             raise RunnerError(f"{program} is a script, which would not run in the image. Use the real {name} program.")
-        libraries, missing = _libraries_of(program)
-        if missing:
-            raise RunnerError(f"{program} needs libraries that this machine lacks: {', '.join(missing)}.")
+        libraries = _required_libraries(program)
         placed = on_path
         if any(layout.is_bundled(library, str(program)) for library in libraries.values()):
             # Programs from one folder share their libraries.
@@ -107,14 +109,34 @@ class RootFolder:
         self._copy(program, placed)
         self._add_libraries(libraries, program, placed)
 
-    def add_libraries_of_packages(self, folder: str) -> None:
-        """Adds the libraries that the native modules and programs of npm packages load."""
+    def add_program_folder(self, folder: Path) -> None:
+        """Adds a whole folder with the libraries that its files load, and links its programs into `/usr/bin`."""
+        programs = programs_in(folder)
+        for program in programs:
+            self._reserve(program.name, program.resolve())
+        # Unlike the folder's own name, that of a program is unique in the image.
+        inside = f"{layout.PROGRAM_FOLDERS}/{programs[0].name}"
+        _copy_tree(folder, self.at(inside))
+        for program in programs:
+            placed = f"{inside}/{program.relative_to(folder)}"
+            self._add_libraries(_required_libraries(program), program, placed)
+            self.link(f"/usr/bin/{program.name}", placed)
+        self.add_libraries_below(inside)
+
+    def add_libraries_below(self, folder: str) -> None:
+        """Adds the libraries that the native modules and programs in a folder of the image load."""
         for path in sorted(self.at(folder).rglob("*")):
-            if not path.is_symlink() and path.is_file() and (path.suffix == ".node" or os.access(path, os.X_OK)):
+            is_module = path.suffix == ".node" or ".so" in path.suffixes
+            if not path.is_symlink() and path.is_file() and (is_module or os.access(path, os.X_OK)):
                 # A package may hold builds for other systems too, whose libraries are missing here.
                 libraries, missing = _libraries_of(path) if _is_elf(path) else ({}, [])
                 if not missing:
                     self._add_libraries(libraries, path, f"/{path.relative_to(self.path)}")
+
+    def _reserve(self, name: str, program: Path) -> None:
+        if self.at(f"/usr/bin/{name}").exists():
+            raise RunnerError(f"Cannot add {program}: the image already has a program named {name}.")
+        self._names[name] = program
 
     def _add_libraries(self, libraries: dict[str, str], program: Path, placed: str) -> None:
         for name, library in libraries.items():
@@ -132,9 +154,26 @@ class RootFolder:
             target.chmod(0o755)
 
 
+def is_program(path: Path) -> bool:
+    """Whether a path is a compiled program, and not a script or a shared library."""
+    return path.is_file() and os.access(path, os.R_OK | os.X_OK) and ".so" not in path.suffixes and _is_elf(path)
+
+
+def programs_in(folder: Path) -> list[Path]:
+    """Returns the compiled programs in a folder's `bin`, or else those in the folder itself."""
+    return sorted(filter(is_program, folder.glob("bin/*"))) or sorted(filter(is_program, folder.glob("*")))
+
+
 def _is_elf(path: Path) -> bool:
     with path.open("rb") as file:
         return file.read(4) == b"\x7fELF"
+
+
+def _required_libraries(program: Path) -> dict[str, str]:
+    libraries, missing = _libraries_of(program)
+    if missing:
+        raise RunnerError(f"{program} needs libraries that this machine lacks: {', '.join(missing)}.")
+    return libraries
 
 
 def _libraries_of(program: Path) -> tuple[dict[str, str], list[str]]:
