@@ -29,6 +29,20 @@ _MACHINE_FAULTS: Final = (
 """The messages of C libraries, ffmpeg and Node.js for a machine that is short of a resource or is shutting down."""
 _MISSING_FEATURES: Final = ("unknown encoder", "unknown decoder", "no such filter", "unrecognized option")
 """The argv gate admits only names that ffmpeg has, so these messages describe the runner's build of it."""
+_RENDERER_FAULTS: Final = (
+    "is set higher than the amount of cpu cores",
+    "maximum for --concurrency is",
+    '"browserexecutable" was specified as',
+    "failed to launch the browser process",
+    "while trying to connect to the browser",
+    "the browser crashed while rendering",
+    "error while loading shared libraries",
+    "getaddrinfo eai_again localhost",
+    "getaddrinfo enotfound localhost",
+)
+"""The messages of Remotion, the loader and Node.js for too few cores, an incomplete image or a browser that fails."""
+_BROWSER_DOWNLOADS: Final = ("Downloading Chrome Headless Shell", "Downloading Chrome for Testing")
+"""Remotion prints this to stdout if it finds no browser. The network error that follows does not name the cause."""
 
 
 def of_op(code: str, message: str, *, retryable: bool) -> FailureClass:
@@ -52,6 +66,11 @@ def of_program(exit_code: int, stderr: str) -> FailureClass:
 def was_interrupted(exit_code: int) -> bool:
     """Returns whether an exit status says that the program was killed, crashed or could not be started."""
     return exit_code < 0 or exit_code in _NOT_STARTED or exit_code in _SIGNALLED
+
+
+def lacks_browser(stdout: str) -> bool:
+    """Returns whether a command has tried to download a browser, which it cannot do in a container."""
+    return any(line in stdout for line in _BROWSER_DOWNLOADS)
 
 
 def of_refusal(code: str) -> FailureClass | None:
@@ -79,4 +98,5 @@ def of_job(state: str, error: Mapping[str, object] | None) -> FailureClass | Non
 
 def _names_a_fault(text: str) -> bool:
     lowered = text.lower()
-    return any(fault in lowered for fault in (*_MACHINE_FAULTS, *_MISSING_FEATURES))
+    faults = (*_MACHINE_FAULTS, *_MISSING_FEATURES, *_RENDERER_FAULTS)
+    return lacks_browser(text) or any(fault in lowered for fault in faults)

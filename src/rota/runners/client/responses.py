@@ -26,6 +26,8 @@ from rota.errors import (
 from rota.runners.codes import OpCode
 from rota.runners.messages import JsonObject, OpError
 
+OP_MESSAGE_CHARACTERS_MAX: Final = 10_000
+"""A failed render's message quotes 4,000 characters of stdout, and then as many of stderr, which has the cause."""
 UNAVAILABLE_RETRY_S: Final = 30.0
 """The retry delay for a job whose gateway is unavailable. A gateway is normally restarted or replaced by then."""
 ABSENT_S: Final = 300.0
@@ -124,7 +126,7 @@ def result_or_raise(op: str, response: OpAnswer) -> JsonObject:
 
 def op_error(op: str, error: OpError) -> OpFailed:
     """Returns the exception for an error that a runner has reported."""
-    message = f"The {op} op failed ({error.code}): {error.message[:2000]}"
+    message = f"The {op} op failed ({error.code}): {error.message[:OP_MESSAGE_CHARACTERS_MAX]}"
     if error.content_md5 is None:
         return OpFailed(message, code=error.code, retryable=error.retryable)
     refusal = ChecksumRequired(message, code=error.code, retryable=error.retryable)

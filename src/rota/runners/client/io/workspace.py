@@ -26,6 +26,7 @@ from rota.interfaces.workspaces import (
 )
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
+from rota.model.failure_classes import lacks_browser
 from rota.objects.io.cleanup import Cleanup
 from rota.objects.store import ObjectStore
 from rota.runners import ops
@@ -257,7 +258,7 @@ class RunnerWorkspace:
             done = marked(await self._start("exec", run), self.from_runner)
         if check and done.exit_code != 0:
             error = _command_failed(request, done)
-            if done.limit is not None:
+            if done.limit is not None or lacks_browser(done.stdout):
                 error.failure_class = "runner"
             raise error
         return done

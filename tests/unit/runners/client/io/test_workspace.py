@@ -175,6 +175,20 @@ async def test_a_render_whose_url_has_expired_is_uploaded_again_but_not_rendered
     assert [args["contentType"] for args in rig.sent("render")] == ["video/mp4"]
 
 
+async def test_a_missing_browser_is_the_runners_fault_even_after_much_output(rig, process):
+    async def command(_, stdout):
+        stdout(b"Bundling\n" * 1000 + b"Downloading Chrome Headless Shell\n")
+        return 1
+
+    rig.command = command
+    async with process.workspace() as ws:
+        with pytest.raises(rota.OpFailed) as render:
+            await ws.render("Main")
+        with pytest.raises(rota.ProgramFailed) as still:
+            await ws.exec("npx remotion still", check=True)
+    assert render.value.failure_class == still.value.failure_class == "runner"
+
+
 async def test_a_render_that_fails_verification_is_not_delivered_and_the_workspace_continues(rig, process):
     rig.command = writing({"out/video.mp4": b"film"})
     async with process.workspace() as ws:
