@@ -39,6 +39,7 @@ FILES: Final = {
         "integration/console/test_worker_concurrency.py",
         "integration/databases/test_manual.py",
         "integration/examples/test_fastapi_shop.py",
+        "integration/examples/test_remotion.py",
         "integration/examples/test_sentry_reports.py",
         "integration/examples/test_video_service.py",
         "integration/project/test_bench*",

@@ -9,7 +9,7 @@ import rota
 from rota.runners.gateway.io.retention import Retention
 from tests.integration.runners.local_apps import COMPILE, TONE
 from tests.integration.runners.test_session_steps import deployment, ended_sessions, is_waiting, row_when, working
-from tests.integration.runners.test_workspace_recovery import WAIT_S
+from tests.integration.runners.workspace_deployment import WAIT_S
 
 __all__ = ["deployment"]
 

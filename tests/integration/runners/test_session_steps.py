@@ -17,7 +17,7 @@ from rota.testing import in_memory
 from tests.integration.programs import ROTA, running
 from tests.integration.runners.local_apps import COMPILE, ENDLESS, TONE, local_app, runtime_settings
 from tests.integration.runners.test_local_workspaces import TINY
-from tests.integration.runners.test_workspace_recovery import WAIT_S, deploy, until
+from tests.integration.runners.workspace_deployment import WAIT_S, deploy, until
 from tests.pages import ROOT, blocks_of
 from tests.workspace_image import environ_for
 

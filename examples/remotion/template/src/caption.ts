@@ -1,0 +1,2 @@
+// The task replaces this file.
+export const caption = { title: "Untitled", colour: "gray" };
