@@ -34,6 +34,7 @@ _RENDERER_FAULTS: Final = (
     "maximum for --concurrency is",
     '"browserexecutable" was specified as',
     "failed to launch the browser process",
+    "troubleshooting/browser-launch",  # ends that message, whose start is cut off if the browser logs much
     "while trying to connect to the browser",
     "the browser crashed while rendering",
     "error while loading shared libraries",

@@ -30,7 +30,8 @@ MUSIC = "aevalsrc=0.8*sin(2*PI*t*400*(1+floor(t))):duration=3:channel_layout=ste
 FAILS_LATE = """
 import { useCurrentFrame } from "remotion";
 export function Promo() {
-  if (useCurrentFrame() === 70) throw new Error("No scene for frame " + useCurrentFrame());
+  const frame = useCurrentFrame();
+  if (frame === 70) throw new Error("No scene for frame " + frame);
   return null;
 }
 """
@@ -132,7 +133,7 @@ async def test_the_edited_film_is_delivered_although_its_runner_is_killed(
     [
         (["--concurrency=4096"], "CPU cores", "runner"),
         (["--browser-executable=missing"], "doesn't exist", "runner"),
-        (["--browser-executable=node_modules/.bin/tsc"], "Failed to launch", "runner"),
+        (["--browser-executable=node_modules/.bin/tsc"], "browser-launch", "runner"),
         (["--concurrency=1.5"], "must be an integer", "input"),
         ([], "No scene for frame 70", "input"),
     ],
