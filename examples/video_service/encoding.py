@@ -3,32 +3,46 @@
 import json
 from dataclasses import dataclass
 from fractions import Fraction
+from typing import Any
 
 import rota
 
 SHORT_SIDE_MAX = 1080
 SCALES = (1, 2 / 3, 1 / 3)
 """The renditions, relative to the largest. A large source gives 1080p, 720p and 360p."""
+FRAME_RATE_MIN = 2
 FRAME_RATE_MAX = 60
 BITS_PER_PIXEL = 0.1
 SEGMENT_S = 4
+ANALYSIS = ["-analyzeduration", "600M", "-probesize", "200M"]
+"""Finds a picture or a sound that starts late in MPEG-TS, within ten minutes or 200 MB."""
 
 
 @dataclass
 class Source:
-    """An upload as a player shows it. `duration_s` is the length of its picture."""
+    """An upload as a player shows it. Its picture and its sound may end at different times."""
 
-    duration_s: float
     width: int
     height: int
     frame_rate: float
-    has_sound: bool
+    picture_end_s: float
+    sound_end_s: float = 0
+
+    @property
+    def duration_s(self) -> float:
+        """The time until both have ended."""
+        return max(self.picture_end_s, self.sound_end_s)
+
+    @property
+    def has_sound(self) -> bool:
+        """Whether it has any sound."""
+        return self.sound_end_s > 0
 
 
 async def probe(session: rota.Session, path: str) -> Source:
     """Measures a file of the session."""
-    probed = await session.ffprobe(["-v", "error", "-show_streams", "-of", "json", path])
-    streams = json.loads(probed.stdout)["streams"]
+    probed = await _describe(session, path)
+    streams = probed["streams"]
     pictures = [one for one in streams if one.get("codec_type") == "video" and not one["disposition"]["attached_pic"]]
     if not pictures:
         raise rota.Fail("The upload has no video.")
@@ -37,19 +51,43 @@ async def probe(session: rota.Session, path: str) -> Source:
     # A phone stores an upright film on its side. ffmpeg turns it while it decodes.
     if any(round(data.get("rotation", 0)) % 180 == 90 for data in picture.get("side_data_list", ())):
         width, height = height, width
-    duration_s = float(picture.get("duration", 0)) or await _span_of_packets(session, path)
-    frame_rate = min(_ratio(picture.get("avg_frame_rate")) or 30, FRAME_RATE_MAX)
-    return Source(duration_s, width, height, frame_rate, any(one.get("codec_type") == "audio" for one in streams))
+    frame_rate = min(max(_ratio(picture.get("avg_frame_rate")) or 30, FRAME_RATE_MIN), FRAME_RATE_MAX)
+    sounds = [one for one in streams if one.get("codec_type") == "audio"]
+    played = [picture, *sounds[:1]]
+    # ASF gives each stream the length of the whole file.
+    if all(float(one.get("duration", 0)) for one in played) and probed["format"]["format_name"] != "asf":
+        ends_s = [float(one.get("start_time", 0)) + float(one["duration"]) for one in played]
+        if "mp4" in probed["format"]["format_name"]:
+            ends_s[0] = max(ends_s[0], await _last_frame_s(session, path, after_s=ends_s[0]) + 1 / frame_rate)
+        ends_s = [end_s - float(probed["format"].get("start_time", 0)) for end_s in ends_s]
+    else:
+        ends_s = await _measure_ends(session, path)
+    if round(max(ends_s) * frame_rate) < 2:
+        raise rota.Fail("The upload is a still image.")
+    return Source(width, height, frame_rate, *ends_s)
 
 
-async def _span_of_packets(session: rota.Session, path: str) -> float:
-    """Returns the picture's length for Matroska and WebM, whose streams state none."""
-    entries = ["-select_streams", "V:0", "-show_entries", "packet=pts_time", "-of", "default=nw=1:nk=1"]
-    probed = await session.ffprobe(["-v", "error", *entries, path])
-    times = [float(word) for word in probed.stdout.split() if word != "N/A"]
-    if len(times) < 2:
-        raise rota.Fail("The upload is a still image, or has no timestamps.")
-    return (max(times) - min(times)) * len(times) / (len(times) - 1)
+async def _describe(session: rota.Session, path: str) -> dict[str, Any]:
+    probed = await session.ffprobe(["-v", "error", *ANALYSIS, "-show_format", "-show_streams", "-of", "json", path])
+    return dict(json.loads(probed.stdout))
+
+
+async def _last_frame_s(session: rota.Session, path: str, *, after_s: float) -> float:
+    """Returns when the last frame is shown. At a variable frame rate, that can be long after an MP4's stated end."""
+    entries = ["-select_streams", "V:0", "-show_entries", "packet=pts_time,flags", "-of", "json=compact=1"]
+    probed = await session.ffprobe(["-v", "error", "-read_intervals", f"{after_s:.3f}%", *entries, path])
+    shown = [one for one in json.loads(probed.stdout).get("packets", ()) if "D" not in one["flags"]]
+    return max((float(one.get("pts_time", 0)) for one in shown), default=0)
+
+
+async def _measure_ends(session: rota.Session, path: str) -> list[float]:
+    """Returns when the picture and the sound end, for formats such as Matroska, whose streams do not state that.
+
+    ffmpeg tags each stream of a copy with its end. A list of a long film's packets would be too large to return.
+    """
+    await session.ffmpeg([*ANALYSIS, "-i", path, "-map", "0:V:0", "-map", "0:a:0?", "-c", "copy", "copy.mkv"])
+    ends = [one["tags"]["DURATION"].split(":") for one in (await _describe(session, "copy.mkv"))["streams"]]
+    return [int(hours) * 3600 + int(minutes) * 60 + float(seconds) for hours, minutes, seconds in ends]
 
 
 def _ratio(text: str | None) -> float:
@@ -73,15 +111,22 @@ def _even(side: float) -> int:
 def hls_argv(path: str, folder: str, *, source: Source, sizes: list[tuple[int, int]]) -> list[str]:
     """Returns the command that decodes once, and writes `master.m3u8` and a subfolder for each rendition."""
     # A constant frame rate and forced key frames make all renditions start their segments at the same times.
-    graph = f"[0:V:0]fps={source.frame_rate:.5f},split={len(sizes)}" + "".join(f"[in{n}]" for n in range(len(sizes)))
+    graph = f"[0:V:0]fps={source.frame_rate:.5f}:start_time=0"
+    # The shorter stream is padded only by what was measured, so that a truncated upload is still refused.
+    graph += f",tpad=stop_mode=clone:stop_duration={source.duration_s - source.picture_end_s:.3f}"
+    graph += f",trim=end={source.duration_s:.3f},split={len(sizes)}" + "".join(f"[in{n}]" for n in range(len(sizes)))
+    if source.has_sound:
+        # With `-af`, which gives each rendition a graph of its own, ffmpeg 8 can hang on a short sound.
+        graph += f";[0:a:0]aresample=async=1:first_pts=0,apad=pad_dur={source.duration_s - source.sound_end_s:.3f}"
+        graph += f",asplit={len(sizes)}" + "".join(f"[a{n}]" for n in range(len(sizes)))
     outputs, variants = [], []
     for n, (width, height) in enumerate(sizes):
         graph += f";[in{n}]scale={width}:{height},setsar=1,format=yuv420p[out{n}]"
         bit_rate = max(50_000, round(width * height * source.frame_rate * BITS_PER_PIXEL))
-        outputs += ["-map", f"[out{n}]", f"-b:v:{n}", str(bit_rate), *(["-map", "0:a:0"] if source.has_sound else [])]
+        outputs += ["-map", f"[out{n}]", f"-b:v:{n}", str(bit_rate), *(["-map", f"[a{n}]"] if source.has_sound else [])]
         variants.append(f"v:{n},a:{n}" if source.has_sound else f"v:{n}")
     return [
-        "-i", path, "-filter_complex", graph, *outputs, "-t", f"{source.duration_s:.3f}",
+        *ANALYSIS, "-i", path, "-filter_complex", graph, *outputs,
         "-c:v", "libx264", "-preset", "veryfast", "-force_key_frames", f"expr:gte(t,n_forced*{SEGMENT_S})",
         *(["-c:a", "aac", "-b:a", "128k", "-ac", "2", "-ar", "48000"] if source.has_sound else []),
         "-f", "hls", "-hls_time", str(SEGMENT_S), "-hls_playlist_type", "vod", "-hls_flags", "independent_segments",
@@ -93,4 +138,4 @@ def hls_argv(path: str, folder: str, *, source: Source, sizes: list[tuple[int, i
 def thumbnail_argv(path: str, output: str, *, size: tuple[int, int]) -> list[str]:
     """Returns the command that picks a typical frame among the first hundred."""
     graph = f"scale={size[0]}:{size[1]},setsar=1,thumbnail"
-    return ["-i", path, "-map", "0:V:0", "-vf", graph, "-frames:v", "1", "-update", "1", output]
+    return [*ANALYSIS, "-i", path, "-map", "0:V:0", "-vf", graph, "-frames:v", "1", "-update", "1", output]

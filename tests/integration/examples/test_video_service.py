@@ -21,13 +21,20 @@ H264 = "-c:v libx264 -preset ultrafast"
 SOUND = "-f lavfi -i sine=duration=5"
 UPLOADS = {
     "large.mp4": (f"size=2048x1152:rate=2 {SOUND} {H264}", [[1920, 1080], [1280, 720], [640, 360]]),
-    "phone.mov": (f"size=192x108:rate=10 {SOUND} {H264}", [[108, 192], [72, 128], [36, 64]]),
+    "phone.mov": (f"size=192x108:rate=10 {SOUND} -vf trim=end=3.5 {H264}", [[108, 192], [72, 128], [36, 64]]),
     "odd-and-silent.mkv": (
         "size=161x91:rate=10 -vf select=not(eq(mod(n\\,5)\\,2)) -fps_mode vfr -c:v ffv1",
         [[160, 90], [106, 60], [54, 30]],
     ),
 }
 """The options that make each upload, and the sizes of its renditions."""
+TINY = [[48, 36], [32, 24], [16, 12]]
+RECORDINGS = {
+    "narrated.mkv": (f"size=48x36:rate=10 {SOUND} -vf trim=end=2 {H264} -c:a aac", TINY),
+    "late-picture.ts": (f"size=48x36:rate=10 {SOUND} -vf trim=start=3 -fps_mode vfr {H264}", TINY),
+    "short-sound.mp4": (f"size=48x36:rate=10 {SOUND} -af atrim=2:3 {H264}", TINY),
+    "pauses.mp4": ("size=48x36:rate=10 -vf select=lt(n\\,20)+eq(n\\,35)+eq(n\\,49) -fps_mode vfr -c:v libx264", TINY),
+}
 
 
 def output_of(program, *args):
@@ -67,12 +74,15 @@ def check_video(tools, url, video, sizes, *, has_sound):
 
 
 @pytest.mark.parametrize("tools", found_tools(), ids=lambda found: found.name)
-def test_uploads_become_playable_renditions_and_signed_events(tools, migrated_dsn, tmp_path):
+@pytest.mark.parametrize(
+    "uploads", [UPLOADS, pytest.param(RECORDINGS, marks=pytest.mark.soak)], ids=["films", "recordings"]
+)
+def test_uploads_become_playable_renditions_and_signed_events(tools, uploads, migrated_dsn, tmp_path):
     if "libx264" not in features_of(tools.ffmpeg):
         unavailable("x264", "this ffmpeg has no x264")
     folder = shutil.copytree(ROOT / "examples/video_service", tmp_path / "service", ignore=shutil.ignore_patterns(".*"))
     rota = Rota(folder, migrated_dsn)
-    for name, (options, _) in UPLOADS.items():
+    for name, (options, _) in uploads.items():
         make_upload(tools, folder / name, options)
     output_of(tools.ffmpeg, *SOUND.split(), folder / "sound.wav")
     environ = {
@@ -90,14 +100,14 @@ def test_uploads_become_playable_renditions_and_signed_events(tools, migrated_ds
         with running([sys.executable, "receiver.py"], folder=folder, environ=environ, name="receiver") as receiver:
             url = receiver.says("Listening at").split()[2]
             assert "The upload has no video" in transcode("sound.wav").err
-            for name in UPLOADS:
+            for name in uploads:
                 done = transcode(name)
                 assert done.status == 0, done.err
-            lines = receiver.says("ffplay", count=len(UPLOADS)).splitlines()
+            lines = receiver.says("ffplay", count=len(uploads)).splitlines()
             events = [json.loads(line.partition(" ")[2]) for line in lines if line.startswith("video.ready")]
             videos = {event["upload"].removeprefix("uploads/"): event["video"] for event in events}
-            assert videos.keys() == UPLOADS.keys()
-            for name, (options, sizes) in UPLOADS.items():
+            assert videos.keys() == uploads.keys()
+            for name, (options, sizes) in uploads.items():
                 check_video(tools, url, videos[name], sizes, has_sound=SOUND in options)
         dev.signal(signal.SIGINT)
         assert dev.status() == 0
