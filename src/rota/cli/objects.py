@@ -164,11 +164,11 @@ def url(
 @app.command("sweep", short_help="Delete the temporary objects that sessions have left behind.")
 def sweep(
     older_than_s: Annotated[
-        float, duration_option("--older-than", help="Keep newer objects, which running sessions may need.")
+        float, duration_option("--older-than", help="Keep newer objects, which sessions or viewers may need.")
     ] = ABANDONED_AFTER_S,
     as_json: Json = False,
 ) -> None:
-    """Delete old objects under runner-staging/ and runner-verifying/. Workers also do this by themselves."""
+    """Delete old unverified outputs and replaced HLS or DASH segments. Workers also do this by themselves."""
     _report_deleted(_run(lambda objects: objects.sweep(older_than_s=older_than_s)), as_json=as_json)
 
 

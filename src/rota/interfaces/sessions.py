@@ -526,7 +526,8 @@ class Session(Protocol):
             files: A folder, whose files are named relative to it, or several paths, which are their own names.
             to: The folder in the object store. Each file is stored below it under its name.
             expect: A `rota.Media` for every playlist and every audio or video file, or a mapping from names to such
-                expectations. `{"preview.mp4": rota.Media()}` marks one side file.
+                expectations. `{"preview.mp4": rota.Media()}` marks one side file. If a single `rota.Media` describes a
+                picture, the audio files beside the videos need only its duration and its audio codec.
 
         Returns:
             The key, size and digest of each stored file, by its name.

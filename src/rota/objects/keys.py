@@ -14,6 +14,8 @@ from rota.errors import ObjectError
 STAGING: Final = "runner-staging"
 VERIFYING: Final = "runner-verifying"
 """The prefix that outputs are copied to for verification. Runners never get a URL for it."""
+REPLACED: Final = "runner-replaced"
+"""The prefix of the notes that tell a sweep which sets of segments have been replaced."""
 KEY_BYTES_MAX: Final = 1024
 """The limit of S3."""
 
@@ -54,11 +56,11 @@ def check_final_key(key: str) -> str:
     """Returns the key if a verified output may be stored there.
 
     Raises:
-        ObjectError: The key is invalid, or has the staging or verification prefix.
+        ObjectError: The key is invalid, or has a prefix of Rota's temporary objects.
     """
-    if check_key(key).partition("/")[0] in {STAGING, VERIFYING}:
+    if (prefix := check_key(key).partition("/")[0]) in {STAGING, VERIFYING, REPLACED}:
         raise ObjectError(
-            f"The key {key[:200]!r} is reserved for unverified outputs. Use a key outside {STAGING}/ and {VERIFYING}/."
+            f"The key {key[:200]!r} is reserved for unverified outputs and their clean-up. Use a key outside {prefix}/."
         )
     return key
 

@@ -47,6 +47,16 @@ async def files_in(session, folder):
     return [entry.path for entry in await session.list(folder) if entry.kind == "file"]
 
 
+async def publish_each(session, folder, to):
+    """Publishes the playlists before their segments."""
+    for path in sorted(await files_in(session, folder), key=lambda path: not path.endswith((".m3u8", ".mpd"))):
+        await session.publish(path, to=f"{to}/{path.removeprefix(folder + '/')}")
+
+
+async def publish_set(session, folder, to):
+    await session.publish_set(folder, to=to)
+
+
 async def keys_of(app, prefix=""):
     return [found.key for found in await app.objects.list(prefix)]
 

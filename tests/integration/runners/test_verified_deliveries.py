@@ -1,6 +1,6 @@
 """A block is delivered if its outputs contain what was ordered, whatever the source is and however they are published.
 
-The seeded test generates an upload, a way to publish its renditions, and a way to truncate one of them.
+The seeded tests generate an upload, a way to publish its renditions, and a way to truncate one of them.
 """
 
 import asyncio
@@ -20,6 +20,8 @@ from tests.integration.runners.films import (
     keys_of,
     order,
     picture,
+    publish_each,
+    publish_set,
     refusal_of,
     session_of,
     sound,
@@ -82,6 +84,7 @@ class Scenario:
             await session.stage("in.mp4", source="upload")
             outputs = [self.rendition("large", 1, cuts.get("large")), self.rendition("small", 2, cuts.get("small"))]
             outputs += [f"-map 0:v:0 -t 2 {FAST} -s 32x18 preview.mp4", "-map 0:v:0 -frames:v 1 poster.jpg"]
+            outputs += ["-map 0:a out/sound.m4a"] * (self.has_sound and self.as_set)
             await encode(session, "-i in.mp4 " + " ".join(outputs))
             calls = [session.publish(name, to=f"{to}/{name}") for name in ("preview.mp4", "poster.jpg")]
             if self.as_set:
@@ -116,6 +119,100 @@ async def test_every_correct_delivery_passes_and_every_truncated_one_fails(app, 
     assert await refusal_of(scenario.deliver(app, "bad", cuts)) is not None, (cuts, vars(scenario))
     assert set(await keys_of(app, "bad/")) <= {"bad/poster.jpg"}
     assert await keys_of(app, "runner-") == []
+
+
+X264 = "-c:v libx264 -preset veryfast -pix_fmt yuv420p -g 10 -c:a aac -fps_mode vfr"
+"""Unlike `FAST`, it has B-frames."""
+FILM, STILL_END = f"{picture(20)} {sound(20)}", "-vf tpad=stop_duration=7:stop_mode=clone"
+SHAPES = {
+    "upright": (picture(20, "144x256"), "-s 72x128", "-s 54x96", "size is 54x96"),
+    "sound": (FILM, "", "-af atrim=end=2", "its sound lasts 2"),
+    "late sound": (f"{picture(20)} -itsoffset 12 {sound(8)}", "", "-af atrim=end=15", "its sound lasts"),
+    "short sound": (f"{picture(20)} {sound(6)}", "", "-af atrim=end=2", "its sound lasts 2"),
+    "late picture": (f"-itsoffset 12 {picture(8)} {sound(20)}", "", "-vf trim=end=16", "its picture lasts"),
+    "short picture": (f"{picture(6)} {sound(20)}", "", "-vf trim=end=4", "its picture lasts"),
+    "still end": (f"{picture(13)} {STILL_END}", "-vf mpdecimate", "-vf mpdecimate -t 12", "it lasts 12 s"),
+    "narrated still end": (
+        f"{picture(13)} {sound(20)} {STILL_END}",
+        "-vf mpdecimate",
+        "-vf trim=end=12",
+        "picture lasts",
+    ),
+    "still middle": (
+        f"{picture(20)} -vf select='lt(t,4)+gte(t,12)',fps=5",
+        "-vf mpdecimate -bf 0",
+        "-vf mpdecimate -bf 0 -t 14",
+        "it lasts 14 s",
+    ),
+    "slides": (f"{picture(20)} -vf fps=1/4,fps=5", "-vf mpdecimate -bf 0", "-t 16", "it lasts 16 s"),
+    "last pauses": (
+        f"{picture(20)} -vf select='lt(n,15)+eq(n,40)+eq(n,70)+eq(n,99)',fps=5",
+        "-vf mpdecimate",
+        "-vf mpdecimate -t 15",
+        "not 20 s",
+    ),
+}
+"""Uploads of 20 seconds, each with the options of a correct and of a wrong rendition, and why that is refused."""
+CONTAINERS = PACKAGINGS | {
+    "ts": "{}.ts",
+    "separate sound": HLS + " -b:v 50k -master_pl_name master.m3u8 {}/%v/index.m3u8",
+}
+
+
+async def check_shape(app, folder, shape, container, *, as_set):
+    upload, correct, wrong, reason = SHAPES[shape]
+    await ffmpeg_here(folder, f"{upload} {X264} -qp 0 upload.mkv")
+    await app.objects.put("upload", (folder / "upload.mkv").read_bytes())
+    is_separate = container == "separate sound" and "sine" in upload
+
+    async def deliver(options, to):
+        async with session_of(app, order(seconds=20)) as session:
+            await session.stage("in.mkv", source="upload")
+            *argv, output = f"-i in.mkv {X264} {options} {CONTAINERS[container].format('out/film')}".split()
+            await session.ffmpeg([*argv, *["-var_stream_map", "v:0,agroup:a a:0,agroup:a"] * is_separate, output])
+            await (publish_set if as_set else publish_each)(session, "out", to)
+
+    await deliver(correct, "good")
+    assert await keys_of(app, "good/") != []
+    with pytest.raises(rota.VerificationFailed, match=reason):
+        await deliver(wrong, "bad")
+    assert await keys_of(app, "bad/") == []
+
+
+@pytest.mark.parametrize(
+    ("shape", "container"),
+    [
+        ("late sound", "ts"),
+        ("last pauses", "mp4"),
+        ("still end", "mkv"),
+        ("sound", "hls"),
+        pytest.param("sound", "separate sound", marks=pytest.mark.soak),
+        pytest.param("sound", "dash", marks=pytest.mark.soak),
+        pytest.param("late picture", "ts", marks=pytest.mark.soak),
+        pytest.param("still middle", "hls", marks=pytest.mark.soak),
+    ],
+)
+async def test_a_rendition_may_lack_only_what_its_upload_lacks(app, tmp_path, shape, container):
+    await check_shape(app, tmp_path, shape, container, as_set=container != "ts")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("shape", SHAPES)
+async def test_every_shape_of_upload_is_judged_alike_in_any_container(app, tmp_path, shape, seed):
+    choose = random.Random(f"{seed} {shape}")
+    await check_shape(app, tmp_path, shape, choose.choice(list(CONTAINERS)), as_set=choose.random() < 0.5)
+
+
+@pytest.mark.soak
+async def test_a_staged_jingle_explains_a_short_sound(app, tmp_path):
+    await ffmpeg_here(tmp_path, f"{picture()} {sound()} {FAST} in.mp4 -t 2 jingle.wav")
+    async with session_of(app) as session:
+        for name in ("in.mp4", "jingle.wav"):
+            await app.objects.put(name, (tmp_path / name).read_bytes())
+            await session.stage(name, source=name)
+        await encode(session, f"-i in.mp4 -i jingle.wav -map 0:v -map 1 {FAST} a.mp4")
+        await session.publish("a.mp4", to="a.mp4")
+    assert "a.mp4" in await keys_of(app)
 
 
 async def deliver_one(app, command, name, *, spec=None, **options):

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import os
+import time
 
 import pytest
 
@@ -14,17 +16,18 @@ from tests.integration.runners.films import (
     SECONDS,
     encode,
     ffmpeg_here,
-    files_in,
     keys_of,
     ladder,
     order,
     picture,
     play,
+    publish_each,
+    publish_set,
     refusal_of,
     session_of,
     sound,
 )
-from tests.integration.runners.local_apps import local_app
+from tests.integration.runners.local_apps import eventually, local_app
 from tests.integration.runners.test_local_workspaces import bubblewrap  # noqa: F401 - a fixture
 
 DASH = "-f dash -seg_duration 2"
@@ -50,18 +53,8 @@ async def app(tmp_path):
         yield app
 
 
-async def publish_each(session, folder, to):
-    """Publishes the playlists before their segments."""
-    for path in sorted(await files_in(session, folder), key=lambda path: not path.endswith((".m3u8", ".mpd"))):
-        await session.publish(path, to=f"{to}/{path.removeprefix(folder + '/')}")
-
-
-async def publish_set(session, folder, to):
-    await session.publish_set(folder, to=to)
-
-
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
-FILE_BY_FILE = {"ts", "segments named mp4", "encrypted", "dash in one file, with hls"}
+FILE_BY_FILE = {"segments named mp4", "encrypted", "dash in one file, with hls"}
 """Every format is published as a set. Publishing the other formats file by file too covers no additional code."""
 DELIVERIES = [
     *((name, publish_set) for name in FORMATS),
@@ -85,7 +78,7 @@ async def test_a_complete_playlist_is_delivered_and_a_short_one_does_not_replace
         assert await play(app, "films/1/" + FORMATS[name].rpartition("/")[2], tmp_path) == {128: 5 * SECONDS}
 
 
-@BOTH_WAYS
+@pytest.mark.parametrize("publish", [publish_set, pytest.param(publish_each, marks=pytest.mark.soak)])
 @pytest.mark.parametrize(
     ("command", "path", "change", "reason"),
     [
@@ -165,6 +158,12 @@ async def test_a_short_set_is_stored_only_when_the_film_has_followed_and_never_o
     assert await play(app, "films/1/1/index.m3u8", tmp_path) == {64: 40}
 
 
+def age_by_a_day(folder):
+    then = time.time() - 25 * 3600
+    for path in (folder / "objects").rglob("*"):
+        os.utime(path, (then, then))
+
+
 async def deliver_ladder(app, seconds):
     async with session_of(app, order(seconds=seconds)) as session:
         await ladder(session, lengths=(seconds, seconds))
@@ -173,6 +172,7 @@ async def deliver_ladder(app, seconds):
 
 async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, tmp_path, monkeypatch):
     first = await deliver_ladder(app, 4)
+    age_by_a_day(tmp_path)
     write, left = FolderStore.write, 0
 
     async def failing(self, key, *args, **options):
@@ -190,10 +190,18 @@ async def test_a_set_replaces_another_as_a_whole_wherever_the_store_fails(app, t
             assert await play(app, "films/1/master.m3u8", tmp_path / "failed") == {128: 20, 64: 20}
     second = await deliver_ladder(app, 6)
     assert await play(app, "films/1/master.m3u8", tmp_path) == {128: 30, 64: 30}
-    keys = await keys_of(app)
-    assert {one.key for one in second.values()} < set(keys)
     version = first["0/index0.ts"].key.removeprefix("films/1/0/").removesuffix("index0.ts")
-    assert [key for key in keys if version in key] == []
+    assert await app.objects.sweep() == []
+    assert await play(app, f"films/1/{version}master.m3u8", tmp_path / "viewer") == {128: 20, 64: 20}
+    age_by_a_day(tmp_path)
+    async with local_app(tmp_path) as later:
+        async with session_of(later, {}) as session:
+            await encode(session, f"{picture(1)} {FAST} {FORMATS['ts']}")
+            await session.publish_set("out", to="films/2")
+        await eventually(
+            lambda: not any(version in name for *_, names in os.walk(tmp_path / "objects") for name in names)
+        )
+    assert {one.key for one in second.values()} < set(await keys_of(app))
 
 
 @pytest.mark.soak
@@ -211,6 +219,7 @@ async def test_a_set_that_overtakes_another_does_not_delete_its_segments(app, tm
 
     monkeypatch.setattr(FolderStore, "write", slow)
     await deliver_ladder(app, 6)
+    await app.objects.sweep(older_than_s=0)
     assert await play(app, "films/1/master.m3u8", tmp_path) == {128: 30, 64: 30}
     assert await play(app, "films/1/1/index.m3u8", tmp_path) == {64: 20}
 
@@ -239,6 +248,7 @@ async def test_a_rendition_that_is_published_again_leaves_the_rest_of_its_set_pl
         async with session_of(app, {}) as session:
             await ladder(session, ".")
             await session.publish_set(files, to=to)
+        await app.objects.sweep(older_than_s=0)
         assert await play(app, "films/1/master.m3u8", tmp_path / to) == {128: 40, 64: 40}
 
 

@@ -9,7 +9,8 @@ from typing import Final
 
 from rota.errors import ObjectError
 from rota.io.logs.log import get_logger
-from rota.objects.keys import STAGING, VERIFYING
+from rota.objects.io.replaced_sets import obsolete_keys
+from rota.objects.keys import REPLACED, STAGING, VERIFYING
 from rota.objects.store import ABANDONED_AFTER_S, ObjectStore
 
 WAIT_S: Final = 5.0
@@ -25,7 +26,7 @@ log = get_logger("rota.objects")
 
 
 async def sweep(store: ObjectStore, older_than_s: float = ABANDONED_AFTER_S) -> list[str]:
-    """Deletes the unverified outputs that are older than `older_than_s`, and returns their keys.
+    """Deletes the outputs that have been unverified or replaced for `older_than_s`, and returns their keys.
 
     Raises:
         ObjectError: The store is unavailable, or refused a deletion. The other objects have been deleted.
@@ -33,19 +34,23 @@ async def sweep(store: ObjectStore, older_than_s: float = ABANDONED_AFTER_S) -> 
     limit = time.time() - older_than_s
     old = [
         found.key
-        for prefix in (STAGING, VERIFYING)
+        for prefix in (STAGING, VERIFYING, REPLACED)
         async for found in store.scan(f"{prefix}/")
         if found.modified_at is not None and found.modified_at.timestamp() <= limit
     ]
     failure: ObjectError | None = None
+    deleted: list[str] = []
     for key in old:
         try:
-            await store.delete(key)
+            segments = await obsolete_keys(store, key) if key.startswith(REPLACED) else []
+            for obsolete in (*segments, key):
+                await store.delete(obsolete)
+                deleted.append(obsolete)
         except ObjectError as error:
             failure = error
     if failure is not None:
         raise failure
-    return old
+    return deleted
 
 
 class Cleanup:

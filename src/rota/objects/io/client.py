@@ -148,6 +148,7 @@ class Objects:
         """Deletes the temporary objects that sessions have left behind, and returns their keys.
 
         Workers do this by themselves. An age below that of a running session's upload makes its `publish` fail.
+        The segments that `publish_set` has replaced are deleted too. Their age counts from the replacement.
         """
         return await sweep(self._store, to_seconds(older_than_s))
 

@@ -13,7 +13,7 @@ from rota.errors import VerificationFailed
 from rota.interfaces.sessions import SessionRequest
 from rota.runners.codes import JobType
 from rota.runners.media.expectation import Media
-from rota.runners.media.film import Film
+from rota.runners.media.film import Film, Interval
 from rota.runners.media.playlists.model import InvalidPlaylist
 from rota.runners.media.requested import Requested, Sources, requested_of
 
@@ -121,6 +121,11 @@ class Order:
         """Returns whether a staged source could explain the difference of one of these or of a recorded candidate."""
         films = (candidate.film for candidate in candidates or self._all() if isinstance(candidate.film, Film))
         return self.requested is not None and any(map(self.requested.may_inherit, films))
+
+    def missing_ends(self, candidates: Sequence[Candidate] = ()) -> set[Interval]:
+        """Returns where a source must be still to explain the short picture of these or of the recorded candidates."""
+        films = (candidate.film for candidate in candidates or self._all() if isinstance(candidate.film, Film))
+        return set() if self.requested is None else set(filter(None, map(self.requested.missing_end, films)))
 
     def _terms(self, film: Film, expect: Media | None) -> Requested:
         """Returns the request without the properties that an expectation states itself."""

@@ -16,7 +16,7 @@ from rota.interfaces.sessions import WorkspaceEntry
 from rota.runners.client.results import invalid_result
 from rota.runners.codes import OpCode
 from rota.runners.media.expectation import Media, media_of
-from rota.runners.media.file_types import FILE_TYPES, extension_of
+from rota.runners.media.file_types import kind_of
 from rota.runners.media.playlists.formats import is_playlist, read_playlist, renamed
 from rota.runners.media.playlists.model import InvalidPlaylist, is_absolute, names_of, with_prefix
 
@@ -39,9 +39,14 @@ class SetRequest:
 
     def expectation(self, name: str) -> Media | None:
         """Returns what the caller expects of a file that no playlist refers to."""
-        file_type = FILE_TYPES.get(extension_of(name))
-        is_film = is_playlist(name) or (file_type is not None and file_type.kind != "image")
-        return self.expect.get(name, self.expect_of_films if is_film else None)
+        expect, kind = self.expect_of_films, _kind_of(name)
+        if expect is None or kind not in ("video", "audio"):
+            return self.expect.get(name)
+        describes_video = expect.video or expect.width or expect.height
+        if kind == "audio" and describes_video and "video" in map(_kind_of, self.paths):
+            # `audio=True` also keeps this from being the empty expectation, which marks a side file.
+            return Media(duration_s=expect.duration_s, tolerance_s=expect.tolerance_s, audio=expect.audio or True)
+        return expect
 
 
 def set_request(paths: Mapping[str, str], to: str, expect: object) -> SetRequest:
@@ -99,6 +104,10 @@ def versioned(name: str, content: bytes, names: Collection[str], version: str) -
         if not is_right and (before in found or is_absolute(before)):
             raise InvalidPlaylist(f"refers to {before[:100]!r} in a form that a set does not support")
     return rewritten, set(found.values())
+
+
+def _kind_of(name: str) -> str | None:
+    return "video" if is_playlist(name) else kind_of(name)
 
 
 def _mark_of(folder: str) -> str:

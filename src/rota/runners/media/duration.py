@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, Final
 
+from rota.runners.media.film import Interval, seconds, span_s
+
 ESTIMATE_WARNING: Final = b"Estimating duration from bitrate"
-PACKET_ENTRIES: Final = "packet=stream_index,pts,dts,duration,pos"
+PACKET_ENTRIES: Final = "packet=stream_index,pts,dts,duration,pos,flags"
 """The value of ffprobe's `-show_entries` that `PacketTimes` needs."""
 LINE_BYTES_MAX: Final = 4096
 RESTART_S: Final = 0.5
@@ -77,7 +79,9 @@ class _Stream:
     Attributes:
         tick_s: The stream's time base.
         joinable: Whether a timestamp that goes back starts another part, which plays after the earlier ones.
+        is_mp4: Whether a packet's duration is the time until the next is decoded, and not how long it is shown.
         first: The earliest presentation time.
+        last: The latest presentation time that no edit list hides.
         end: The time at which the latest packet ends.
         guessed_end: The end of the previous packet, even if it has no duration.
         previous: The decoding time of the previous packet.
@@ -86,11 +90,14 @@ class _Stream:
         segment: The number of the segment that holds the previous packet.
         gap: The longest time between two packets of one segment.
         pause: The longest time between the packets of two segments.
+        pause_start: The time at which that pause starts.
     """
 
     tick_s: float
     joinable: bool
+    is_mp4: bool
     first: float = inf
+    last: float = -inf
     end: float = -inf
     guessed_end: float = -inf
     previous: float | None = None
@@ -99,6 +106,7 @@ class _Stream:
     segment: int = 0
     gap: float = 0
     pause: float = 0
+    pause_start: float = 0
 
     @property
     def start_s(self) -> float:
@@ -106,9 +114,15 @@ class _Stream:
 
     @property
     def end_s(self) -> float:
+        if self.is_mp4:
+            return (max(self.first, self.last) + self.step) * self.tick_s
         return max(self.end, self.guessed_end) * self.tick_s
 
-    def add(self, pts: int | None, dts: int | None, duration: int | None, segment: int) -> None:
+    def add(self, pts: int | None, dts: int | None, duration: int | None, segment: int, *, is_hidden: bool) -> None:
+        if self.previous is not None and (pts, dts, duration) == (None, None, None):
+            # MPEG-TS has one timestamp for several audio frames. ffprobe derives the others only if the stream starts
+            # early enough for it to find the sample rate.
+            return
         expected = 0 if self.previous is None else self.previous + self.step
         if self.joinable and dts is not None and self.previous is not None:
             went_back_s = (self.previous - dts - self.offset) * self.tick_s
@@ -124,10 +138,11 @@ class _Stream:
             self.step = max(0, decoded - self.previous)
         if self.previous is not None and segment == self.segment:
             self.gap = max(self.gap, decoded - self.previous)
-        elif self.previous is not None:
-            self.pause = max(self.pause, decoded - self.previous)
+        elif self.previous is not None and decoded - self.previous > self.pause:
+            self.pause, self.pause_start = decoded - self.previous, self.previous
         self.previous, self.segment = decoded, segment
         self.first = min(self.first, start)
+        self.last = self.last if is_hidden else max(self.last, start)
         self.end = max(self.end, start + max(0, duration or 0))
         self.guessed_end = start + self.step
 
@@ -150,7 +165,8 @@ class PacketTimes:
             numerator, _, denominator = stream.get("time_base", "0/0").partition("/")
             is_cover = stream.get("disposition", {}).get("attached_pic")
             if int(denominator) and stream.get("codec_type") in _TIMED_TYPES and not is_cover:
-                self._streams[b"%d" % stream["index"]] = _Stream(int(numerator) / int(denominator), joinable)
+                tick_s = int(numerator) / int(denominator)
+                self._streams[b"%d" % stream["index"]] = _Stream(tick_s, joinable, is_mp4(probed))
 
     def feed(self, chunk: bytes) -> None:
         """Consumes the next chunk, which may end in the middle of a line."""
@@ -160,7 +176,8 @@ class PacketTimes:
             fields = dict(field.partition(b"=")[::2] for field in line.split(b"|"))
             if (stream := self._streams.get(fields.get(b"stream_index", b""))) is not None:
                 pts, dts, duration, at = (_ticks(fields.get(name)) for name in (b"pts", b"dts", b"duration", b"pos"))
-                stream.add(pts, dts, duration, stream.segment if at is None else bisect_right(self._cuts, at))
+                segment = stream.segment if at is None else bisect_right(self._cuts, at)
+                stream.add(pts, dts, duration, segment, is_hidden=b"D" in fields.get(b"flags", b""))
 
     def duration_s(self) -> float | None:
         """Returns the time from the start of the first packet to the end of the last, or None if it is unknown."""
@@ -182,15 +199,34 @@ class PacketTimes:
         streams = [{**stream, **times(stream["index"])} for stream in self._probed["streams"]]
         return {"format": {**self._probed["format"], "duration": duration_s}, "streams": streams}
 
+    def extended(self) -> Mapping[str, Any]:
+        """Returns ffprobe's output, with each picture extended to its last frame.
+
+        ffprobe adds up the decoding times of an MP4 file. With B-frames, that leaves out the last pauses of a variable
+        frame rate.
+        """
+        found, streams = self._with_packets(), [dict(stream) for stream in self._probed["streams"]]
+        for stream in streams:
+            if stream.get("codec_type") == "video" and (packets := found.get(stream["index"])):
+                start_s = seconds(stream.get("start_time")) or 0.0
+                if packets.last * packets.tick_s - start_s > (seconds(stream.get("duration")) or inf):
+                    stream["duration"] = packets.end_s - start_s
+        if streams == self._probed["streams"]:
+            return self._probed
+        return {"format": {**self._probed["format"], "duration": span_s(streams)}, "streams": streams}
+
     def gaps_s(self) -> dict[int, float]:
         """Returns the longest time between two packets of each stream, by its index."""
         return {index: max(one.gap, one.pause) * one.tick_s for index, one in self._with_packets().items()}
 
-    def hole_s(self) -> float:
-        """Returns how much time all streams lack between two segments, or 0 if they only pause as they do elsewhere."""
+    def hole(self) -> Interval | None:
+        """Returns the time that all streams lack between two segments, unless they only pause as they do elsewhere."""
         streams = self._with_packets().values()
-        holes_s = (one.pause * one.tick_s if 0 < 2 * one.gap < one.pause else 0.0 for one in streams)
-        return hole_s if (hole_s := min(holes_s, default=0.0)) > HOLE_S else 0.0
+        if not streams or not all(0 < 2 * one.gap < one.pause for one in streams):
+            return None
+        stream = min(streams, key=lambda one: one.pause * one.tick_s)
+        hole = Interval(stream.pause_start * stream.tick_s - stream.start_s, stream.pause * stream.tick_s)
+        return hole if hole.duration_s > HOLE_S else None
 
     def _with_packets(self) -> dict[int, _Stream]:
         return {int(index): stream for index, stream in self._streams.items() if stream.previous is not None}

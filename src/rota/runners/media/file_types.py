@@ -75,6 +75,12 @@ def extension_of(name: str) -> str:
     return posixpath.splitext(name)[1].lower()
 
 
+def kind_of(name: str) -> str | None:
+    """Returns the `FileType.kind` that a path or key promises, if any."""
+    file_type = FILE_TYPES.get(extension_of(name))
+    return None if file_type is None else file_type.kind
+
+
 def formats_differ(first: str, second: str) -> bool:
     """Returns whether two names promise different media formats."""
     extensions = {extension_of(first), extension_of(second)} & FILE_TYPES.keys()

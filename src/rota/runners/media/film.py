@@ -12,6 +12,14 @@ Stream = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
+class Interval:
+    """A part of a film. `start_s` counts from the film's start."""
+
+    start_s: float
+    duration_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class Picture:
     """A video stream.
 
@@ -29,6 +37,11 @@ class Picture:
     is_rotated: bool = False
     gap_s: float | None = None
 
+    @property
+    def is_upright(self) -> bool:
+        """Whether a player shows it higher than wide."""
+        return self.shown[0] < self.shown[1]
+
 
 @dataclass(frozen=True, slots=True)
 class Film:
@@ -39,12 +52,18 @@ class Film:
         stated_s: The duration that its container or playlist gives.
         picture: Its first video stream.
         is_opaque: Whether only `stated_s` is known, as for an encrypted rendition.
+        sound_s: The duration of its shortest audio stream, if it has one.
+        stills: The intervals in which the picture of a source has been decoded and does not change.
+        reported: The film as ffprobe reports it, if its frames go on for longer. An order may come from that figure.
     """
 
     duration_s: float
     stated_s: float
     picture: Picture | None = None
     is_opaque: bool = False
+    sound_s: float | None = None
+    stills: frozenset[Interval] = frozenset()
+    reported: "Film | None" = None
 
     def short_picture(self) -> str | None:
         """Describes a moving picture that lasts less than half as long as the sound, or returns None."""
@@ -58,7 +77,8 @@ class Film:
         pictures = [film.picture for film in (self, other) if film.picture is not None]
         longest = max(pictures, key=lambda picture: picture.duration_s, default=None)
         joined = longest and replace(longest, duration_s=sum(picture.duration_s for picture in pictures))
-        return Film(self.duration_s + other.duration_s, self.stated_s + other.stated_s, joined)
+        sound_s = None if self.sound_s is None or other.sound_s is None else self.sound_s + other.sound_s
+        return Film(self.duration_s + other.duration_s, self.stated_s + other.stated_s, joined, sound_s=sound_s)
 
 
 def film_of(probed: Mapping[str, Any], gaps_s: Mapping[int, float] | None = None) -> Film:
@@ -74,14 +94,16 @@ def film_of(probed: Mapping[str, Any], gaps_s: Mapping[int, float] | None = None
     duration_s = span_s(played)
     if duration_s is None:
         duration_s = stated_s
+    sounds_s = (seconds(stream.get("duration")) for stream in played if stream["codec_type"] == "audio")
+    sound_s = min((duration_s if length_s is None else length_s for length_s in sounds_s), default=None)
     if video is None:
-        return Film(duration_s, stated_s)
+        return Film(duration_s, stated_s, sound_s=sound_s)
     picture_s = seconds(video.get("duration"))
     picture = Picture(
         duration_s if picture_s is None else picture_s, (video.get("width", 0), video.get("height", 0)),
         shown_size(video), _is_rotated(video), (gaps_s or {}).get(video.get("index", 0)),
     )  # fmt: skip
-    return Film(duration_s, stated_s, picture)
+    return Film(duration_s, stated_s, picture, sound_s=sound_s)
 
 
 def played_streams(streams: Iterable[Stream]) -> list[Stream]:

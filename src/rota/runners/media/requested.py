@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from rota.runners.media.film import Film, Picture
+from rota.runners.media.film import Film, Interval, Picture
 
 ROUNDING_S: Final = 1.0
 ROUNDING_SHARE: Final = 0.02
@@ -22,7 +22,7 @@ SMALL_SHARE: Final = 0.99
 """A source with less than this share of the requested pixels need not be scaled up."""
 
 Sources = Sequence[Film | None]
-"""The videos that a session has staged. None stands for one that has been deleted or replaced since."""
+"""The videos and sounds that a session has staged. None stands for a video that has been deleted or replaced since."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,17 +48,26 @@ class Requested:
 
     def may_inherit(self, film: Film) -> bool:
         """Returns whether a source could explain a film's difference, so that it is worth probing the sources."""
-        return film.picture is not None and any(
-            map(self.is_duration, (film.picture.duration_s, film.duration_s, film.stated_s))
-        )
+        return self._has_duration(film) or self.missing_end(film) is not None
+
+    def missing_end(self, film: Film) -> Interval | None:
+        """Returns the time that a picture lacks, if an encoder may have dropped duplicate frames at its end."""
+        if self.duration_s is None or film.picture is None or self.is_duration(film.picture.duration_s):
+            return None
+        end = Interval(film.picture.duration_s, self.duration_s - film.picture.duration_s)
+        # Without sound, the file ends with its last frame.
+        is_plausible = end.duration_s <= end.start_s if film.sound_s is None else self.is_duration(film.duration_s)
+        return end if is_plausible and end.duration_s > 0 else None
 
     def duration_mismatch(self, film: Film, sources: Sources = ()) -> str | None:
         """Describes how a film's duration, or that of its picture, differs from the request, or returns None."""
         picture = film.picture
-        if self.duration_s is None:
+        if self.duration_s is None or any(self._shows_all_of(film, source) for source in sources):
+            return None
+        if film.reported is not None and self.duration_mismatch(film.reported, sources) is None:
             return None
         wrong = f"it lasts {film.duration_s:g} s, not {self.duration_s:g} s"
-        if picture is None or not self.may_inherit(film):
+        if picture is None or not self._has_duration(film):
             return None if self.is_duration(film.duration_s) else wrong
         if self.is_duration(picture.duration_s):
             overhang_s = film.duration_s - picture.duration_s
@@ -82,14 +91,32 @@ class Requested:
             tolerance_s = max(tolerance_s, cut_s)
         return abs(length_s - self.duration_s) <= tolerance_s
 
+    def _has_duration(self, film: Film) -> bool:
+        return film.picture is not None and any(
+            map(self.is_duration, (film.picture.duration_s, film.duration_s, film.stated_s))
+        )
+
+    def _shows_all_of(self, film: Film, source: Film | None) -> bool:
+        """Returns whether a short picture lacks nothing of a source that has the requested duration."""
+        if source is None or source.picture is None or (end := self.missing_end(film)) is None:
+            return False
+        source_s = source.picture.duration_s if film.sound_s is None else source.duration_s
+        last_frame_s = min(source.picture.gap_s or 0, max(0, (self.duration_s or 0) - source_s))
+        is_complete = end in source.stills or abs(source.picture.duration_s - end.start_s) <= ROUNDING_S / 2
+        return is_complete and self.is_duration(source_s + last_frame_s)
+
     def _size_mismatch(self, picture: Picture | None, sources: Sources) -> str | None:
         if picture is None or not self.has_size or None in sources:
             return None
         width, height = picture.stored
         sizes = [picture.stored, picture.shown, *([(height, width)] if picture.is_rotated else [])]
         originals = [source.picture for source in sources if source is not None and source.picture is not None]
+        # An order such as 1280x720 names a quality, at which an upright film stays upright.
+        orders_upright = (self.width or math.inf) < (self.height or 0)
+        stays_upright = picture.is_upright and not orders_upright and any(one.is_upright for one in originals)
         # ffprobe gives the size of an upright phone film as it is stored, and ffmpeg turns it.
-        turned = [replace(self, width=self.height, height=self.width)] if any(p.is_rotated for p in originals) else []
+        may_turn = stays_upright or any(one.is_rotated for one in originals)
+        turned = [replace(self, width=self.height, height=self.width)] if may_turn else []
         for request in (self, *turned):
             if any(request._fits(size) for size in sizes):
                 return None

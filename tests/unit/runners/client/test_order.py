@@ -7,7 +7,10 @@ import pytest
 from rota import Media
 from rota.interfaces.sessions import SessionRequest
 from rota.runners.client.order import Candidate, Order
-from rota.runners.media.film import Film, Picture
+from rota.runners.client.output_sets import set_request
+from rota.runners.media.film import Film, Interval, Picture
+from rota.runners.media.playlists.rules import check_hole, inside_of
+from rota.runners.media.sound import lost_sound
 
 SPEC = {"requested": {"durationSec": 60, "width": 1920, "height": 1080}}
 
@@ -16,9 +19,10 @@ def order_of(job_type="video.compile", spec=SPEC, **options):
     return Order(SessionRequest(job_type, "CloudPool", "acme", "e", spec=spec, **options))
 
 
-def film(seconds=60, size=(1920, 1080), *, whole_s=None, rotated=False, gap_s=0.04):
+def film(seconds=60, size=(1920, 1080), *, whole_s=None, rotated=False, gap_s=0.04, **more):
+    more.setdefault("sound_s", whole_s)
     whole_s = whole_s or seconds
-    return Film(whole_s, whole_s, Picture(seconds, size, size[::-1] if rotated else size, rotated, gap_s))
+    return Film(whole_s, whole_s, Picture(seconds, size, size[::-1] if rotated else size, rotated, gap_s), **more)
 
 
 def refusal(*films, sources=(), expect=None, **options):
@@ -59,7 +63,22 @@ def test_the_spec_allows_for_rounding_aspect_ratios_and_key_frames(seconds, size
         (film(10), None, "lasts 10 s"),
         (film(55, whole_s=60), film(55, whole_s=60), None),
         (film(55, whole_s=60), film(), "picture lasts 55 s"),
-        (film(10, whole_s=60), film(10, whole_s=60), "picture lasts 10 s"),
+        (film(10, whole_s=60), film(10, whole_s=60), None),
+        (film(10, whole_s=60), film(15, whole_s=60), "picture lasts 10 s"),
+        (film(10, whole_s=60), film(10), "picture lasts 10 s"),
+        (film(10, whole_s=60), None, "picture lasts 10 s"),
+        (film(size=(1080, 1920)), film(size=(2160, 3840)), None),
+        (film(size=(720, 1280)), film(size=(2160, 3840)), "size is 720x1280"),
+        (film(40), film(stills={Interval(40, 20)}), None),
+        (film(40), film(90, stills={Interval(40, 20)}), "lasts 40 s"),
+        (film(40, sound_s=40), film(stills={Interval(40, 20)}), "lasts 40 s"),
+        (film(20), film(stills={Interval(20, 40)}), "lasts 20 s"),
+        (film(40, gap_s=20), film(40, gap_s=20), None),
+        (film(40, gap_s=20), film(gap_s=20), "lasts 40 s"),
+        (film(40), film(40), "lasts 40 s"),
+        (film(40), film(40, whole_s=60), "lasts 40 s"),
+        (film(40), None, "lasts 40 s"),
+        (film(70, reported=film()), film(70), None),
         (film(55, whole_s=60, gap_s=5), film(), None),
         (film(0.04, whole_s=60, gap_s=0), film(), None),
         (film(60, whole_s=65), film(60, whole_s=65), None),
@@ -86,6 +105,45 @@ def test_a_difference_is_accepted_only_if_a_source_explains_it(output, source, r
 )
 def test_an_expectation_replaces_only_what_it_states(output, expect, passes):
     assert (refusal(output, expect=expect) is None) == passes
+
+
+@pytest.mark.parametrize(
+    ("sound_s", "sources", "is_lost"),
+    [
+        (50, [film(sound_s=60)], True),
+        (59, [film(sound_s=60)], False),
+        (None, [film(sound_s=60)], False),
+        (5, [film(sound_s=5)], False),
+        (5, [film(sound_s=60), Film(5, 5, sound_s=5)], False),
+        (5, [film(sound_s=60), film()], False),
+        (5, [film(sound_s=60), None], False),
+        (5, [], False),
+        (5, [film(200, sound_s=200)], True),
+        (50, [film(200, sound_s=200)], False),
+        (5, [film(200, sound_s=140)], False),
+    ],
+)
+def test_a_short_sound_is_refused_only_if_no_source_explains_it(sound_s, sources, is_lost):
+    assert (lost_sound(film(sound_s=sound_s), sources) is not None) == is_lost
+
+
+def test_a_still_source_explains_a_pause_only_in_a_silent_rendition():
+    hole = Interval(10, 5)
+    stills = {inside_of(hole)}
+    check_hole(film(), hole, [film(stills=stills)])
+    for output, source in [(film(sound_s=60), film(stills=stills)), (film(), film(9, stills=stills)), (film(), film())]:
+        with pytest.raises(ValueError, match=r"lacks 5\.0 s"):
+            check_hole(output, hole, [source])
+
+
+def test_an_audio_file_beside_videos_needs_no_picture():
+    def expectations(expect, *names):
+        return list(map(set_request(dict.fromkeys(names, ""), "films", expect).expectation, names))
+
+    video, sound = Media(video="h264", width=64, streams=2, duration_s=8), Media(audio="aac", streams=1)
+    assert expectations(video, "a.mpd", "a.m4a", "a.jpg") == [video, Media(audio=True, duration_s=8), None]
+    assert expectations(video, "a.m4a") == [video]
+    assert expectations(sound, "a.m3u8", "a.m4a") == [sound, sound]
 
 
 def test_one_match_is_enough_in_any_order_but_the_films_of_a_set_must_all_be_complete():

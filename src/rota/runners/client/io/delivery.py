@@ -26,7 +26,9 @@ from rota.runners.client.order import LONE_SEGMENT, Candidate, Order, spec_error
 from rota.runners.client.output_rules import MediaRules, OutputRules, names_playlist
 from rota.runners.client.output_sets import SetRequest, set_request
 from rota.runners.media.expectation import Media, media_of
+from rota.runners.media.film import Film
 from rota.runners.media.requested import Sources
+from rota.runners.media.sound import has_short_sound, lost_sound
 
 log = get_logger("rota.engine")
 
@@ -85,6 +87,8 @@ class Delivery:
 
     async def _admit(self, channel: SessionChannel, candidate: Candidate, note: Note) -> None:
         """Records a measured file before it is stored. Unless the order is met, it is stored provisionally."""
+        if lost := await self._lost_sound(channel, candidate):
+            candidate = replace(candidate, film=lost)
         order = self._order
         was_met = order.is_met(self.sources.known)
         order.record(note.key, [candidate])
@@ -149,10 +153,9 @@ class Delivery:
     async def _admit_set(self, channel: SessionChannel, films: Mapping[str, Sequence[Candidate]]) -> str | None:
         """Records the films of a set. Returns their difference from the order, unless an output matches it."""
         candidates = [candidate for found in films.values() for candidate in found]
-        if self._order.uneven(candidates, ()) is not None:
-            sources = await self.sources.films(channel) if self._order.may_inherit(candidates) else ()
-            if difference := self._order.uneven(candidates, sources):
-                raise spec_error(difference)
+        await self._check_sounds(channel, candidates)
+        if difference := await self._with_sources(channel, partial(self._order.uneven, candidates), candidates):
+            raise spec_error(difference)
         for key, found in films.items():
             self._order.record(key, found)
         return await self._difference(channel, partial(self._order.refusal, candidates=candidates))
@@ -247,15 +250,33 @@ class Delivery:
             await self._check_playlists(channel)
         return await self._with_sources(channel, judge)
 
-    async def _with_sources(self, channel: SessionChannel, judge: Callable[[Sources], str | None]) -> str | None:
+    async def _with_sources(
+        self, channel: SessionChannel, judge: Callable[[Sources], str | None], candidates: Sequence[Candidate] = ()
+    ) -> str | None:
+        """Calls `judge` with more evidence while it finds a difference. Decoding a source comes last."""
         difference = judge(self.sources.known)
-        return judge(await self.sources.films(channel)) if difference and self._order.may_inherit() else difference
+        if difference and self._order.may_inherit(candidates):
+            difference = judge(await self.sources.films(channel))
+        if difference and (ends := self._order.missing_ends(candidates)):
+            difference = judge(await self.sources.films(channel, ends))
+        return difference
+
+    async def _lost_sound(self, channel: SessionChannel, candidate: Candidate) -> str | None:
+        if isinstance(candidate.film, Film) and candidate.expect != Media() and has_short_sound(candidate.film):
+            return lost_sound(candidate.film, await self.sources.films(channel))
+        return None
+
+    async def _check_sounds(self, channel: SessionChannel, candidates: Sequence[Candidate]) -> None:
+        for candidate in candidates:
+            if lost := await self._lost_sound(channel, candidate):
+                raise VerificationFailed(f"The output {candidate.name[:200]!r} is incomplete: {lost}.")
 
     async def _check_playlists(self, channel: SessionChannel) -> None:
         if self._playlists.expected:
             self._order.forget_segments()
             sources = partial(self.sources.films, channel)
             for key, found in (await self._playlists.check(channel, self._order.requested, sources)).items():
+                await self._check_sounds(channel, found)
                 self._order.record(key, found)
 
     async def _inner_step(self, channel: SessionChannel) -> str | None:

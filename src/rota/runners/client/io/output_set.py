@@ -4,24 +4,24 @@ The files on the worker's disk are the private copy: what is verified is exactly
 """
 
 import asyncio
-import posixpath
 import secrets
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from rota.errors import ObjectError, ObjectNotFound, VerificationFailed
 from rota.interfaces.sessions import Published, Transferred, marked
 from rota.io.logs.log import get_logger
 from rota.objects.io.files import open_source
+from rota.objects.io.replaced_sets import COMPLETE, note_replaced
 from rota.objects.io.visibility import existing, when_visible
 from rota.objects.store import ObjectStore
 from rota.runners.client.io.channel import SessionChannel, Upload, content_type_of
 from rota.runners.client.io.content_check import check_content
 from rota.runners.client.io.downloads import download, on_disk
 from rota.runners.client.io.playlist_check import LocalFile, PlaylistCheck
+from rota.runners.client.io.staged_sources import ProbeSources
 from rota.runners.client.io.verifier import probed_name
 from rota.runners.client.order import Candidate, Order, playlist_candidates, playlist_error
 from rota.runners.client.output_rules import MediaRules, OutputRules
@@ -32,10 +32,6 @@ from rota.runners.journal.io.objects import for_each, read_small
 from rota.runners.media.film import Film
 from rota.runners.media.playlists.formats import is_playlist, read_playlist
 from rota.runners.media.playlists.model import InvalidPlaylist, names_of, with_prefix
-from rota.runners.media.requested import Sources
-
-_COMPLETE: Final = ".complete"
-"""The name of an empty object which shows that all playlists of a set have been stored."""
 
 log = get_logger("rota.engine")
 
@@ -89,9 +85,7 @@ class OutputSet:
             raise VerificationFailed(f"The SHA-256 of {name[:200]!r} differs from the one that the runner reported.")
         self._files[name], self._measured[name] = LocalFile(name, path, found.bytes), found
 
-    async def verify(
-        self, rules: OutputRules, order: Order, sources: Callable[[], Awaitable[Sources]]
-    ) -> dict[str, list[Candidate]]:
+    async def verify(self, rules: OutputRules, order: Order, sources: ProbeSources) -> dict[str, list[Candidate]]:
         """Checks each file, and each playlist against its segments. Returns the films by their keys.
 
         Raises:
@@ -121,9 +115,7 @@ class OutputSet:
             if segment in self._files and segment not in self._listed:
                 raise playlist_error(name, "lists only the last of its segments. Give ffmpeg -hls_playlist_type vod")
 
-    async def _verify_playlists(
-        self, order: Order, sources: Callable[[], Awaitable[Sources]]
-    ) -> dict[str, list[Candidate]]:
+    async def _verify_playlists(self, order: Order, sources: ProbeSources) -> dict[str, list[Candidate]]:
         async def find(playlist: str, uri: str) -> LocalFile | None:
             return next((self._files[name] for name in names_of(playlist, uri) if name in self._files), None)
 
@@ -168,7 +160,7 @@ class OutputSet:
         return candidates
 
     async def store(self, *, superseded: Collection[str] = ()) -> None:
-        """Stores the files, the playlists last, and then deletes the segments that they have made obsolete.
+        """Stores the files, the playlists last, and leaves the segments that they replace to a later sweep.
 
         Args:
             superseded: The keys that the block has published again since, which are left alone.
@@ -192,12 +184,14 @@ class OutputSet:
             await self._retire(set[str]().union(*replaced) - {self._version})
 
     async def _retire(self, versions: Collection[str]) -> None:
-        """Marks this set as complete, and deletes what is left of the ones that it has replaced."""
+        """Marks this set as complete, and starts the grace period of the ones that it has replaced."""
         store, folder = self._channel.objects, self._request.folder
+        marker = folder + self._version + COMPLETE
         try:
-            await store.write(folder + self._version + _COMPLETE, b"")
+            await store.write(marker, b"")
             for version in versions:
-                await self._channel.outputs.cleanup.discard(*await _obsolete(store, folder, version))
+                await note_replaced(store, folder, version)
+            self._channel.outputs.cleanup.sweep_if_due(marker)
         except ObjectError as error:
             log.warning("replaced segments were not deleted", folder=folder, error=str(error))
 
@@ -213,18 +207,6 @@ class OutputSet:
         write = partial(self._channel.objects.write, key or self._key(name), content_type=content_type)
         async with open_source(self._playlists.get(name) or self._files[name].path) as source:
             await write(source.chunks, size_hint=source.size_bytes)
-
-
-async def _obsolete(store: ObjectStore, folder: str, version: str) -> list[str]:
-    """Returns the keys of a set's unique files, unless a playlist of that set is in place or may still be stored."""
-    keys = [key async for key in store.keys(folder) if posixpath.basename(key).startswith(version)]
-    if folder + version + _COMPLETE not in keys:
-        return []
-    for key in filter(is_playlist, keys):
-        start, _, name = key.rpartition("/")
-        if version in versions_in(await _read(store, f"{start}/{name.removeprefix(version)}"), folder):
-            return []
-    return keys
 
 
 async def _read(store: ObjectStore, key: str) -> bytes:

@@ -14,6 +14,7 @@ from typing import Any
 
 from rota.objects.store import CHUNK_BYTES
 from rota.runners.client.io.downloads import on_disk, temporary_folder
+from rota.runners.client.io.staged_sources import ProbeSources
 from rota.runners.journal.io.objects import for_each
 from rota.runners.media.expectation import Media
 from rota.runners.media.file_types import extension_of
@@ -25,7 +26,6 @@ from rota.runners.media.playlists import rules
 from rota.runners.media.playlists.formats import read_playlist
 from rota.runners.media.playlists.model import PLAYLIST_BYTES_MAX, InvalidPlaylist, Playlist, Rendition, Segment
 from rota.runners.media.playlists.rules import Piece
-from rota.runners.media.requested import Sources
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class PlaylistCheck:
         find: Find,
         tools: ToolRunner | None,
         *,
-        sources: Callable[[], Awaitable[Sources]],
+        sources: ProbeSources,
         spot_checks: int,
         on_absent: Callable[[str], None],
     ) -> None:
@@ -147,8 +147,8 @@ class PlaylistCheck:
     async def _film_of(self, found: Inspection) -> Film:
         if found.film is None or found.difference is not None:
             raise InvalidPlaylist(f"has a rendition that cannot be played: {found.difference}")
-        if found.hole_s:
-            rules.check_hole(found.hole_s, await self._sources())
+        if found.hole is not None:
+            rules.check_hole(found.film, found.hole, await self._sources([rules.inside_of(found.hole)]))
         return found.film
 
 

@@ -107,4 +107,4 @@ class Promotion:
 
     def _find_tools(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
-        return found, working_sandbox(found.ffprobe)
+        return found, working_sandbox(found.ffprobe, found.ffmpeg)

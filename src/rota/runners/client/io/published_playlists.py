@@ -11,12 +11,13 @@ from rota.runners.client.boundary import check_inside
 from rota.runners.client.io.channel import SessionChannel
 from rota.runners.client.io.downloads import download, temporary_folder
 from rota.runners.client.io.playlist_check import LocalFile, PlaylistCheck
+from rota.runners.client.io.staged_sources import ProbeSources
 from rota.runners.client.order import Candidate, playlist_candidates, playlist_error
 from rota.runners.client.output_rules import MediaRules
 from rota.runners.media.expectation import Media
 from rota.runners.media.playlists.formats import read_playlist
 from rota.runners.media.playlists.model import InvalidPlaylist, is_absolute, names_of
-from rota.runners.media.requested import Requested, Sources
+from rota.runners.media.requested import Requested
 
 log = get_logger("rota.engine")
 
@@ -43,7 +44,7 @@ class PublishedPlaylists:
             self.expected.pop(key, None)
 
     async def check(
-        self, channel: SessionChannel, requested: Requested | None, sources: Callable[[], Awaitable[Sources]]
+        self, channel: SessionChannel, requested: Requested | None, sources: ProbeSources
     ) -> dict[str, list[Candidate]]:
         """Returns the renditions of each playlist, except those that a master playlist includes.
 

@@ -12,7 +12,7 @@ import os
 import random
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -29,10 +29,11 @@ from rota.runners.media.duration import (
     is_truncated,
 )
 from rota.runners.media.expectation import Media, mismatch
-from rota.runners.media.film import Film, film_of
+from rota.runners.media.film import Film, Interval, film_of
 from rota.runners.media.io.mp4_boxes import ends_inside_a_box
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.session_folder import SessionFolder
+from rota.runners.media.io.supervision import Tool
 from rota.runners.media.refused_format import refused_format
 from rota.runners.media.spot_checks import SPOT_ENTRIES, SPOT_S, lacks_key_frame, undecoded_stream
 from rota.runners.media.tool_faults import is_crash, last_line, signal_of
@@ -43,6 +44,8 @@ KEY_INTERVAL_S: Final = 15.0
 """Longer than the usual distance between key frames."""
 DECODE_S: Final = 600.0
 """The timeout of one spot check, which decodes from the previous key frame."""
+TIMESTAMP_S: Final = 0.002
+"""How much containers round a frame's time."""
 READ_BYTES_PER_S: Final = 5_000_000
 """The slowest expected rate of listing a file's packets. It extends the timeout for that by the file's size."""
 OUTPUT_BYTES_MAX: Final = 8 * 1024 * 1024
@@ -55,6 +58,8 @@ _ENTRIES: Final = (
     ":stream=index,codec_type,codec_name,width,height,sample_aspect_ratio,time_base,start_time,duration"
     ":stream_side_data=rotation"
 )
+_LONG_ANALYSIS: Final = ("-analyzeduration", "3600000000", "-probesize", "100000000")
+"""Makes ffprobe search an hour or 100 MB for the first frames, instead of a few seconds."""
 _UNREADABLE: Final = (-errno.ENOENT, -errno.EACCES)
 """ffprobe's error codes for a file that it could not open."""
 
@@ -67,13 +72,13 @@ class Inspection:
         difference: The first property that differs from the expectation, if any.
         probed: ffprobe's description, with reliable durations if they were measured.
         film: The file's picture and sound, if they were measured and the file is complete.
-        hole_s: How much is missing between two of its segments.
+        hole: What is missing between two of its segments.
     """
 
     difference: str | None
     probed: Mapping[str, Any]
     film: Film | None = None
-    hole_s: float = 0.0
+    hole: Interval | None = None
 
 
 async def find_mismatch(tools: ToolRunner, path: Path, expected: Media) -> str | None:
@@ -105,6 +110,9 @@ async def inspect(
     """
     try:
         probed, is_estimate = await _probe(tools, path)
+        if any(stream.get("width") == 0 for stream in probed.get("streams", ())):
+            # MPEG-TS has no header with the size of a picture that starts late.
+            probed, is_estimate = await _probe(tools, path, *_LONG_ANALYSIS)
         if not probed:
             return Inspection(mismatch(expected, probed), probed)
         has_partial_box = is_mp4(probed) and await asyncio.to_thread(ends_inside_a_box, path)
@@ -117,11 +125,14 @@ async def inspect(
             if cuts or not stored:
                 probed = packets.measured()
             film = film_of(probed, packets.gaps_s())
+            if stored and not cuts and (extended := packets.extended()) != probed:
+                film = replace(film_of(extended, packets.gaps_s()), reported=film)
+                probed = extended if mismatch(expected, probed) else probed
         difference = mismatch(expected, probed)
         if film is not None and expected.duration_s is not None:
             difference = difference or film.short_picture()
         difference = difference or await _find_damage(tools, path, probed, spot_checks)
-        return Inspection(difference, probed, film, packets.hole_s())
+        return Inspection(difference, probed, film, packets.hole())
     except ArgvNotAllowed as error:
         return Inspection(f"{mismatch(expected, {})}: {error.reason}", {})
     except OpFailure as failure:
@@ -130,10 +141,32 @@ async def inspect(
         raise _unverified(str(error)) from None
 
 
-async def _probe(tools: ToolRunner, path: Path) -> tuple[Mapping[str, Any], bool]:
+async def is_still(tools: ToolRunner, path: Path, interval: Interval) -> bool:
+    """Returns whether `mpdecimate` drops all frames of an interval. Decoding stops at the first one that it keeps.
+
+    Raises:
+        MediaError: ffmpeg failed on this machine.
+    """
+    lead_s = min(interval.start_s, KEY_INTERVAL_S)
+    start_s = lead_s - TIMESTAMP_S
+    # One earlier frame proves that the picture can be decoded.
+    graph = f"mpdecimate,select='eq(n,0)+gte(t,{start_s:.3f})'"
+    argv = ["-ss", f"{interval.start_s - lead_s:.3f}"] if interval.start_s > lead_s else []
+    argv += ["-t", f"{lead_s + interval.duration_s:.3f}", "-i", path.name, "-map", "0:V:0", "-vf", graph]
+    argv += ["-fps_mode", "passthrough", "-enc_time_base", "1:1000", "-frames:v", "2", "-f", "framecrc", "-"]
+    stdout = HeadTailBuffer(head_bytes=OUTPUT_BYTES_MAX, tail_bytes=0)
+    try:
+        exit_code, _ = await _run(tools, "ffmpeg", argv, path.parent, timeout_s=DECODE_S, stdout=stdout.write)
+    except (OpFailure, OSError) as error:
+        raise _unverified(str(error)) from None
+    times_s = [int(line.split(b",")[2]) / 1000 for line in stdout.head.splitlines() if line.startswith(b"0,")]
+    return exit_code == 0 and bool(times_s) and max(times_s) < start_s
+
+
+async def _probe(tools: ToolRunner, path: Path, *analysis: str) -> tuple[Mapping[str, Any], bool]:
     """Returns ffprobe's description of a file, empty if it is not media, and whether it estimated the duration."""
     stdout = HeadTailBuffer(head_bytes=OUTPUT_BYTES_MAX, tail_bytes=0)
-    options = ["-v", "warning", "-show_entries", _ENTRIES, "-of", "json"]
+    options = ["-v", "warning", *analysis, "-show_entries", _ENTRIES, "-of", "json"]
     exit_code, stderr = await _ffprobe(tools, options, path, timeout_s=PROBE_S, stdout=stdout.write)
     probed = _parse(stdout.head)
     if exit_code != 0:
@@ -188,14 +221,26 @@ async def _ffprobe(
     tools: ToolRunner, options: Sequence[str], path: Path, *, timeout_s: float, stdout: Callable[[bytes], object]
 ) -> tuple[int, bytes]:
     """Runs ffprobe on a file, and returns its exit code and the end of its stderr."""
-    compiled = await asyncio.to_thread(compile_argv, "ffprobe", [*options, path.name], SessionFolder(path.parent))
+    return await _run(tools, "ffprobe", [*options, path.name], path.parent, timeout_s=timeout_s, stdout=stdout)
+
+
+async def _run(
+    tools: ToolRunner,
+    tool: Tool,
+    argv: Sequence[str],
+    folder: Path,
+    *,
+    timeout_s: float,
+    stdout: Callable[[bytes], object],
+) -> tuple[int, bytes]:
+    compiled = await asyncio.to_thread(compile_argv, tool, argv, SessionFolder(folder))
     stderr = HeadTailBuffer(head_bytes=0, tail_bytes=OUTPUT_BYTES_MAX)
     result = await tools.run(
-        "ffprobe", compiled.argv, folder=path.parent, timeout_s=timeout_s, bytes_left=lambda: ROOM_BYTES,
+        tool, compiled.argv, folder=folder, timeout_s=timeout_s, bytes_left=lambda: ROOM_BYTES,
         stdout=stdout, stderr=stderr.write,
     )  # fmt: skip
     if is_crash(result.exit_code):
-        raise _unverified(f"ffprobe crashed with signal {signal_of(result.exit_code)}. {last_line(stderr.tail)}")
+        raise _unverified(f"{tool} crashed with signal {signal_of(result.exit_code)}. {last_line(stderr.tail)}")
     return result.exit_code, stderr.tail
 
 

@@ -5,8 +5,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from rota.runners.media.duration import HOLE_S
 from rota.runners.media.expectation import Media, mismatch
-from rota.runners.media.film import Film
+from rota.runners.media.film import Film, Interval
 from rota.runners.media.playlists.model import InvalidPlaylist, Playlist, Rendition, Segment, is_absolute
 from rota.runners.media.requested import ROUNDING_S, Requested, Sources
 
@@ -67,8 +68,17 @@ def check_packets(probed: Mapping[str, Any], pieces: Sequence[Piece]) -> None:
                 raise truncated(piece.uri)
 
 
-def check_hole(hole_s: float, sources: Sources) -> None:
-    """Checks that a pause between two segments comes from a source, such as a recording with a dropout."""
+def inside_of(hole: Interval) -> Interval:
+    """Returns a pause between two segments without the frames at its ends, whose times an encoder may have rounded."""
+    return Interval(hole.start_s + HOLE_S / 4, hole.duration_s - HOLE_S / 2)
+
+
+def check_hole(film: Film, hole: Interval, sources: Sources) -> None:
+    """Checks that a pause between two segments comes from a source, which has a dropout or a still picture."""
+    hole_s = hole.duration_s
+    stills = (source for source in sources if source is not None and inside_of(hole) in source.stills)
+    if film.sound_s is None and any(source.duration_s >= hole.start_s + hole_s for source in stills):
+        return
     gaps_s = (hole_s if source is None else source.picture and source.picture.gap_s for source in sources)
     if not any(2 * (gap_s or 0) >= hole_s for gap_s in gaps_s):
         raise InvalidPlaylist(f"has a rendition that lacks {hole_s:.1f} s between two segments")
@@ -95,8 +105,11 @@ def films_of(measured: Sequence[tuple[Film, Mapping[str, Any]]], expect: Media |
     """
     sounds = [(film, probed) for film, probed in measured if film.picture is None and not film.is_opaque]
     pictures = [(film, probed) for film, probed in measured if film.picture is not None or film.is_opaque]
-    sound_s = max((film.duration_s for film, _ in sounds), default=0.0)
-    pictures = [(replace(film, duration_s=max(film.duration_s, sound_s)), probed) for film, probed in pictures]
+    if sounds_s := [film.duration_s for film, _ in sounds]:
+        pictures = [
+            (replace(film, duration_s=max(film.duration_s, *sounds_s), sound_s=min(sounds_s)), probed)
+            for film, probed in pictures
+        ]
     chosen = pictures or sounds
     films = [film for film, _ in chosen]
     _check_even(films)
