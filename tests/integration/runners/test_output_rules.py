@@ -69,14 +69,19 @@ async def test_side_files_are_published_but_do_not_replace_the_main_output(app):
 
 
 async def test_a_rotated_video_has_the_size_at_which_it_is_shown(app):
+    async def publish_without_a_source(content):
+        async with app.session(COMPILE, spec=SPEC) as session:
+            await session.write("b.mp4", content)
+            await session.publish("b.mp4", to="b.mp4")
+
     async with app.session(COMPILE) as session:
         await convert(session, clip(4, "72x128"), "a.mp4")
     film = bytearray(await app.objects.read("a.mp4"))
     with pytest.raises(rota.VerificationFailed, match="72x128"):
-        await publish_bytes(app, bytes(film), "b.mp4", spec=SPEC)
+        await publish_without_a_source(bytes(film))
     matrix = film.rindex(b"tkhd") + 44
     film[matrix : matrix + 20] = b"".join((n << 16).to_bytes(4, signed=True) for n in (0, 1, 0, -1, 0))
-    await publish_bytes(app, bytes(film), "b.mp4", spec=SPEC)
+    await publish_without_a_source(bytes(film))
 
 
 async def test_content_must_have_the_format_of_its_key(app):

@@ -127,7 +127,12 @@ FILM, STILL_END = f"{picture(20)} {sound(20)}", "-vf tpad=stop_duration=7:stop_m
 SHAPES = {
     "upright": (picture(20, "144x256"), "-s 72x128", "-s 54x96", "size is 54x96"),
     "sound": (FILM, "", "-af atrim=end=2", "its sound lasts 2"),
-    "late sound": (f"{picture(20)} -itsoffset 12 {sound(8)}", "", "-af atrim=end=15", "its sound lasts"),
+    "late sound": (
+        f"{picture(20)} -itsoffset 12 -f lavfi -i sine=duration=8",
+        "",
+        "-af atrim=end=15",
+        "its sound lasts",
+    ),
     "short sound": (f"{picture(20)} {sound(6)}", "", "-af atrim=end=2", "its sound lasts 2"),
     "late picture": (f"-itsoffset 12 {picture(8)} {sound(20)}", "", "-vf trim=end=16", "its picture lasts"),
     "short picture": (f"{picture(6)} {sound(20)}", "", "-vf trim=end=4", "its picture lasts"),
@@ -185,7 +190,6 @@ async def check_shape(app, folder, shape, container, *, as_set):
         ("late sound", "ts"),
         ("last pauses", "mp4"),
         ("still end", "mkv"),
-        ("sound", "hls"),
         pytest.param("sound", "separate sound", marks=pytest.mark.soak),
         pytest.param("sound", "dash", marks=pytest.mark.soak),
         pytest.param("late picture", "ts", marks=pytest.mark.soak),

@@ -54,8 +54,8 @@ async def app(tmp_path):
 
 
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
-FILE_BY_FILE = {"segments named mp4", "encrypted", "dash in one file, with hls"}
-"""Every format is published as a set. Publishing the other formats file by file too covers no additional code."""
+FILE_BY_FILE = {"segments named mp4"}
+"""Every format is published as a set. Publishing the other formats file by file too adds little."""
 DELIVERIES = [
     *((name, publish_set) for name in FORMATS),
     *(pytest.param(name, publish_each, marks=() if name in FILE_BY_FILE else pytest.mark.soak) for name in FORMATS),

@@ -107,4 +107,8 @@ class Promotion:
 
     def _find_tools(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
-        return found, working_sandbox(found.ffprobe, found.ffmpeg)
+        try:
+            return found, working_sandbox(found.ffprobe, found.ffmpeg)
+        except MediaError:
+            # Only the search for a still picture needs ffmpeg.
+            return found, working_sandbox(found.ffprobe)
