@@ -179,9 +179,13 @@ async def check_shape(app, folder, shape, container, *, as_set):
 
     await deliver(correct, "good")
     assert await keys_of(app, "good/") != []
-    with pytest.raises(rota.VerificationFailed, match=reason):
-        await deliver(wrong, "bad")
-    assert await keys_of(app, "bad/") == []
+    if "its sound" in reason and not CONTAINERS[container].endswith((".m3u8", ".mpd")):
+        await deliver(wrong, "edited")
+        assert await keys_of(app, "edited/") != []
+    else:
+        with pytest.raises(rota.VerificationFailed, match=reason):
+            await deliver(wrong, "bad")
+        assert await keys_of(app, "bad/") == []
 
 
 @pytest.mark.parametrize(
@@ -190,7 +194,7 @@ async def check_shape(app, folder, shape, container, *, as_set):
         ("late sound", "ts"),
         ("last pauses", "mp4"),
         ("still end", "mkv"),
-        pytest.param("sound", "separate sound", marks=pytest.mark.soak),
+        ("sound", "separate sound"),
         pytest.param("sound", "dash", marks=pytest.mark.soak),
         pytest.param("late picture", "ts", marks=pytest.mark.soak),
         pytest.param("still middle", "hls", marks=pytest.mark.soak),
@@ -208,15 +212,18 @@ async def test_every_shape_of_upload_is_judged_alike_in_any_container(app, tmp_p
 
 
 @pytest.mark.soak
-async def test_a_staged_jingle_explains_a_short_sound(app, tmp_path):
+@pytest.mark.parametrize("is_staged", [True, False], ids=["staged", "written"])
+async def test_a_jingle_explains_a_short_sound(app, tmp_path, is_staged):
     await ffmpeg_here(tmp_path, f"{picture()} {sound()} {FAST} in.mp4 -t 2 jingle.wav")
     async with session_of(app) as session:
-        for name in ("in.mp4", "jingle.wav"):
+        for name in ("in.mp4", "jingle.wav") if is_staged else ("in.mp4",):
             await app.objects.put(name, (tmp_path / name).read_bytes())
             await session.stage(name, source=name)
-        await encode(session, f"-i in.mp4 -i jingle.wav -map 0:v -map 1 {FAST} a.mp4")
-        await session.publish("a.mp4", to="a.mp4")
-    assert "a.mp4" in await keys_of(app)
+        if not is_staged:
+            await session.write("jingle.wav", (tmp_path / "jingle.wav").read_bytes())
+        await encode(session, f"-i in.mp4 -i jingle.wav -map 0:v -map 1 {FAST} {HLS} out/a.m3u8")
+        await session.publish_set("out", to="film")
+    assert "film/a.m3u8" in await keys_of(app)
 
 
 async def deliver_one(app, command, name, *, spec=None, **options):

@@ -87,8 +87,6 @@ class Delivery:
 
     async def _admit(self, channel: SessionChannel, candidate: Candidate, note: Note) -> None:
         """Records a measured file before it is stored. Unless the order is met, it is stored provisionally."""
-        if lost := await self._lost_sound(channel, candidate):
-            candidate = replace(candidate, film=lost)
         order = self._order
         was_met = order.is_met(self.sources.known)
         order.record(note.key, [candidate])
@@ -153,7 +151,9 @@ class Delivery:
     async def _admit_set(self, channel: SessionChannel, films: Mapping[str, Sequence[Candidate]]) -> str | None:
         """Records the films of a set. Returns their difference from the order, unless an output matches it."""
         candidates = [candidate for found in films.values() for candidate in found]
-        await self._check_sounds(channel, candidates)
+        for key, found in films.items():
+            if names_playlist(key, key):
+                await self._check_sounds(channel, found)
         if difference := await self._with_sources(channel, partial(self._order.uneven, candidates), candidates):
             raise spec_error(difference)
         for key, found in films.items():
@@ -261,15 +261,15 @@ class Delivery:
             difference = judge(await self.sources.films(channel, ends))
         return difference
 
-    async def _lost_sound(self, channel: SessionChannel, candidate: Candidate) -> str | None:
-        if isinstance(candidate.film, Film) and candidate.expect != Media() and has_short_sound(candidate.film):
-            return lost_sound(candidate.film, await self.sources.films(channel))
-        return None
-
-    async def _check_sounds(self, channel: SessionChannel, candidates: Sequence[Candidate]) -> None:
-        for candidate in candidates:
-            if lost := await self._lost_sound(channel, candidate):
-                raise VerificationFailed(f"The output {candidate.name[:200]!r} is incomplete: {lost}.")
+    async def _check_sounds(self, channel: SessionChannel, renditions: Sequence[Candidate]) -> None:
+        """Refuses a playlist that has lost a part of its sound. A single file is often an edit, which may cut it."""
+        if self.sources.has_written_media:
+            return
+        for rendition in renditions:
+            if not isinstance(film := rendition.film, Film) or rendition.expect == Media():
+                continue
+            if has_short_sound(film) and (lost := lost_sound(film, await self.sources.films(channel))):
+                raise VerificationFailed(f"The output {rendition.name[:200]!r} is incomplete: {lost}.")
 
     async def _check_playlists(self, channel: SessionChannel) -> None:
         if self._playlists.expected:

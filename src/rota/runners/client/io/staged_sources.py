@@ -34,6 +34,8 @@ class StagedSources:
         self._films: dict[Transferred, list[Film | None]] = {}
         self._decoded: dict[Transferred, set[Interval]] = {}
         self._lock = asyncio.Lock()
+        self.has_written_media = False
+        """Whether an output may have its sound from a file that cannot be probed, because it is not in the store."""
 
     @property
     def known(self) -> Sources:
@@ -44,6 +46,10 @@ class StagedSources:
         """Records a staged object, unless its name says that it is neither video nor audio."""
         if extension_of(key) not in DOCUMENTS and kind_of(key) != "image":
             self._staged[key] = staged
+
+    def note_written(self, path: str) -> None:
+        """Records a file that the block has written directly."""
+        self.has_written_media |= kind_of(path) in ("audio", "video")
 
     async def films(self, channel: SessionChannel, pauses: Collection[Interval] = ()) -> Sources:
         """Returns the staged videos and sounds, and in which of an output's `pauses` each picture is still."""
