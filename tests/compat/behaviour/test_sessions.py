@@ -118,7 +118,7 @@ def test_side_files_durations_of_their_own_and_playlists_of_single_files_are_del
 @as_on()
 def test_a_later_try_withdraws_a_short_film_and_does_not_skip_its_verdict(site):
     source = r"""
-    @app.job(lease_s=5, retry=rota.Fixed(0.1))
+    @app.job(lease_s=30, retry=rota.Fixed(0.1))
     async def crashes(ctx):
         if ctx.job.lease.epoch == 1:
             await app.objects.put("film.mp4", b"the last good film")
