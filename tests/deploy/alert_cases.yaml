@@ -24,8 +24,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, database: eu, kind: mail}
             exp_annotations:
-              summary: The queue of mail keeps growing.
-              description: The kind has too little capacity, or is paused. `rota jobs why ID` names the cause.
+              summary: The backlog of mail keeps growing.
+              description: The task has too little capacity, or is paused. `rota jobs why ID` names the cause.
 
   - name: jobs that are not due, and more workers that report the same queue, are no growth
     interval: 1m

@@ -59,12 +59,12 @@ worker:
     minReplicas: 1
     maxReplicas: 10
     # jobsPerReplica: replaces the concurrency and the limits that the workers report.
-    # kinds: count only these kinds, in place of those of the roles.
+    # kinds: count only these tasks, in place of those of the queues.
     pollingInterval: 15
     cooldownPeriod: 300
     # behavior: as in a HorizontalPodAutoscaler.
 
-# One Deployment for each entry, which runs the role of that name unless it has `queues` or `roles`. Without entries,
+# One Deployment for each entry, which serves the queue of that name unless it has `queues` or `roles`. Without entries,
 # there is one named `all`, which runs every job.
 #   urgent: {queues: [urgent]}
 #   default: {replicas: 2}

@@ -18,8 +18,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The queue of {{ $labels.kind }} keeps growing.
-          description: The kind has too little capacity, or is paused. `rota jobs why ID` names the cause.
+          summary: The backlog of {{ $labels.kind }} keeps growing.
+          description: The task has too little capacity, or is paused. `rota jobs why ID` names the cause.
       - alert: RotaQueueLatency
         # Jobs that wait for a key, such as a daily quota, wait on purpose.
         expr: |
@@ -52,7 +52,7 @@ groups:
           severity: warning
         annotations:
           summary: Jobs of {{ $labels.kind }} were stopped in the last hour for making no progress.
-          description: A handler hangs, or a worker is overloaded. `rota errors` lists the jobs.
+          description: A task hangs, or a worker is overloaded. `rota errors` lists the jobs.
       - alert: RotaJobsOverlapped
         expr: |
           sum by (namespace, database) (
@@ -65,14 +65,14 @@ groups:
           summary: Two workers ran the same job at once in the last hour.
           description: Check the job's effects. Report it as a bug, unless the database's clock jumped.
       - alert: RotaKindWithoutWorker
-        # rota_orphan_kinds would also fire for the paused jobs and periodic tasks of a role that is scaled to zero.
+        # rota_orphan_kinds would also fire for the paused jobs and schedules of a queue that is scaled to zero.
         expr: max by (namespace, database, kind) (rota_orphan_demand) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: No worker runs the due jobs of {{ $labels.kind }}.
-          description: The kind is misspelled, or the workers of its role do not start.
+          description: The task is misspelled, or the workers of its queue do not start.
       - alert: RotaLeasesNotRecovered
         expr: max by (namespace, database, kind) (rota_jobs_lease_overdue) > 0
         for: 5m
@@ -80,7 +80,7 @@ groups:
           severity: warning
         annotations:
           summary: Jobs of {{ $labels.kind }} have an expired lease that no worker recovers.
-          description: Start a worker that runs this kind. `rota doctor` has the details.
+          description: Start a worker that runs this task. `rota doctor` has the details.
 
   - name: rota-servers
     rules:
@@ -114,7 +114,7 @@ groups:
           severity: warning
         annotations:
           summary: A worker process terminated itself in the last hour, because a job outlived its lease.
-          description: A handler blocked the event loop, or its thread ignored `ctx.should_stop`.
+          description: A task blocked the event loop, or its thread ignored `ctx.should_stop`.
       - alert: RotaEventLoopBlocked
         expr: max by (namespace, database) (rota_loop_lag_seconds) > 0.5
         for: 10m
@@ -122,7 +122,7 @@ groups:
           severity: warning
         annotations:
           summary: The event loop of a worker is blocked for long periods.
-          description: A handler computes on the event loop. Give it isolation="process".
+          description: A task computes on the event loop. Give it isolation="process".
       - alert: RotaExecServerUnreachable
         expr: sum by (namespace, address) (rota_exec_connections) == 0
         for: 5m
