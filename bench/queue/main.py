@@ -21,87 +21,92 @@ from bench.server import SETTINGS, Server, private_server
 
 FULL: Final = Sizes(jobs=20_000, singles=2000, wakeups=300, finished=500_000, future=500_000, behind=80_000)
 QUICK: Final = Sizes(jobs=5000, singles=300, wakeups=60, finished=50_000, future=10_000, behind=5000)
-WORKLOADS: Final = ("W1", "W2", "W3", "W4", "W5", "W6", "W7", "W8")
+WORKLOADS: Final = ("enqueue", "bulk", "drain", "two_workers", "wake", "history", "single_commits", "limits")
+ALIASES: Final = {f"W{number}": name for number, name in enumerate(WORKLOADS, 1)}
+"""`--only` also accepts the workloads by their number."""
 
 LINES: Final = (
-    Line("W1", "enqueue one at a time : raw INSERT", "one.rota", "one.raw"),
+    Line("enqueue", "enqueue one at a time : raw INSERT", "one.rota", "one.raw"),
     Line(
-        "W2", "bulk enqueue : COPY into the same table", "bulk.rota.described", "bulk.raw.rota",
+        "bulk", "bulk enqueue : COPY into the same table", "bulk.rota.described", "bulk.raw.rota",
         target=Target("bulk enqueue / COPY into the same table", 0.5),
     ),
-    Line("W2", "bulk enqueue of prebuilt jobs : COPY into the same table", "bulk.rota.prepared", "bulk.raw.rota"),
-    Line("W2", "bulk enqueue : COPY into a minimal table", "bulk.rota.described", "bulk.raw.own"),
-    Line("W3", "drain, one process : raw loop", "drain.rota", "drain.raw", target=Target("drain / raw loop", 0.4)),
-    Line("W3", "drain, default limit=10 : limit=2000", "drain.rota_default", "drain.rota"),
-    Line("W3", "worker CPU : raw loop", "drain_cpu.rota", "drain_cpu.raw", unit="µs/job", digits=1),
-    Line("W3", "WAL written : raw loop", "drain_wal.rota", "drain_wal.raw", unit="bytes/job"),
-    Line("W3", "commits : raw loop", "drain_commits.rota", "drain_commits.raw", unit="/job", digits=4),
-    Line("W4", "drain, two processes : raw loops", "drain_two.rota", "drain_two.raw"),
+    Line("bulk", "bulk enqueue of prebuilt jobs : COPY into the same table", "bulk.rota.prepared", "bulk.raw.rota"),
+    Line("bulk", "bulk enqueue : COPY into a minimal table", "bulk.rota.described", "bulk.raw.own"),
+    Line("drain", "drain, one process : raw loop", "drain.rota", "drain.raw", target=Target("drain / raw loop", 0.4)),
+    Line("drain", "drain, default limit=10 : limit=2000", "drain.rota_default", "drain.rota"),
+    Line("drain", "worker CPU : raw loop", "drain_cpu.rota", "drain_cpu.raw", unit="µs/job", digits=1),
+    Line("drain", "WAL written : raw loop", "drain_wal.rota", "drain_wal.raw", unit="bytes/job"),
+    Line("drain", "commits : raw loop", "drain_commits.rota", "drain_commits.raw", unit="/job", digits=4),
+    Line("two_workers", "drain, two processes : raw loops", "drain_two.rota", "drain_two.raw"),
     Line(
-        "W5", "idle wake-up p50 : NOTIFY", "wake_p50.rota", "wake_p50.notify", unit="ms", digits=2,
+        "wake", "idle wake-up p50 : NOTIFY", "wake_p50.rota", "wake_p50.notify", unit="ms", digits=2,
         target=Target("idle wake-up p50 in ms (below)", 5, of_ratio=False, below=True),
     ),
-    Line("W5", "idle wake-up p99 : NOTIFY", "wake_p99.rota", "wake_p99.notify", unit="ms", digits=2),
+    Line("wake", "idle wake-up p99 : NOTIFY", "wake_p99.rota", "wake_p99.notify", unit="ms", digits=2),
     Line(
-        "W6", "drain with finished jobs : W3", "drain_finished.rota", "drain.rota",
+        "history", "drain with finished jobs : plain drain", "drain_finished.rota", "drain.rota",
         target=Target("drain beside finished jobs / of an empty table", 0.95),
     ),
     Line(
-        "W6", "drain with future jobs : W3", "drain_future.rota", "drain.rota",
+        "history", "drain with future jobs : plain drain", "drain_future.rota", "drain.rota",
         target=Target("drain beside future jobs / of an empty table", 0.9),
     ),
-    Line("W6", "drain with finished and future jobs : W3", "drain_history.rota", "drain.rota"),
-    Line("W6", "drain under an old snapshot : W3", "drain_snapshot.rota", "drain.rota"),
-    Line("W7", "drain, one commit per job : raw loop", "drain_alone.rota_alone", "drain_alone.raw_alone"),
-    Line("W8", "drain with a fleet limit and a rate limit : W3", "drain.rota_fleet", "drain.rota"),
-    Line("W8", "drain, fair among 1,000 tenants : W3", "drain.rota_fair", "drain.rota"),
+    Line("history", "drain with finished and future jobs : plain drain", "drain_history.rota", "drain.rota"),
+    Line("history", "drain under an old snapshot : plain drain", "drain_snapshot.rota", "drain.rota"),
+    Line("single_commits", "drain, one commit per job : raw loop", "drain_alone.rota_alone", "drain_alone.raw_alone"),
+    Line("limits", "drain with a fleet limit and a rate limit : plain drain", "drain.rota_fleet", "drain.rota"),
+    Line(
+        "limits", "drain, fair among 1,000 tenants : plain drain", "drain.rota_fair", "drain.rota",
+        target=Target("fair drain / plain drain", 0.6),
+    ),
 )  # fmt: skip
 
 PEER_LINES: Final = (
     Line(
-        "W1", "enqueue one at a time : best peer", "one.rota", "one.best",
+        "enqueue", "enqueue one at a time : best peer", "one.rota", "one.best",
         target=Target("enqueue one by one / best peer", 1),
     ),
     Line(
-        "W2", "bulk enqueue : best peer", "bulk.rota.described", "bulk.best.described",
+        "bulk", "bulk enqueue : best peer", "bulk.rota.described", "bulk.best.described",
         target=Target("bulk enqueue / best peer", 2),
     ),
-    Line("W3", "drain : best peer", "drain.rota", "drain.best", target=Target("drain / best peer", 1.5)),
+    Line("drain", "drain : best peer", "drain.rota", "drain.best", target=Target("drain / best peer", 1.5)),
     Line(
-        "W3", "drain : best Python peer", "drain.rota", "drain.best_python",
+        "drain", "drain : best Python peer", "drain.rota", "drain.best_python",
         target=Target("drain / best Python peer", 3),
     ),
     Line(
-        "W4", "drain, two processes : best peer", "drain_two.rota", "drain_two.best",
+        "two_workers", "drain, two processes : best peer", "drain_two.rota", "drain_two.best",
         target=Target("by two / best peer", 1.1),
     ),
     Line(
-        "W5", "idle wake-up p50 : best peer", "wake_p50.rota", "wake_p50.best", unit="ms", digits=2,
+        "wake", "idle wake-up p50 : best peer", "wake_p50.rota", "wake_p50.best", unit="ms", digits=2,
         target=Target("wake-up p50 / best peer", 1, below=True),
     ),
     Line(
-        "W5", "idle wake-up p99 : best peer", "wake_p99.rota", "wake_p99.best", unit="ms", digits=2,
+        "wake", "idle wake-up p99 : best peer", "wake_p99.rota", "wake_p99.best", unit="ms", digits=2,
         target=Target("wake-up p99 / best peer", 2, below=True),
     ),
     Line(
-        "W7", "drain, one commit per job : best peer", "drain_alone.rota_alone", "drain_alone.best",
+        "single_commits", "drain, one commit per job : best peer", "drain_alone.rota_alone", "drain_alone.best",
         target=Target("drain with each end a commit / best peer", 1.5),
     ),
 )  # fmt: skip
 """Comparisons with the best peer, overall or among the Python peers. Each peer runs with its fastest settings."""
 
 COMMIT_PER_JOB_PEERS: Final = ("graphile_worker_alone", "procrastinate", "chancy", "oban")
-"""The peer configurations that commit each completion separately, and so take part in W7."""
+"""The peer configurations that commit each completion separately, and so take part in `single_commits`."""
 W7_ONLY_PEER: Final = "graphile_worker_alone"
-"""A configuration that takes part in W7 only."""
+"""A configuration that takes part in `single_commits` only."""
 
 SIZE_HELP: Final = {
     "jobs": "jobs in each bulk enqueue and each drain",
-    "singles": "jobs enqueued one at a time in W1",
-    "wakeups": "wake-ups in W5",
-    "finished": "finished jobs in the database in W6",
-    "future": "jobs scheduled for the next day in W6",
-    "behind": "jobs completed under the old snapshot before timing starts in W6",
+    "singles": "jobs enqueued one at a time in `enqueue`",
+    "wakeups": "wake-ups in `wake`",
+    "finished": "finished jobs in the database in `history`",
+    "future": "jobs scheduled for the next day in `history`",
+    "behind": "jobs completed under the old snapshot before timing starts in `history`",
 }
 
 Measurement = Callable[[], Awaitable[list[Sample]]]
@@ -131,6 +136,7 @@ def parse(args: Sequence[str]) -> Options:
     add(
         "--only",
         nargs="+",
+        type=lambda name: ALIASES.get(name, name),
         choices=WORKLOADS,
         default=WORKLOADS,
         metavar="NAME",
@@ -164,7 +170,7 @@ def plan(
 ) -> dict[str, list[tuple[str, Measurement]]]:
     """Returns the named measurements of one round, by workload.
 
-    W6 and W8 are compared with the plain drain of the same round, which is added if W3 is not selected.
+    `history` and `limits` are compared with the plain drain of the same round, which is added if it is not selected.
     """
 
     def history(key: str, *categories: str) -> tuple[str, Measurement]:
@@ -174,48 +180,48 @@ def plan(
         return name, lambda: workloads.drain(f"rota_{name}", "drain")
 
     steps: dict[str, list[tuple[str, Measurement]]] = {
-        "W1": [("rota", lambda: workloads.one_at_a_time("rota")), ("raw", lambda: workloads.one_at_a_time("raw"))],
-        "W2": [
+        "enqueue": [("rota", lambda: workloads.one_at_a_time("rota")), ("raw", lambda: workloads.one_at_a_time("raw"))],
+        "bulk": [
             ("rota", lambda: workloads.bulk("rota", "described")),
             ("rota prepared", lambda: workloads.bulk("rota", "prepared")),
             ("copy", lambda: workloads.bulk("raw", "rota")),
             ("copy own", lambda: workloads.bulk("raw", "own")),
         ],
-        "W3": [
+        "drain": [
             ("rota", lambda: workloads.drain("rota", "drain")),
             ("raw", lambda: workloads.drain("raw", "drain")),
             ("rota default", lambda: workloads.drain("rota_default", "drain")),
         ],
-        "W4": [
+        "two_workers": [
             ("rota", lambda: workloads.drain("rota", "drain_two", workers=2)),
             ("raw", lambda: workloads.drain("raw", "drain_two", workers=2)),
         ],
-        "W5": [("rota", lambda: workloads.wake("rota")), ("notify", lambda: workloads.wake("notify"))],
-        "W6": [
+        "wake": [("rota", lambda: workloads.wake("rota")), ("notify", lambda: workloads.wake("notify"))],
+        "history": [
             history("finished", "finished"),
             history("future", "future"),
             history("history", "finished", "future"),
             ("snapshot", lambda: workloads.drain("rota", "drain_snapshot", under_snapshot=True)),
         ],
-        "W7": [
+        "single_commits": [
             ("rota", lambda: workloads.drain("rota_alone", "drain_alone")),
             ("raw", lambda: workloads.drain("raw_alone", "drain_alone")),
         ],
-        "W8": [limited("fleet"), limited("fair")],
+        "limits": [limited("fleet"), limited("fair")],
     }
-    need_drain = [name for name in ("W6", "W8") if name in only]
-    if need_drain and "W3" not in only:
-        steps[need_drain[0]] = [steps["W3"][0], *steps[need_drain[0]]]
+    need_drain = [name for name in ("history", "limits") if name in only]
+    if need_drain and "drain" not in only:
+        steps[need_drain[0]] = [steps["drain"][0], *steps[need_drain[0]]]
 
     def add_peer(peer: str) -> None:
         if peer != W7_ONLY_PEER:
-            steps["W1"].append((peer, lambda: workloads.one_at_a_time(peer)))
-            steps["W2"].append((peer, lambda: workloads.bulk(peer, "described")))
-            steps["W3"].append((peer, lambda: workloads.drain(peer, "drain")))
-            steps["W4"].append((peer, lambda: workloads.drain(peer, "drain_two", workers=2)))
-            steps["W5"].append((peer, lambda: workloads.wake(peer)))
+            steps["enqueue"].append((peer, lambda: workloads.one_at_a_time(peer)))
+            steps["bulk"].append((peer, lambda: workloads.bulk(peer, "described")))
+            steps["drain"].append((peer, lambda: workloads.drain(peer, "drain")))
+            steps["two_workers"].append((peer, lambda: workloads.drain(peer, "drain_two", workers=2)))
+            steps["wake"].append((peer, lambda: workloads.wake(peer)))
         if peer in COMMIT_PER_JOB_PEERS:
-            steps["W7"].append((peer, lambda: workloads.drain(peer, "drain_alone")))
+            steps["single_commits"].append((peer, lambda: workloads.drain(peer, "drain_alone")))
 
     for peer in peers:
         add_peer(peer)
@@ -274,9 +280,14 @@ def peer_table(samples: Sequence[Sample], peers: Sequence[str]) -> str:
     """Formats the medians with one row per system and one column per workload."""
     median_by_key = report.medians(samples)
     keys = {
-        "W1 /s": "one.{}", "W2 /s": "bulk.{}.described", "W3 /s": "drain.{}", "W4 /s": "drain_two.{}",
-        "W5 p50 ms": "wake_p50.{}", "W5 p99 ms": "wake_p99.{}", "W7 /s": "drain_alone.{}",
-    }  # fmt: skip
+        "enqueue /s": "one.{}",
+        "bulk /s": "bulk.{}.described",
+        "drain /s": "drain.{}",
+        "two_workers /s": "drain_two.{}",
+        "wake p50 ms": "wake_p50.{}",
+        "wake p99 ms": "wake_p99.{}",
+        "single_commits /s": "drain_alone.{}",
+    }
     rows = [["", *keys]]
     for name in ("rota", "rota_alone", "raw", "raw_alone", "notify", *peers):
         values = [median_by_key.get(key.format(name)) for key in keys.values()]

@@ -1,6 +1,6 @@
 """The queue workloads. Each method measures one adapter on a fresh database and returns samples.
 
-Rates are in jobs per second and latencies in milliseconds. bench/README.md describes the workloads W1 to W8.
+Rates are in jobs per second and latencies in milliseconds. docs/BENCHMARKING.md describes the workloads.
 """
 
 import asyncio
@@ -62,7 +62,7 @@ class Workloads:
         self._sizes = sizes
 
     async def one_at_a_time(self, adapter: str) -> list[Sample]:
-        """W1: measures the rate of enqueueing jobs one at a time."""
+        """Measures the rate of enqueueing jobs one at a time."""
         database = await self._fresh(adapter)
         await self._load.wait()
         since = self._load.reading()
@@ -71,7 +71,7 @@ class Workloads:
         return [Sample(f"one.{adapter}", rate, self._load.share(since))]
 
     async def bulk(self, adapter: str, method: str) -> list[Sample]:
-        """W2: measures the rate of bulk enqueueing, with one of the methods in the adapter's `bulks`."""
+        """Measures the rate of bulk enqueueing, with one of the methods in the adapter's `bulks`."""
         database = await self._fresh(adapter)
         await self._load.wait()
         since = self._load.reading()
@@ -82,7 +82,7 @@ class Workloads:
     async def drain(
         self, adapter: str, key: str, *, workers: int = 1, history: tuple[str, ...] = (), under_snapshot: bool = False
     ) -> list[Sample]:
-        """W3, W4 and W6 to W8: measures how fast workers empty a full queue, and the CPU, WAL and commits per job.
+        """Measures how fast workers empty a full queue, and the CPU, WAL and commits per job.
 
         Timing runs from the start of the first handler until no due job is left unfinished.
 
@@ -150,7 +150,7 @@ class Workloads:
         return int(await self._server.fetchval(module.DONE, database=database)) if hasattr(module, "DONE") else 0
 
     async def wake(self, adapter: str) -> list[Sample]:
-        """W5: measures the latency from the enqueue call to the start of the handler in an idle worker process."""
+        """Measures the latency from the enqueue call to the start of the handler in an idle worker process."""
         database = await self._fresh(adapter)
         count = self._sizes.wakeups
         async with self._workers(adapter, database, count=1, waits=count) as (folder, processes):

@@ -47,12 +47,17 @@ DRAINS: Final = {
     "rota": (Setup(ROTA, workers=2, concurrency=100), 6000),
     "rota_default": (Setup(ROTA), 1000),
     "rota_thread": (Setup(ROTA, "thread"), 600),
+    "rota_as_dbos": (Setup(ROTA, "thread", workers=2, concurrency=10), 800),
+    "rota_as_absurd": (Setup(ROTA, workers=2, concurrency=20), 1500),
     "dbos": (Setup(DBOS, "thread", workers=2, concurrency=10, poll_s=0.05), 400),
     "dbos_wide": (Setup(DBOS, "thread", workers=2, concurrency=20, poll_s=0.1), 400),
     "absurd": (Setup(ABSURD, workers=2, concurrency=20, poll_s=0.01), 400),
     "absurd_thread": (Setup(ABSURD, "thread", workers=4, concurrency=1, poll_s=0.01), 400),
 }
-"""The setups that drain ten-step jobs, each with the number of jobs that gives it a few seconds of work."""
+"""The setups that drain ten-step jobs, each with the number of jobs that gives it a few seconds of work.
+
+`rota_as_dbos` and `rota_as_absurd` have that peer's processes, concurrency and type of function.
+"""
 WAITERS: Final = {
     "rota": Setup(ROTA),
     "dbos": Setup(DBOS, concurrency=1000),
@@ -120,7 +125,7 @@ def cases(server: Server, sizes: Sizes, older: Path, release: Path) -> Iterator[
 
 
 def _release_cases(server: Server, sizes: Sizes, release: Path) -> Iterator[Case]:
-    drains = {name: drain for name, drain in DRAINS.items() if drain[0].system == ROTA}
+    drains = {name: drain for name, drain in DRAINS.items() if name in ("rota", "rota_default", "rota_thread")}
     compared = {
         **{name: (workloads.throughput, setup, [round(jobs * sizes.share)]) for name, (setup, jobs) in drains.items()},
         "signal": (workloads.signal, WAITERS["rota"], [sizes.signals, 0.1]),
@@ -188,6 +193,9 @@ def _throughput_lines() -> Iterator[Line]:
             yield Line("throughput", f"steps, {settings} : best peer", key, "throughput.best.rate", target=target)
         else:
             yield Line("throughput", f"the first : {setup.system.title}, {settings}", "throughput.rota.rate", key)
+    for peer in ("dbos", "absurd"):
+        label = f"steps : {DRAINS[peer][0].system.title}, with the same setup"
+        yield Line("throughput", label, f"throughput.rota_as_{peer}.rate", f"throughput.{peer}.rate")
 
 
 def _message_and_stream_lines() -> Iterator[Line]:

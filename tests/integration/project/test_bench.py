@@ -23,7 +23,7 @@ def run(*args: str) -> subprocess.CompletedProcess[str]:
 
 def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> None:
     json_file = tmp_path / "bench.json"
-    works = ["--only", "W3", "W5"]
+    works = ["--only", "drain", "wake"]
     process = run(
         "queue", "--quick", "--patience", "0", *TINY, *works, "--place", str(tmp_path), "--json", str(json_file)
     )
@@ -37,9 +37,9 @@ def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> Non
     assert results["medians"]["drain.rota_default"] > 0
     assert results["sizes"]["jobs"] == 200
     assert {"cores", "cpu", "postgres", "sync_ms"} <= set(results["machine"])
-    assert "| W3 | drain, one process" in process.stdout
-    assert "| W3 | drain, default limit=10" in process.stdout
-    assert "round 1/1  W5" in process.stderr
+    assert "| drain | drain, one process" in process.stdout
+    assert "| drain | drain, default limit=10" in process.stdout
+    assert "round 1/1  wake" in process.stderr
     assert list(tmp_path.iterdir()) == [json_file]
 
 

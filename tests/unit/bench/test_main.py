@@ -22,16 +22,27 @@ def test_options_override_the_sizes_of_the_mode() -> None:
 
 
 def test_an_unknown_workload_is_rejected() -> None:
-    assert parse(["--only", "W1", "W5"]).only == ("W1", "W5")
+    assert parse(["--only", "enqueue", "W5"]).only == ("enqueue", "wake")
     with pytest.raises(SystemExit):
         parse(["--only", "W0"])
 
 
-def test_w6_adds_the_plain_drain_unless_w3_is_selected() -> None:
+def test_history_adds_the_plain_drain_unless_that_is_selected() -> None:
     workloads: Any = SimpleNamespace(drain=print)
-    assert list(plan(workloads, ("W6",))) == ["W6"]
-    assert [name for name, _ in plan(workloads, ("W6",))["W6"]] == ["rota", "finished", "future", "history", "snapshot"]
-    assert [name for name, _ in plan(workloads, ("W3", "W6"))["W6"]] == ["finished", "future", "history", "snapshot"]
+    assert list(plan(workloads, ("history",))) == ["history"]
+    assert [name for name, _ in plan(workloads, ("history",))["history"]] == [
+        "rota",
+        "finished",
+        "future",
+        "history",
+        "snapshot",
+    ]
+    assert [name for name, _ in plan(workloads, ("drain", "history"))["history"]] == [
+        "finished",
+        "future",
+        "history",
+        "snapshot",
+    ]
 
 
 def test_peers_are_measured_only_on_request() -> None:
@@ -39,9 +50,9 @@ def test_peers_are_measured_only_on_request() -> None:
     assert parse([]).peers == ()
     assert parse(["--peers"]).peers == PEERS
     assert parse(["--peers", "pgqueuer"]).peers == ("pgqueuer",)
-    steps = plan(workloads, ("W1", "W3", "W7"), ("pgqueuer", "graphile_worker_alone"))
-    assert [name for name, _ in steps["W3"]] == ["rota", "raw", "rota default", "pgqueuer"]
-    assert [name for name, _ in steps["W7"]] == ["rota", "raw", "graphile_worker_alone"]
+    steps = plan(workloads, ("enqueue", "drain", "single_commits"), ("pgqueuer", "graphile_worker_alone"))
+    assert [name for name, _ in steps["drain"]] == ["rota", "raw", "rota default", "pgqueuer"]
+    assert [name for name, _ in steps["single_commits"]] == ["rota", "raw", "graphile_worker_alone"]
 
 
 def test_the_best_peer_is_chosen_for_each_quantity() -> None:

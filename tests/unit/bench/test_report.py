@@ -4,11 +4,11 @@ import pytest
 
 from bench.report import Line, Sample, Target, check_targets, disturbance, medians, quantile, ratio, table
 
-DRAIN = Line("W3", "drain : raw", "drain.rota", "drain.raw", target=Target("drain / raw", 0.4))
+DRAIN = Line("drain", "drain : raw", "drain.rota", "drain.raw", target=Target("drain / raw", 0.4))
 WAKE = Line(
-    "W5", "p50", "wake.rota", "wake.notify", unit="ms", digits=2, target=Target("p50", 5, of_ratio=False, below=True)
+    "wake", "p50", "wake.rota", "wake.notify", unit="ms", digits=2, target=Target("p50", 5, of_ratio=False, below=True)
 )
-PLAIN = Line("W1", "one by one", "one.rota", "one.raw")
+PLAIN = Line("enqueue", "one by one", "one.rota", "one.raw")
 LINES = (PLAIN, DRAIN, WAKE)
 
 
@@ -65,14 +65,14 @@ def test_the_table_shows_only_measured_lines() -> None:
     rows = [[cell.strip() for cell in row.split("|")[1:-1]] for row in table(LINES, samples).splitlines()]
     assert rows[0] == ["", "measurement : baseline", "Rota", "baseline", "ratio", "target", "met", "other CPU"]
     assert rows[2:] == [
-        ["W3", "drain : raw", "12,345 /s", "100,000", "0.12", "≥ 0.4", "NO", "3%"],
-        ["W5", "p50", "1.23 ms", "", "", "< 5", "yes", "0%"],
+        ["drain", "drain : raw", "12,345 /s", "100,000", "0.12", "≥ 0.4", "NO", "3%"],
+        ["wake", "p50", "1.23 ms", "", "", "< 5", "yes", "0%"],
     ]
 
 
 def test_a_ratio_target_is_blank_without_its_baseline() -> None:
     row = table([DRAIN], [Sample("drain.rota", 5)]).splitlines()[2]
-    assert [cell.strip() for cell in row.split("|")[1:-1]] == ["W3", "drain : raw", "5 /s", "", "", "", "", "0%"]
+    assert [cell.strip() for cell in row.split("|")[1:-1]] == ["drain", "drain : raw", "5 /s", "", "", "", "", "0%"]
 
 
 def test_the_report_summarizes_the_background_load() -> None:
