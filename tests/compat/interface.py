@@ -14,6 +14,7 @@ import typing
 import typer.main
 from prometheus_client.parser import text_string_to_metric_families
 
+from rota.cli.main import OPTION_ALIASES
 from rota.cli.main import app as rota_command
 
 REQUIRED = " is required"
@@ -147,6 +148,7 @@ def command_facts(name="command rota", command=None):
             spellings, kind = [f"argument {arguments.index(each) + 1}"], "repeatable" if each.nargs < 0 else "single"
         else:
             spellings = [*each.opts, *each.secondary_opts]
+            spellings += [f"--{alias}" for alias, option in OPTION_ALIASES.items() if f"--{option}" in each.opts]
             kind = "flag" if each.is_flag else "repeatable" if each.multiple else "single"
         for spelling in spellings:
             facts.add(f"{name}: takes {spelling}")

@@ -12,6 +12,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from rota.formats.vocabulary import label
 from rota.io.terminal import write
 from rota.queue.job import State
 
@@ -84,7 +85,7 @@ def _nodes(command: Any, path: str) -> Iterator[Node]:
 
 def _choices(path: str, metavar: str | None) -> list[str]:
     if metavar == "STATE" and path.startswith("rota jobs "):
-        return [state.value for state in State]
+        return [label(state) for state in State]
     return [shell.value for shell in Shell] if metavar == "SHELL" else []
 
 

@@ -11,6 +11,7 @@ from rota.app import App
 from rota.cli.each_database import covered
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.errors import RotaError
+from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.io.postgres.statements import Statements
 from rota.queue.monitor.health import Check, Level, has_findings
@@ -100,7 +101,7 @@ def plain(checks: list[Check]) -> dict[str, Any]:
 
 def show(check: Check) -> None:
     """Prints one check: its level, subject and finding, with the advice below."""
-    label, style = LEVEL_LABELS[check.level]
-    terminal.print_hanging(Text.assemble((f"{label:<9}", style), check.about), check.words, indent=INDENT)
+    level, style = LEVEL_LABELS[check.level]
+    terminal.print_hanging(Text.assemble((f"{level:<9}", style), label(check.about)), check.words, indent=INDENT)
     if check.advice is not None:
         terminal.print_hanging(Text(), Text.assemble(("→ ", "dim"), terminal.plain(check.advice)), indent=INDENT)

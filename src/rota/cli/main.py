@@ -82,6 +82,9 @@ COMMANDS: Final = {
 }  # fmt: skip
 """The commands, in the order of `rota --help`. Each is imported only when it is run."""
 
+OPTION_ALIASES: Final = {"kind": "task"}
+"""Other names that every command accepts for an option, and that its help does not list."""
+
 
 class _Root(LazyGroup):
     entries = COMMANDS
@@ -94,7 +97,10 @@ app = typer.Typer(
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     add_completion=False,
-    context_settings={"help_option_names": ["--help", "-h"]},
+    context_settings={
+        "help_option_names": ["--help", "-h"],
+        "token_normalize_func": lambda name: OPTION_ALIASES.get(name, name),
+    },
     rich_markup_mode=None,
 )
 

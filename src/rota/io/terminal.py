@@ -15,6 +15,7 @@ from rich.text import Text
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.formats.units import parse_duration
+from rota.formats.vocabulary import label
 
 STATE_STYLES = {
     "queued": "cyan",
@@ -162,7 +163,7 @@ def print_hanging(head: Text, text: str | Text, *, indent: int) -> None:
 
 def state(value: str) -> Text:
     """Returns the name of a job state in its colour."""
-    return Text(value, style=STATE_STYLES.get(value, ""))
+    return Text(label(value), style=STATE_STYLES.get(value, ""))
 
 
 def plain(text: str | None) -> Text:

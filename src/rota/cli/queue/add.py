@@ -37,7 +37,7 @@ PIPE_WAIT_S: Final = 0.5
 
 
 def add(  # noqa: PLR0917 - the options of a command
-    kind: Annotated[str | None, typer.Argument(help="The task's name.", metavar="KIND")] = None,
+    kind: Annotated[str | None, typer.Argument(help="The task's name.", metavar="TASK")] = None,
     payload: Annotated[
         str | None, typer.Argument(help="The payload as JSON, or - for standard input.", metavar="JSON")
     ] = None,
@@ -96,8 +96,8 @@ def add(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """Enqueue a job: rota jobs add send_email '{"user_id": 7}'
 
-    A file or standard input holds one payload, or one payload per line. Without KIND, each line is an object with the
-    fields kind and payload, and options such as priority, delay_s and key.
+    A file or standard input holds one payload, or one payload per line. Without TASK, each line is an object with the
+    fields task and payload, and options such as priority, delay_s and key.
 
     Either all jobs are added or none. The limits are 1,000,000 jobs and 128 MiB.
     """
@@ -110,7 +110,7 @@ def add(  # noqa: PLR0917 - the options of a command
     if payload is None and file is None and _has_piped_input():
         raise SettingsError("Standard input has data. Add - to read the jobs from it, or give the payload, such as {}.")
     if kind is None and file is None:
-        raise SettingsError("Missing argument KIND. For example: rota jobs add send_email '{\"user_id\": 7}'")
+        raise SettingsError("Missing argument TASK. For example: rota jobs add send_email '{\"user_id\": 7}'")
     if if_failed not in ("cancel", "run"):
         raise SettingsError(f"Invalid --if-failed {if_failed!r}: use cancel or run.")
     if if_failed != "cancel" and not after and kind is not None:
@@ -123,7 +123,7 @@ def add(  # noqa: PLR0917 - the options of a command
     builder = JobBuilder(app, defaults, program=name, whole_jobs=kind is None)
     jobs = [job_from_argument(builder, payload)] if file is None else _from_file(builder, file, as_json=as_json)
     if len(jobs) > 1 and dedupe_key is not None and dedupe_scope != "merge":
-        raise SettingsError("--key would allow only one of the jobs. Leave out KIND, and give each line its own key.")
+        raise SettingsError("--key would allow only one of the jobs. Leave out TASK, and give each line its own key.")
     if len(jobs) != 1 and wait:
         raise SettingsError(f"--wait works with one job, and the input has {len(jobs):,}.")
     if database := _database_for(app, jobs, predecessors):

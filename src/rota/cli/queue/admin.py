@@ -9,6 +9,7 @@ from rich.text import Text
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.queue import job_ids
+from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.model.ids import JobId
 from rota.queue.job import State
@@ -17,7 +18,7 @@ from rota.queue.monitor.overview import EVERYTHING, Overview, Viewer
 from rota.queue.monitor.substates import Substate
 
 app = typer.Typer(
-    help="Show the overview that the admin endpoint returns.",
+    help="Count jobs by task and state, and list the latest failures.",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
@@ -25,7 +26,7 @@ app = typer.Typer(
 
 @app.callback()
 def _root() -> None:
-    """Show the overview that the admin endpoint returns."""
+    """Count jobs by task and state, and list the latest failures."""
 
 
 @app.command(short_help="Count jobs by task and state, and list recent failures.")
@@ -58,9 +59,9 @@ def jobs(
     counts = {(entry.kind, entry.state): entry.count for entry in overview.counts}
     states = [state for state in State if any((kind, state) in counts for kind in kinds)]
     terminal.print_table(
-        ("kind", *states),
+        ("task", *map(label, states)),
         [(kind, *(_count_cell(counts.get((kind, state), 0)) for state in states)) for kind in kinds],
-        right=tuple(states),
+        right=tuple(map(label, states)),
     )
     for substate in (Substate.RETRYING, Substate.SUSPENDED, Substate.WAITING_FOR_KEY):
         if parts := [f"{jobs:,} {one.kind}" for one in overview.counts if (jobs := one.substates.get(substate))]:
@@ -70,7 +71,7 @@ def jobs(
     if overview.failed:
         terminal.out.print()
         terminal.print_table(
-            ("failed", "id", "kind", "tenant", "tries", "error"),
+            ("failed", "id", "task", "tenant", "tries", "error"),
             [
                 (
                     f"{entry.finished_at:%Y-%m-%d %H:%M}", ids[entry.id], entry.kind, entry.tenant or "",

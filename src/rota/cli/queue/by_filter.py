@@ -17,6 +17,7 @@ from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.cli.runtime import on_signals
 from rota.errors import RotaError, SettingsError
+from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
@@ -92,7 +93,7 @@ class FilterCommand:
             selected = selection(self.action, wanted, actor=actor, as_of=now)
             if selected is None:
                 raise SettingsError(
-                    f"--state selects no job to {self.action}: use {', '.join(APPLIES_TO[self.action])}."
+                    f"--state selects no job to {self.action}: use {', '.join(map(label, APPLIES_TO[self.action]))}."
                     + (" Cancel a running job before you delete it." if self.action is Action.DELETE else "")
                 )
             # Emptying the queue must not skip the next run of every periodic task.
@@ -117,7 +118,8 @@ class FilterCommand:
         outcomes.update(result.outcome for result in results)
 
     def _print_counts(self, counts: Counter[State]) -> None:
-        found = f"Found {_jobs(counts.total())}: {', '.join(f'{count:,} {state}' for state, count in counts.items())}."
+        by_state = ", ".join(f"{count:,} {label(state)}" for state, count in counts.items())
+        found = f"Found {_jobs(counts.total())}: {by_state}."
         terminal.out.print(found if counts else "No matching jobs.", soft_wrap=True)
 
     def _confirm(self, counts: Counter[State]) -> None:

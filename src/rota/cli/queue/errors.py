@@ -22,7 +22,7 @@ def errors(  # noqa: PLR0917 - the options of a command
     fingerprint: Annotated[
         str | None, typer.Argument(help="Show this group, with a traceback and its newest jobs.", metavar="FINGERPRINT")
     ] = None,
-    kind: Annotated[str | None, filter_option("--kind", help="Only groups of this task.", metavar="KIND")] = None,
+    kind: Annotated[str | None, filter_option("--task", help="Only groups of this task.", metavar="TASK")] = None,
     tenant: Annotated[
         str | None, filter_option("--tenant", help="Only this tenant's failures.", metavar="NAME")
     ] = None,
@@ -81,7 +81,7 @@ def _ago(at: datetime | None) -> str:
 
 def _print_groups(groups: list[ErrorGroup]) -> None:
     terminal.print_table(
-        ("fingerprint", "kind", "tries", "failed", "last seen", "error"),
+        ("fingerprint", "task", "tries", "failed", "last seen", "error"),
         [
             (
                 one.fingerprint, one.kind, f"{one.failed_tries:,}", f"{one.failed_jobs:,}", _ago(one.last_seen_at),
@@ -99,7 +99,7 @@ def _print_details(details: ErrorDetails) -> None:
     terminal.print_facts(
         [
             ("fingerprint", group.fingerprint),
-            ("kind", group.kind),
+            ("task", group.kind),
             ("class", group.error_class),
             ("error", group.error),
             ("failed tries", f"{group.failed_tries:,}"),

@@ -11,6 +11,7 @@ import typer
 from rota.cli.options import filter_option
 from rota.cli.queue.names import parse_states
 from rota.errors import SettingsError
+from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.queue.job import JobFilter, State
 from rota.queue.monitor.io.listing import search_filter
@@ -18,7 +19,7 @@ from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, split_states
 from rota.queue.validation import checked_option
 
-_kinds = partial(filter_option, "--kind", help="Only jobs of this task. May be repeated.", metavar="KIND")
+_kinds = partial(filter_option, "--task", help="Only jobs of this task. May be repeated.", metavar="TASK")
 _queues = partial(filter_option, "--queue", help="Only jobs in this queue. May be repeated.", metavar="Q")
 _tenant = partial(filter_option, "--tenant", help="Only jobs of this tenant.", metavar="T")
 _worker = partial(
@@ -37,7 +38,7 @@ States = Annotated[
     list[str] | None,
     typer.Option(
         "--state",
-        help=f"Only jobs in these states, comma-separated: {', '.join(State)}. running is an alias of leased. "
+        help=f"Only jobs in these states, comma-separated: {', '.join(map(label, State))}. "
         "A queued job that is not due is also retrying, suspended, waiting_for_key or scheduled.",
         metavar="STATE",
     ),

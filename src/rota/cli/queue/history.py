@@ -19,7 +19,7 @@ OUTCOME_LABELS = {
     TryEnd.LOST: "lease lost",
     TryEnd.FENCED: "fenced: its process exited",
     TryEnd.KILLED: "killed",
-    TryEnd.GIVEN_BACK: "given back",
+    TryEnd.GIVEN_BACK: "requeued",
 }
 LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 

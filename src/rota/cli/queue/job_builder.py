@@ -20,9 +20,9 @@ from rota.worker.task_arguments import split_fields
 
 @with_fields(JOB_FIELDS)
 class JobFields(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A job as one JSON line describes it. `key` is short for `dedupe_key`."""
+    """A job as one JSON line describes it. `key` is short for `dedupe_key`, and a line may say `kind` for `task`."""
 
-    kind: str
+    task: str
     payload: Any = None
     key: str | None = None
 
@@ -49,9 +49,9 @@ class JobBuilder:
         if not whole_jobs:
             # A mistake on the command line must not be blamed on the first line of a file.
             try:
-                self._decoder_of(defaults.kind)
+                self._decoder_of(defaults.task)
                 self._options = as_options(given_fields(defaults))
-                build_job(defaults.kind, **self._options)
+                build_job(defaults.task, **self._options)
             except (EnqueueError, PayloadError) as error:
                 raise SettingsError(str(error)) from None
 
@@ -64,10 +64,10 @@ class JobBuilder:
         """
         value = None if text is None else msgspec.json.decode(text)
         fields = self._fields_of(value) if self._whole_jobs else self._defaults
-        decode = self._decoder_of(fields.kind)
+        decode = self._decoder_of(fields.task)
         payload = fields.payload if self._whole_jobs else value
         job = self._app.new(
-            fields.kind, payload, **(as_options(given_fields(fields)) if self._whole_jobs else self._options)
+            fields.task, payload, **(as_options(given_fields(fields)) if self._whole_jobs else self._options)
         )
         if text is not None and payload is not None:
             # Decoding has rounded the numbers.
@@ -87,8 +87,12 @@ class JobBuilder:
             )
 
     def _fields_of(self, value: Any) -> JobFields:
-        if not isinstance(value, dict) or "kind" not in value:
-            raise EnqueueError('The job has no kind. Give KIND, or write lines like {"kind": "a", "payload": {}}.')
+        if not isinstance(value, dict) or not value.keys() & {"task", "kind"}:
+            raise EnqueueError('The job has no task. Give TASK, or write lines like {"task": "a", "payload": {}}.')
+        if "kind" in value:
+            if "task" in value:
+                raise EnqueueError("Give task or kind, not both.")
+            value = {"task" if name == "kind" else name: item for name, item in value.items()}
         names = JobFields.__struct_fields__
         for name in value:
             if name not in names:
@@ -106,13 +110,13 @@ class JobBuilder:
     def _decoder_of(self, kind: str) -> Callable[[str], Any]:
         if kind not in self._decoders:
             if kind.lstrip().startswith("{"):
-                raise EnqueueError("The kind is missing. It comes before the payload: rota jobs add KIND JSON.")
+                raise EnqueueError("The task is missing. It comes before the payload: rota jobs add TASK JSON.")
             check_kind(kind, passes=self._app.passes, run_now=f"rota passes run {kind}")
             handlers = self._app.handlers
             if self._program is not None and kind not in handlers:
-                hint = suggestion(kind, handlers) or f" Its kinds: {shortened(', '.join(sorted(handlers))) or 'none'}."
+                hint = suggestion(kind, handlers) or f" Its tasks: {shortened(', '.join(sorted(handlers))) or 'none'}."
                 raise EnqueueError(
-                    f"{self._program} has no kind {shortened(kind)!r}.{hint} For another program's kind, add --no-app."
+                    f"{self._program} has no task {shortened(kind)!r}.{hint} For another program's task, add --no-app."
                 )
             payload_type = handlers[kind].kind.payload_type if kind in handlers else Any
             self._decoders[kind] = decoder(payload_type, catches_all=True)

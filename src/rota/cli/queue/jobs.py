@@ -123,7 +123,7 @@ async def _print_list(
 ) -> None:
     ids = await job_ids.for_list(store.database, [row.id for row in rows])
     terminal.print_table(
-        ("id", "kind", "state", "tries", "added", "details"),
+        ("id", "task", "state", "tries", "added", "details"),
         [
             (
                 ids[row.id], row.kind, terminal.state(substates.get(row.id, row.state)),
@@ -221,7 +221,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     """
     many = any((failed, state, kind, queue, tenant, payload, worker, dry_run, since is not None))
     if many == bool(ids):
-        raise SettingsError("Give either job ids or --failed, which a filter such as --kind can narrow down.")
+        raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
     if many and failed == bool(state):
         raise SettingsError("A filter needs the state of the jobs: add --failed or --state, but not both.")
     if from_step is not None and restart:
@@ -286,13 +286,13 @@ def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -
     terminal.out.print(Text(str(row.id), style="bold"), soft_wrap=True)
     terminal.print_facts(
         [
-            ("kind", row.kind),
+            ("task", row.kind),
             ("state", terminal.state(row.state)),
             ("waiting for", _waiting_for(row, waits)),
             ("database", database),
             ("tenant", row.tenant),
             ("priority", str(row.priority)),
-            ("tries", f"{row.tries} of {row.max_tries or 'the default of its kind'}"),
+            ("tries", f"{row.tries} of {row.max_tries or 'the default of its task'}"),
             *labelled(row),
             ("key limit", limit_of(row)),
             ("expires", None if row.started_at else _time(row.expires_at, row)),

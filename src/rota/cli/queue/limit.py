@@ -24,7 +24,7 @@ from rota.queue.payloads.codec import check_text
 
 
 def limit(  # noqa: PLR0917 - the options of a command
-    kind: Annotated[str | None, typer.Argument(help="A task's name.", metavar="KIND")] = None,
+    kind: Annotated[str | None, typer.Argument(help="A task's name.", metavar="TASK")] = None,
     worker_limit: Annotated[
         int | None, typer.Option("--worker-limit", help="The most jobs that run at once, on each worker.", metavar="N")
     ] = None,
@@ -39,7 +39,7 @@ def limit(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Set a task's concurrency limits or rate in place of the code's. Workers apply them within seconds, until a reset.
+    """Override a task's concurrency limits or rate. Workers apply the change within seconds, and until a --reset.
 
     Without options, this lists the limits that were set.
     """
@@ -47,8 +47,8 @@ def limit(  # noqa: PLR0917 - the options of a command
     if reset and limits:
         raise SettingsError("Give either --reset or new limits, not both.")
     if (reset or limits) and not (kind or "").strip():
-        raise SettingsError("Give the kind, as in: rota limit send_email --rate 5/s")
-    check_text("The kind", kind)
+        raise SettingsError("Give the task, as in: rota limit send_email --rate 5/s")
+    check_text("The task", kind)
     if kind and limits:
         check_limits(kind, limits)
 
@@ -86,8 +86,8 @@ def _print(overrides: list[LimitOverride], kind: str | None, *, as_json: bool) -
         terminal.print_json(msgspec.to_builtins(overrides))
     elif overrides:
         terminal.print_table(
-            ("kind", "limited to", "since (UTC)", "by"),
+            ("task", "limited to", "since (UTC)", "by"),
             [(one.kind, one.words, f"{one.set_at:%Y-%m-%d %H:%M}", one.set_by) for one in overrides],
         )
     else:
-        terminal.out.print(terminal.plain(f"{kind or 'Every kind'} has the limits of the code."))
+        terminal.out.print(terminal.plain(f"{kind or 'Every task'} has the limits of the code."))

@@ -7,6 +7,7 @@ from typing import Final
 import typer
 
 from rota.cli.messages import warn
+from rota.formats.vocabulary import label
 from rota.io.postgres.database import Database
 from rota.queue.job import State
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -37,8 +38,9 @@ def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
     for value in values:
         for word in value.replace(",", " ").split() or [value]:
             if word.lower() not in _STATES:
+                known = ", ".join(map(label, _SYNONYMS))
                 raise typer.BadParameter(
-                    f"{word!r} is not one of {', '.join(_SYNONYMS)}.{suggestion(word, _STATES)}", param_hint="'--state'"
+                    f"{word!r} is not one of {known}.{suggestion(word, _STATES)}", param_hint="'--state'"
                 )
             states.append(_STATES[word.lower()])
     return tuple(dict.fromkeys(states))
@@ -68,4 +70,4 @@ async def warn_about_unknown_kinds(
     for kind in given:
         if kind not in known:
             hint = suggestion(kind, known) or otherwise
-            warn(f"Unknown kind {kind!r}: no worker, pass or recent job has it.{hint}", as_json=as_json)
+            warn(f"Unknown task {kind!r}: no worker, schedule or recent job has it.{hint}", as_json=as_json)

@@ -12,6 +12,7 @@ from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.queue.filters import parse_age
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.errors import SettingsError
+from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.queue.io.statements import queue_statements
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -19,7 +20,7 @@ from rota.queue.pause import Pause, PauseScope
 
 Kind = Annotated[
     str | None,
-    typer.Argument(help="A task, or a schedule in the code. If none has that name, a queue.", metavar="KIND"),
+    typer.Argument(help="A task, or a schedule in the code. If none has that name, a queue.", metavar="TASK"),
 ]
 Queue = Annotated[
     str | None,
@@ -137,9 +138,9 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
         await queue_statements(database).fetch("guess_queue_pause.sql", name)
     if any((one.scope, one.name) == (PauseScope.QUEUE, name) for one in await program.pauses()):
         if not is_kind:
-            warn(f"No kind is named {name}, so the queue {name} is paused too.", as_json=as_json)
+            warn(f"No task is named {name}, so the queue {name} is paused too.", as_json=as_json)
     elif is_queue:
-        warn(f"This pauses the kind {name}. To pause the queue: rota pause --queue {name}", as_json=as_json)
+        warn(f"This pauses the task {name}. To pause the queue: rota pause --queue {name}", as_json=as_json)
     elif not is_kind:
         await warn_about_unknown_kinds(database, [name], as_json=as_json, otherwise=" For a queue, use --queue.")
 
@@ -152,7 +153,7 @@ async def _warn_if_empty(program: App, queue: str, *, as_json: bool) -> None:
 
 def _require_one(kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> None:
     if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
-        raise SettingsError("Give exactly one of a kind, --queue Q, --tenant T and --all.")
+        raise SettingsError("Give exactly one of a task, --queue Q, --tenant T and --all.")
 
 
 def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema: str | None) -> None:
@@ -167,7 +168,7 @@ def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema:
 
 def describe_scope(pause: Pause) -> str:
     """Names the jobs that a pause applies to."""
-    return "all work" if pause.scope is PauseScope.ALL else f"{pause.scope} {pause.name}"
+    return "all work" if pause.scope is PauseScope.ALL else f"{label(pause.scope)} {pause.name}"
 
 
 def plain(pause: Pause) -> dict[str, Any]:

@@ -52,7 +52,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
     A started job whose task has compensate=True first runs the steps that undo its work.
 
     With a filter instead of ids, this counts the matching jobs and asks for confirmation. The next run of a schedule
-    in the code matches only if --kind names it.
+    in the code matches only if --task names it.
     """
     check_text("--reason", reason)
     job_filter = filters.parse_filter(
@@ -95,7 +95,7 @@ def delete(  # noqa: PLR0917 - the options of a command
     """Delete jobs that are not running, with their tries and logs. This cannot be undone.
 
     With a filter instead of ids, this counts the matching jobs and asks for confirmation. Queued jobs match too, unless
-    --state leaves them out. The next run of a schedule in the code matches only if --kind names it.
+    --state leaves them out. The next run of a schedule in the code matches only if --task names it.
     """
     job_filter = filters.parse_filter(
         kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
@@ -113,7 +113,7 @@ def check_selection(ids: Sequence[str] | None, *, filtered: bool, dry_run: bool)
     if ids and filtered:
         raise SettingsError("Give either job ids or a filter, not both.")
     if not ids and not filtered:
-        raise SettingsError("Missing argument: give job ids, a filter such as --kind or --state, or --all.")
+        raise SettingsError("Missing argument: give job ids, a filter such as --task or --state, or --all.")
     if ids and dry_run:
         raise SettingsError("--dry-run counts the jobs that match a filter. To see jobs by id, use rota jobs show.")
 

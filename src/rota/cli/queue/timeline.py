@@ -8,6 +8,7 @@ from uuid import UUID
 
 from rich.text import Text
 
+from rota.formats import vocabulary
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.io import terminal
@@ -89,7 +90,7 @@ def _details(step: TimelineStep, row: JobRow) -> Text:
         due = terminal.between(step.due_at, row.now) if step.due_at > row.now else "now"
     match step.type, step.state:
         case _ if step.abandoned:
-            return Text("cancelled by the handler")
+            return Text("cancelled by the task")
         case StepType.STEP, StepState.WAITING if step.error_class == POSTPONED:
             return terminal.plain(f"{f'continues {due}: ' if due else ''}{step.error}")
         case _, StepState.CANCELLED:
@@ -162,7 +163,7 @@ def _print_line(prefix: str, text: Text) -> None:
 
 
 def _counts(group: RelatedGroup) -> str:
-    counts = ", ".join(f"{group.counts[state]:,} {state}" for state in State if state in group.counts)
+    counts = ", ".join(f"{group.counts[state]:,} {vocabulary.label(state)}" for state in State if state in group.counts)
     return counts if group.exact else f"{counts}, and more"
 
 

@@ -46,6 +46,8 @@ def top(
 ) -> None:
     """Show a live view of the tasks, the queues and the workers. Press q or Ctrl-C to quit.
 
+    Under running, 2/10 means that 2 jobs are running, and that at most 10 can run at once.
+
     With --json, or when the output is not a terminal, the view is printed once.
     """
 
@@ -104,7 +106,7 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
 
     Args:
         now: The data to show.
-        place: The database's address, without credentials.
+        database: The database's address, without credentials.
         width: The terminal's width. Names are truncated to fit; numbers never are.
         lines: The terminal's height, if the view must fit it. The number of omitted kinds is shown.
     """
@@ -114,7 +116,7 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
     room = None if room is None else room - len(queue_table)
     servers = now.servers if room is None else now.servers[: max(1, room // 3)]
     kinds = now.kinds if room is None else now.kinds[: room - len(servers)]
-    left_out = f"; {len(now.kinds) - len(kinds)} more kinds" if len(kinds) < len(now.kinds) else ""
+    left_out = f"; {len(now.kinds) - len(kinds)} more tasks" if len(kinds) < len(now.kinds) else ""
     if len(queues) < len(now.queues):
         left_out += f"; {_plural(len(now.queues) - len(queues), 'more queue')}"
     due = f"{now.due:,} due" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
@@ -131,13 +133,13 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
         ),
         _truncated(_notice(now), width),
         *_table(
-            ("kind", "running", "due", "retrying", "oldest", "done/min", "failed/min", "scheduled", "suspended"),
+            ("task", "running", "due", "retrying", "oldest", "done/min", "failed/min", "scheduled", "suspended"),
             map(_kind_row, kinds),
             width=width,
         ),
         Text(),
         *queue_table,
-        *_table(("worker", "role", "kinds", "running", "concurrency", "seen"), map(_worker_row, servers), width=width),
+        *_table(("worker", "queues", "tasks", "running", "seen"), map(_worker_row, servers), width=width),
     )
 
 
@@ -151,11 +153,11 @@ def _notice(now: Summary) -> Text:
         for row in now.servers
         if row.facts.sharing(due) and not row.draining
     ):
-        return Text(f"concurrency is used up on {full:,} of {_plural(len(now.servers), 'worker')}", style="yellow")
+        return Text(f"all shared slots are in use on {full:,} of {_plural(len(now.servers), 'worker')}", style="yellow")
     if waits.jobs:
         return Text(f"jobs are waiting: {waits}", style="dim")
     if any(0 < row.room < row.running for row in kinds):
-        return Text("running counts all leased jobs, including prefetched ones", style="dim")
+        return Text("running includes the jobs that workers have prefetched", style="dim")
     return Text()
 
 
@@ -185,13 +187,9 @@ def _queue_row(row: QueueSummary) -> Sequence[Text]:
 
 def _worker_row(row: ServerSummary) -> Sequence[Text]:
     running = f"{sum(row.running.values()):,}/{row.capacity:,}"
-    concurrency = Text(f"{row.concurrency_used:,}/{row.facts.concurrency:,}") if row.facts.concurrency else _count(0)
     role = terminal.plain("stopping" if row.draining else row.role)
     role.truncate(ROLE_MAX, overflow="ellipsis")
-    return (
-        terminal.plain(row.holder), role, Text(f"{len(row.kinds)}"), Text(running),
-        concurrency, Text(measured(row.seen_ago_s)),
-    )  # fmt: skip
+    return terminal.plain(row.holder), role, Text(f"{len(row.kinds)}"), Text(running), Text(measured(row.seen_ago_s))
 
 
 def _table(names: Sequence[str], rows: Iterable[Sequence[Text]], *, width: int) -> list[Text]:

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 
 from rota.formats.durations import duration
+from rota.formats.vocabulary import label
 from rota.queue.capacity_report import FEWER_CONNECTIONS
 from rota.queue.monitor.health import Check, Level
 from rota.queue.overrides import LimitOverride
@@ -122,7 +123,7 @@ def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:
     if differences:
         yield Check(
             "servers", Level.WARNING, f"workers have different settings: {'; '.join(differences)}",
-            "Give all workers the same settings; only the role, concurrency, pool sizes, logs and metrics may differ.",
+            "Give all workers the same settings; only queues, concurrency, pool sizes, logs and metrics may differ.",
         )  # fmt: skip
 
 
@@ -148,15 +149,15 @@ def _orphans(fleet: FleetHealth) -> Iterator[Check]:
         # `_servers` has already reported that no worker is running.
         return
     for orphan in fleet.orphans:
-        subject = "pass" if orphan.is_pass else "kind"
+        subject = "schedule" if orphan.is_pass else "task"
         waits_s = (fleet.now - orphan.due_at).total_seconds()
         since = f", and its oldest job has been due for {waits_s / 60:.0f} min" if waits_s > 0 else ""
         yield Check(
             "kinds", Level.WARNING, f"no live worker runs the {subject} {orphan.kind}{since}",
-            "Start a worker that has its handler and a role that includes it, or check the name in the enqueue call.",
+            "Start a worker that declares it and serves its queue, or check the name in the enqueue call.",
         )  # fmt: skip
     if not fleet.orphans:
-        yield Check("kinds", Level.OK, "every kind with due jobs has a live worker")
+        yield Check("kinds", Level.OK, "every task with due jobs has a live worker")
 
 
 def _leases(fleet: FleetHealth) -> Iterator[Check]:
@@ -164,7 +165,7 @@ def _leases(fleet: FleetHealth) -> Iterator[Check]:
         yield Check(
             "leases", Level.WARNING,
             f"leases expired on the last try, and no worker has failed these jobs: {_by_kind(fleet.last_tries)}",
-            "Only a worker that runs a job's kind can mark it as failed. Start one, or cancel the jobs: "
+            "Only a worker that runs a job's task can mark it as failed. Start one, or cancel the jobs: "
             "rota jobs cancel ID",
         )  # fmt: skip
     if others := Counter(fleet.overdue) - Counter(fleet.last_tries):
@@ -187,19 +188,19 @@ def _housekeeping(fleet: FleetHealth) -> Iterator[Check]:
         yield Check(
             "housekeeping", Level.WARNING,
             f"{one.task} has been failing for {duration(one.failing_s)} in {one.process}{others}: {one.error}",
-            "Fix the cause; that process's log has the details. This warning ends with the task's next success.",
+            "Fix the cause; that process's log has the details. This warning ends as soon as it succeeds again.",
         )  # fmt: skip
 
 
 def _limits(fleet: FleetHealth) -> Iterator[Check]:
     for one in fleet.overrides:
-        finding = f"kind {one.kind} is limited to {one.words} by {one.set_by}, in place of the code's values"
+        finding = f"task {one.kind} is limited to {one.words} by {one.set_by}, in place of the code's values"
         yield Check("limits", Level.NOTE, finding)
 
 
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:
     for pause in fleet.pauses:
-        subject = "everything" if pause.scope == "all" else f"{pause.scope} {pause.name}"
+        subject = "everything" if pause.scope == "all" else f"{label(pause.scope)} {pause.name}"
         until = "until it is resumed" if pause.until is None else f"until {pause.until:%Y-%m-%d %H:%M} UTC"
         note = "" if pause.note is None else f": {pause.note}"
         yield Check("pauses", Level.NOTE, f"{subject} is paused by {pause.paused_by} {until}{note}")

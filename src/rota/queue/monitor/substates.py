@@ -16,7 +16,7 @@ class Substate(StrEnum):
     WAITING_FOR_KEY = "waiting_for_key"
     """It waits for the earlier jobs of its order key, or for the limit of its key."""
     SCHEDULED = "scheduled"
-    """It was enqueued, snoozed or given back with a delay."""
+    """It was enqueued, snoozed or requeued with a delay."""
 
 
 def split_states(named: Iterable[State | Substate]) -> tuple[tuple[State, ...], tuple[Substate, ...]]:

@@ -175,7 +175,7 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
     ),
     Metric(
         "jobs_lease_overdue", "gauge", ("kind",),
-        "Leased (running) jobs whose lease has expired and that no worker has recovered yet.",
+        "Running jobs whose lease has expired and that no worker has recovered yet.",
         lambda queue: {row.kind: row.overdue for row in queue.counts if row.overdue},
     ),
     Metric(
