@@ -27,8 +27,8 @@ NOTICE: Final = "<!-- Generated from the code by `./dev docs`. Do not edit. -->\
 API_SECTIONS: Final = {
     "The application": "App",
     "Tasks": "Task PayloadWarning",
-    "Inside a handler": "Context current CurrentStep Suspended",
-    "Outcomes that a handler can return or raise": "Retry Fail Snooze Again Yield GiveBack Cancelled",
+    "Inside a task": "Context current CurrentStep Suspended",
+    "Outcomes that a task can return or raise": "Retry Fail Snooze Again Yield GiveBack Cancelled",
     "Retry policies and rate limits": "Exponential Fixed Rate",
     "Uniqueness keys": "open_key queued_key forever_key replace_key merge_key debounce_key throttle_key",
     "Jobs and batches": (
@@ -80,8 +80,8 @@ def _api_sections() -> Iterator[str]:
     yield "## Task options"
     yield (
         "Pass these to [`@app.task`](#apptask) or [`@app.job`](#appjob): `@app.task(max_tries=5)`. Only `@app.job` "
-        "takes `payload`.\nA `Duration` is a number of seconds or a `timedelta`. A kind is a task's name, and its "
-        "handler is the task's function.\nThe defaults of `limit`, `lease_s`, `heartbeat_s` and `max_tries` are the "
+        "takes `payload`.\nA `Duration` is a number of seconds or a `timedelta`.\n"
+        "The defaults of `limit`, `lease_s`, `heartbeat_s` and `max_tries` are the "
         "[settings](settings.md) of the same names."
     )
     yield api.options_table("rota.App.job")
@@ -109,7 +109,7 @@ def _api_sections() -> Iterator[str]:
             yield _entries("rota.webhooks.records", records)
     for heading, (module, names) in INDIRECT_SECTIONS.items():
         yield f"## {heading}"
-        yield "A handler receives these objects from its context. Their import paths are not public."
+        yield "A task receives these objects from its context. Their import paths are not public."
         yield _entries(module, names.split())
     yield "## The console"
     yield "Import these names from `rota.console`."
@@ -153,6 +153,7 @@ def commands_page() -> Iterator[str]:
             yield table(("Argument or option", "Description"), own)
         if also := [row[0] for row in _parameters(command) if row in shared]:
             yield f"Common options: {', '.join(also)}."
+    yield OTHER_SPELLINGS
 
 
 def settings_page() -> Iterator[str]:
@@ -163,7 +164,7 @@ def settings_page() -> Iterator[str]:
         if not setting.metadata:
             continue
         if setting.name in LIMIT_TABLES:
-            variable = f"`{LIMIT_TABLES[setting.name]}<KIND>`"
+            variable = f"`{LIMIT_TABLES[setting.name]}<TASK>`"
         elif setting.name in DATABASE_TABLES:
             variable = f"`ROTA_{DATABASE_TABLES[setting.name].upper()}_<NAME>`"
         else:
@@ -191,6 +192,20 @@ def metrics_page() -> Iterator[str]:
     yield _metrics_table(gateway_metrics.METRICS)
 
 
+OTHER_SPELLINGS: Final = """\
+## Other spellings
+
+These work too, although `--help` does not list them.
+
+| Spelling | Means |
+|---|---|
+| `--kind` | `--task` |
+| `--state leased` | `--state running` |
+| `"kind"` in a line for `rota jobs add` | `"task"` |
+| `rota passes list`, `run`, `pause`, `resume` | `rota schedules … --in-code` |
+
+`rota passes run`, `pause` and `resume` take several names. `rota passes pause` also takes `--for` and `--note`."""
+
 SETTINGS_INTRODUCTION: Final = """\
 # Settings
 
@@ -213,8 +228,8 @@ thumbnail = 8
 - Units and choices ignore case, and whitespace around a value is removed.
 - An empty variable counts as unset. An empty `ROTA_EXEC_TOKEN` or `ROTA_METRICS_TOKEN` is refused, because an unset one
   turns authentication off.
-- In a variable's name, write a kind (job type) in upper case, with `_` for anything but letters and digits:
-  `ROTA_LIMIT_BUILD_INDEX`. A limit for a kind that the program does not declare is an error.
+- In a variable's name, write a task's name in upper case, with `_` for anything but letters and digits:
+  `ROTA_LIMIT_BUILD_INDEX`. A limit for a task that the program does not declare is an error.
 - Configuration, key and certificate files may be UTF-8 or UTF-16, with or without a byte order mark. A TOML file may
   have up to 16 MiB and 32 levels of nesting."""
 

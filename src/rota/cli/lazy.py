@@ -4,7 +4,7 @@ Otherwise every command would wait for the libraries of all others: `rota jobs l
 runner would import the database drivers.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
@@ -114,9 +114,10 @@ class _LazyCommands(dict[str, Any]):
 
 
 class LazyGroup(TyperGroup):
-    """A command group whose commands are the `entries` of a subclass."""
+    """A command group whose commands are the `entries` of a subclass, and whose help lists them in its `sections`."""
 
     entries: ClassVar[Mapping[str, Entry]] = {}
+    sections: ClassVar[Mapping[str, Sequence[str]]] = {}
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
@@ -124,5 +125,7 @@ class LazyGroup(TyperGroup):
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Writes the list of commands without loading them."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, entry.help) for name, entry in self.entries.items()])
+        width = max(map(len, self.entries))
+        for heading, names in self.sections.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), self.entries[name].help) for name in names])

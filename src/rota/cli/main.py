@@ -21,22 +21,9 @@ from rota.io.terminal import write
 from rota.version import __version__
 
 COMMANDS: Final = {
-    "worker": Entry("worker", "worker", "Run a program's jobs until a signal stops it.", options_from="celery_flags"),
-    "dev": Entry("dev", "dev", "Run a program's workers on an embedded PostgreSQL."),
-    "console": Entry("console", "console", "Serve the web console and the admin API."),
-    "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),
-    "errors": Entry("queue.errors", "errors", "List failures grouped by cause, or show one group."),
-    "doctor": Entry("doctor", "doctor", "Check the database and the workers for problems."),
-    "probe": Entry("probe", "app", "Check that a running service is live or ready."),
-    "pause": Entry("queue.pause", "pause", "Pause a task, a queue, a tenant or all jobs, or list the pauses."),
-    "resume": Entry("queue.pause", "resume", "Resume a paused task, queue or tenant, or all jobs."),
-    "limit": Entry("queue.limit", "limit", "Change a task's concurrency or rate on running workers."),
-    "exec": Entry(
-        "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True
-    ),
-    "slots": Entry("slots.status", "slots", "Show the exec servers and their running and waiting calls."),
-    "execserver": Entry("slots.execserver", "execserver", "Start an exec server, which runs commands for workers."),
-    "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners."),
+    "migrate": Entry("migrate", "app", "Create or upgrade Rota's tables."),
+    "worker": Entry("worker", "worker", "Start a worker, which runs your jobs.", options_from="celery_flags"),
+    "dev": Entry("dev", "dev", "Start a database, a worker and the console for development."),
     "jobs": Entry(
         "queue.jobs", "app", "Add, list, inspect, retry, cancel and delete jobs.",
         adds={
@@ -49,21 +36,34 @@ COMMANDS: Final = {
             "why": Entry("queue.why", "why", "Explain why a job is not running, and how to unblock it."),
         },
     ),
-    "keys": Entry("queue.keys", "app", "List the keys that jobs wait for, and change their limits."),
+    "schedules": Entry("queue.schedules", "app", "List, run, pause and create schedules."),
     "passes": Entry("queue.passes", "app", "List, run and pause the schedules in the code."),
-    "schedules": Entry("queue.schedules", "app", "Manage the schedules that are stored in the database."),
-    "admin": Entry("queue.admin", "app", "Show the overview that the admin endpoint returns."),
+    "console": Entry("console", "console", "Serve the web console and the admin API."),
+    "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),
+    "errors": Entry("queue.errors", "errors", "List failures grouped by cause, or show one group."),
+    "doctor": Entry("doctor", "doctor", "Check the database and the workers for problems."),
+    "admin": Entry("queue.admin", "app", "Count jobs by task and state, and list the latest failures."),
+    "probe": Entry("probe", "app", "Check that a running service is live or ready."),
+    "pause": Entry("queue.pause", "pause", "Pause a task, a queue, a tenant or all jobs."),
+    "resume": Entry("queue.pause", "resume", "Resume a paused task, queue or tenant, or all jobs."),
+    "limit": Entry("queue.limit", "limit", "Change a task's concurrency or rate on running workers."),
+    "keys": Entry("queue.keys", "app", "List the keys that jobs wait for, and change their limits."),
+    "accounts": Entry("accounts.accounts", "app", "Manage the console's accounts and API tokens."),
     "webhooks": Entry("webhooks.targets", "app", "Manage webhook targets and replay their deliveries."),
     "objects": Entry("objects", "app", "Upload, download, list and delete files in the object store."),
-    "accounts": Entry("accounts.accounts", "app", "Manage the console's accounts and API tokens."),
-    "migrate": Entry("migrate", "app", "Create or upgrade Rota's database schema."),
     "sanitize": Entry("sanitize", "sanitize", "Make a restored copy of production safe for staging."),
+    "execserver": Entry("slots.execserver", "execserver", "Start an exec server, which runs commands for workers."),
+    "exec": Entry(
+        "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True
+    ),
+    "slots": Entry("slots.status", "slots", "Show the exec servers and their running and waiting calls."),
     "config": Entry("slots.execserver", "config_app", "Check an exec server's configuration file."),
+    "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners."),
     "runner": Entry(
         "runners.runner", "app", "Run this machine as a runner, or manage runners.",
         adds={
             "check-argv": Entry(
-                "runners.check_argv", "check_argv", "Check ffmpeg command lines against the argv gate.",
+                "runners.check_argv", "check_argv", "Check whether runners allow an ffmpeg command.",
                 takes_unknown_options=True,
             ),
             "code": Entry("runners.devices", "code", "Create a one-time code that pairs one device."),
@@ -77,10 +77,20 @@ COMMANDS: Final = {
             "credits": Entry("runners.credits", "show_credits", "Show reserved and settled credits."),
         },
     ),
-    "demo": Entry("demo", "app", "Run a demonstration of the queue, the console, exec servers or runners."),
+    "demo": Entry("demo", "app", "Try Rota with sample jobs."),
     "completion": Entry("completion", "completion", "Print a completion script for bash, zsh or fish."),
 }  # fmt: skip
-"""The commands, in the order of `rota --help`. Each is imported only when it is run."""
+"""The commands. Each is imported only when it is run."""
+
+SECTIONS: Final = {
+    "Everyday commands": ("migrate", "worker", "dev", "jobs", "schedules", "console"),
+    "Monitoring": ("top", "errors", "doctor", "admin", "probe"),
+    "Pauses and limits": ("pause", "resume", "limit", "keys"),
+    "Administration": ("accounts", "webhooks", "objects", "sanitize"),
+    "Exec servers and runners": ("execserver", "exec", "slots", "config", "gateway", "runner"),
+    "Other commands": ("demo", "completion"),
+}
+"""How `rota --help` lists the commands that are not hidden."""
 
 OPTION_ALIASES: Final = {"kind": "task"}
 """Other names that every command accepts for an option, and that its help does not list."""
@@ -88,6 +98,7 @@ OPTION_ALIASES: Final = {"kind": "task"}
 
 class _Root(LazyGroup):
     entries = COMMANDS
+    sections = SECTIONS
 
 
 app = typer.Typer(

@@ -1,5 +1,6 @@
 """The help of the commands, including on narrow terminals."""
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -53,6 +54,18 @@ def test_no_sentence_in_a_list_of_commands_is_cut(words: tuple[str, ...], width:
     _, found, listed = result.output.partition("Commands:" if "Commands:" in result.output else "Options:")
     assert found, result.output
     assert [line for line in listed.splitlines() if line.rstrip(" │").endswith(("...", "…"))] == []
+
+
+def test_the_help_lists_every_visible_command_once_and_the_everyday_ones_first() -> None:
+    listed = re.findall(r"(?m)^  ([a-z]+)  ", CliRunner().invoke(app, ["--help"]).output)
+    assert listed[:4] == ["migrate", "worker", "dev", "jobs"]
+    assert sorted(listed) == sorted(name for name, one in get_command(app).commands.items() if not one.hidden)
+
+
+def test_the_help_uses_one_word_for_each_thing() -> None:
+    for words, one in COMMANDS.items():
+        options = [(option.metavar, option.help) for option in one.params if not option.hidden]
+        assert not re.findall(r"(?i)\b(?:kinds?|handlers?|leased|periodic)\b", f"{one.help} {options}"), words
 
 
 def test_every_command_that_reports_something_has_a_json_option() -> None:

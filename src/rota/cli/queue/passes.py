@@ -20,6 +20,7 @@ from rota.queue.steps import NEVER
 
 app = typer.Typer(
     help="List, run and pause the schedules in the code.",
+    hidden=True,
     no_args_is_help=True,
     rich_markup_mode=None,
 )
