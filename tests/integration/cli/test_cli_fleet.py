@@ -66,7 +66,7 @@ def builder(rota: Rota, psql: Psql) -> Iterator[None]:
 
 
 def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
-    assert rota("passes", "list").out.startswith("No passes.")
+    assert rota("passes", "list").out.startswith("No schedules")
     with builder(rota, psql):
         nightly, sweep = rota.json("passes", "list")
         assert (nightly["name"], nightly["schedule"], nightly["taken"]) == (
@@ -79,7 +79,7 @@ def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
         until(lambda: state_of(rota, psql, answer["id"]) == "done", "the extra run")
         after = rota.json("passes", "list")[1]
         assert after["due_at"] == after["open"]["run_after"] == sweep["due_at"], "the scheduled run is unchanged"
-    refused(rota("passes", "run", "sweep", "weep"), "There is no pass 'weep'.", status=1)
+    refused(rota("passes", "run", "sweep", "weep"), "There is no schedule 'weep' in the code.", status=1)
 
 
 def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
@@ -104,6 +104,25 @@ def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
     (row,) = rota.json("passes", "list")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
     assert "no live worker runs it" in rota("passes", "list").out
+
+
+def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -> None:
+    due_at = datetime.now(UTC) + timedelta(hours=1)
+    at(rota.dsn, lambda store: store.put_pass(PutPass("hourly", Declared("every 3600 s"), due_at, None)))
+    assert rota("schedules", "run", "hourly").out.startswith("hourly is due now")
+    assert rota("schedules", "pause", "hourly").out == "hourly is paused.\n"
+    assert rota.json("schedules", "list") == []
+    assert rota("schedules", "resume", "hourly", "--json").status == 1
+    refused(rota("schedules", "delete", "hourly"), "is in the code", status=1)
+
+    rota("schedules", "set", "hourly", "mail", "--every", "5m", "--tenant", "acme")
+    refused(rota("schedules", "resume", "hourly"), "add --tenant or --in-code", status=1)
+    rota("schedules", "set", "hourly", "mail", "--every", "5m")
+    assert rota("schedules", "resume", "hourly").out == "The schedule hourly is resumed.\n"
+    in_code, stored = rota("schedules", "list").out.split("Stored in the database:")
+    assert "paused" in in_code and "acme" in stored
+    assert rota("schedules", "resume", "hourly", "--in-code").out == "hourly is resumed.\n"
+    assert [one["paused"] for one in rota.json("schedules", "list", "--in-code")] == [False]
 
 
 def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:

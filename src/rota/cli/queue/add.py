@@ -216,7 +216,7 @@ async def _enqueue(
             passes = {row.name for row in await store.passes() if row.removed_at is None}
             for kind in kinds:
                 try:
-                    check_kind(kind, passes=passes, run_now=f"rota passes run {kind}")
+                    check_kind(kind, passes=passes, run_now=f"rota schedules run {kind}")
                 except EnqueueError as error:
                     raise SettingsError(str(error)) from None
             await warn_about_unknown_kinds(store.database, kinds, as_json=as_json)

@@ -111,7 +111,7 @@ class JobBuilder:
         if kind not in self._decoders:
             if kind.lstrip().startswith("{"):
                 raise EnqueueError("The task is missing. It comes before the payload: rota jobs add TASK JSON.")
-            check_kind(kind, passes=self._app.passes, run_now=f"rota passes run {kind}")
+            check_kind(kind, passes=self._app.passes, run_now=f"rota schedules run {kind}")
             handlers = self._app.handlers
             if self._program is not None and kind not in handlers:
                 hint = suggestion(kind, handlers) or f" Its tasks: {shortened(', '.join(sorted(handlers))) or 'none'}."

@@ -1,6 +1,6 @@
-"""`rota passes`: lists, runs, pauses and resumes passes (periodic tasks)."""
+"""Lists, runs, pauses and resumes the schedules in the code, for `rota schedules` and the hidden `rota passes`."""
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import typer
 from rich.text import Text
@@ -18,13 +18,15 @@ from rota.queue.pause import PauseScope
 from rota.queue.periodic import PassRow
 from rota.queue.steps import NEVER
 
+NONE_FOUND: Final = "No schedules were found. Those of @app.every and @app.cron appear once a worker has started."
+
 app = typer.Typer(
     help="List, run and pause the schedules in the code.",
     hidden=True,
     no_args_is_help=True,
     rich_markup_mode=None,
 )
-Names = Annotated[list[str], typer.Argument(help="Names of schedules in the code.", metavar="PASS…")]
+Names = Annotated[list[str], typer.Argument(help="Names of schedules in the code.", metavar="NAME…")]
 
 
 @app.command("list", short_help="List the schedules, with the next run of each.")
@@ -32,19 +34,7 @@ def list_passes(as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -
     """List the schedules that running workers declare in their code, with the next run of each."""
 
     async def work(program: App) -> None:
-        store = await program.store()
-        rows = [row for row in await store.passes() if row.removed_at is None]
-        orphans = {orphan.kind for orphan in await store.orphan_kinds()}
-        if as_json:
-            terminal.print_json([_as_json(row, orphan=row.name in orphans) for row in rows])
-        elif not rows:
-            terminal.out.print("No passes. A worker registers those that @app.every and @app.cron declare.")
-        else:
-            terminal.print_table(
-                ("pass", "schedule", "next run", "details"),
-                [(row.name, row.schedule, _next_run(row), _details(row, orphan=row.name in orphans)) for row in rows],
-                whole=("pass",),
-            )
+        await print_list(program, await declared(program), as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 
@@ -52,22 +42,7 @@ def list_passes(as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -
 @app.command(short_help="Run schedules now.")
 def run(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
     """Run schedules now, in addition to their regular runs."""
-
-    async def work(program: App) -> None:
-        store = await program.store()
-        await _require_passes(program, names)
-        runs = [(name, await store.run_pass(name)) for name in names]
-        if as_json:
-            terminal.print_json(
-                [{"pass": name, "id": str(run[0]), "state": run[1].value} for name, run in runs if run is not None]
-            )
-            return
-        for name, run in runs:
-            if run is not None:
-                status = "is already running" if run[1] is State.LEASED else "is due now"
-                terminal.out.print(terminal.plain(f"{name} {status}: job {run[0]}"), soft_wrap=True)
-
-    with_app(work, dsn=dsn, schema=schema)
+    with_app(lambda program: run_each(program, names, as_json=as_json), dsn=dsn, schema=schema)
 
 
 @app.command(short_help="Pause schedules.")
@@ -81,45 +56,89 @@ def pause(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """Pause schedules, as `rota pause` does for a task. A run that becomes due waits until the pause ends."""
     for_s = parse_age(duration, "--for")
-
-    async def work(program: App) -> None:
-        await _require_passes(program, names)
-        for name in names:
-            await program.pause(name, note=note, for_s=for_s)
-            if not as_json:
-                terminal.out.print(terminal.plain(f"{name} is paused."))
-        if as_json:
-            paused = [
-                paused for paused in await program.pauses() if paused.scope is PauseScope.KIND and paused.name in names
-            ]
-            terminal.print_json([plain(pause) for pause in paused])
-
-    with_app(work, dsn=dsn, schema=schema)
+    with_app(
+        lambda program: pause_each(program, names, note=note, for_s=for_s, as_json=as_json), dsn=dsn, schema=schema
+    )
 
 
 @app.command(short_help="Resume paused schedules.")
 def resume(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
     """Resume paused schedules. If runs were missed during the pause, one run starts at once."""
+    with_app(lambda program: resume_each(program, names, as_json=as_json), dsn=dsn, schema=schema)
 
-    async def work(program: App) -> None:
-        await _require_passes(program, names)
-        ended = [(name, await program.resume(name)) for name in names]
-        if as_json:
-            terminal.print_json([{"pass": name, "was_paused": ended_pause is not None} for name, ended_pause in ended])
-        for name, ended_pause in () if as_json else ended:
-            terminal.out.print(terminal.plain(f"{name} is resumed." if ended_pause else f"{name} was not paused."))
-        if not all(ended_pause for _, ended_pause in ended):
-            raise typer.Exit(1)
 
-    with_app(work, dsn=dsn, schema=schema)
+async def declared(program: App, *, prefix: str = "") -> list[PassRow]:
+    """Returns the schedules that workers have registered, and whose names begin with `prefix`."""
+    rows = await (await program.store()).passes()
+    return [row for row in rows if row.removed_at is None and row.name.startswith(prefix)]
+
+
+async def print_list(program: App, rows: list[PassRow], *, as_json: bool) -> None:
+    """Prints schedules, with the next run of each."""
+    orphans = {orphan.kind for orphan in await (await program.store()).orphan_kinds()}
+    if as_json:
+        terminal.print_json([_as_json(row, orphan=row.name in orphans) for row in rows])
+    elif not rows:
+        terminal.out.print(NONE_FOUND)
+    else:
+        terminal.print_table(
+            ("name", "schedule", "next run", "details"),
+            [(row.name, row.schedule, _next_run(row), _details(row, orphan=row.name in orphans)) for row in rows],
+            whole=("name",),
+        )
+
+
+async def run_each(program: App, names: list[str], *, as_json: bool) -> None:
+    """Requests an extra run of each schedule, and prints its job."""
+    store = await program.store()
+    await _require_passes(program, names)
+    runs = [(name, await store.run_pass(name)) for name in names]
+    if as_json:
+        terminal.print_json(
+            [{"pass": name, "id": str(run[0]), "state": run[1].value} for name, run in runs if run is not None]
+        )
+        return
+    for name, run in runs:
+        if run is not None:
+            status = "is already running" if run[1] is State.LEASED else "is due now"
+            terminal.out.print(terminal.plain(f"{name} {status}: job {run[0]}"), soft_wrap=True)
+
+
+async def pause_each(
+    program: App, names: list[str], *, note: str | None = None, for_s: float | None = None, as_json: bool
+) -> None:
+    """Pauses the task of each schedule."""
+    await _require_passes(program, names)
+    for name in names:
+        await program.pause(name, note=note, for_s=for_s)
+        if not as_json:
+            terminal.out.print(terminal.plain(f"{name} is paused."))
+    if as_json:
+        paused = [
+            paused for paused in await program.pauses() if paused.scope is PauseScope.KIND and paused.name in names
+        ]
+        terminal.print_json([plain(pause) for pause in paused])
+
+
+async def resume_each(program: App, names: list[str], *, as_json: bool) -> None:
+    """Resumes the task of each schedule. Exits with status 1 if one was not paused."""
+    await _require_passes(program, names)
+    ended = [(name, await program.resume(name)) for name in names]
+    if as_json:
+        terminal.print_json([{"pass": name, "was_paused": ended_pause is not None} for name, ended_pause in ended])
+    for name, ended_pause in () if as_json else ended:
+        terminal.out.print(terminal.plain(f"{name} is resumed." if ended_pause else f"{name} was not paused."))
+    if not all(ended_pause for _, ended_pause in ended):
+        raise typer.Exit(1)
 
 
 async def _require_passes(program: App, names: list[str]) -> None:
     """Checks that every name is a pass, so that a misspelled one stops the command before it changes anything."""
-    known = {row.name for row in await (await program.store()).passes() if row.removed_at is None}
+    known = {row.name for row in await declared(program)}
     for name in names:
         if name not in known:
-            raise JobNotFound(f"There is no pass {name!r}.{suggestion(name, known)} See `rota passes list`.")
+            hint = suggestion(name, known)
+            raise JobNotFound(f"There is no schedule {name!r} in the code.{hint} See `rota schedules list`.")
 
 
 def _next_run(row: PassRow) -> str | Text:

@@ -1,7 +1,10 @@
-"""`rota schedules`: manages the schedules that are stored in the database."""
+"""`rota schedules`: manages the stored schedules, and hands those in the code over to `passes`.
+
+The two have different JSON forms, so with --json a command covers only stored schedules, or only those --in-code.
+"""
 
 import asyncio
-from typing import Annotated
+from typing import Annotated, Final
 
 import msgspec
 import typer
@@ -10,29 +13,36 @@ from rota.app import App
 from rota.cli import database_option
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
-from rota.cli.queue import audit, job_flags
+from rota.cli.queue import audit, job_flags, passes
 from rota.cli.queue.add import app_for_jobs, job_from_argument
 from rota.cli.queue.job_builder import JobBuilder
-from rota.cli.queue.names import warn_about_unknown_kinds
+from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
 from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
 from rota.io import terminal
 from rota.queue.periodic import Cron, Every
 from rota.queue.schedules import Schedule, label_of
 
+NAMESAKES_MAX: Final = 10_000
+"""The most stored schedules that are read to see whether a tenant's has the name of one in the code."""
+_IN_CODE: Final = {"run": passes.run_each, "pause": passes.pause_each, "resume": passes.resume_each}
+
 app = typer.Typer(
-    help="Manage the schedules that are stored in the database. For those in the code, see rota passes.",
+    help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
 Name = Annotated[str, typer.Argument(help="The schedule's name.", metavar="NAME")]
 Tenant = Annotated[str | None, typer.Option("--tenant", help="The schedule's tenant.", metavar="T")]
+InCode = Annotated[
+    bool, typer.Option("--in-code", help="Only schedules in the code. Without it, --json covers only stored ones.")
+]
 
 
-@app.command("set", short_help="Create or replace a schedule.")
+@app.command("set", short_help="Create or replace a stored schedule.")
 def set_schedule(  # noqa: PLR0917 - the options of a command
     name: Name,
-    kind: Annotated[str, typer.Argument(help="The task's name.", metavar="KIND")],
+    kind: Annotated[str, typer.Argument(help="The task's name.", metavar="TASK")],
     payload: Annotated[str | None, typer.Argument(help="The payload or the task's arguments.", metavar="JSON")] = None,
     cron: Annotated[str | None, typer.Option("--cron", help="A cron expression.", metavar="LINE")] = None,
     tz: Annotated[str | None, typer.Option("--tz", help="Its time zone. Default: UTC.", metavar="ZONE")] = None,
@@ -59,7 +69,7 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Create or replace a schedule: rota schedules set digest:7 digest '{"user_id": 7}' --cron '0 8 * * *'
+    """Create or replace a stored schedule: rota schedules set digest:7 digest '{"user_id": 7}' --cron '0 8 * * *'
 
     A paused schedule stays paused.
     """
@@ -92,22 +102,37 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
 def list_schedules(  # noqa: PLR0917 - the options of a command
     prefix: Annotated[str, typer.Argument(help="The beginning of their names.", metavar="PREFIX")] = "",
     tenant: Annotated[str | None, typer.Option("--tenant", help="Only this tenant's.", metavar="T")] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=1_000_000, help="The most to list.", metavar="N")] = 100,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=1_000_000, help="The most stored schedules to list.", metavar="N")
+    ] = 100,
+    in_code: InCode = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """List the stored schedules by tenant and name. --json adds their payloads and options."""
+    """List the schedules in the code, and then the stored ones by tenant and name.
+
+    --json lists the stored schedules, with their payloads and options.
+    """
+    _check_selection(tenant, in_code=in_code)
 
     async def work(program: App) -> None:
+        if in_code:
+            await passes.print_list(program, await passes.declared(program, prefix=prefix), as_json=as_json)
+            return
         found = await program.schedules.list(tenant=tenant, prefix=prefix, limit=limit + 1)
+        if declared := [] if as_json or tenant is not None else await passes.declared(program, prefix=prefix):
+            terminal.out.print("In the code:")
+            await passes.print_list(program, declared, as_json=False)
         if as_json:
             terminal.print_json(msgspec.to_builtins(found[:limit]))
-        elif not found:
-            terminal.out.print("No stored schedules were found. For those in the code, see rota passes list.")
-        else:
+        elif found:
+            if declared:
+                terminal.out.print("\nStored in the database:")
             rows = [(one.name, one.tenant or "", one.kind, _timing(one), _next_run(one)) for one in found[:limit]]
-            terminal.print_table(("name", "tenant", "kind", "schedule", "next run"), rows, whole=("name", "tenant"))
+            terminal.print_table(("name", "tenant", "task", "schedule", "next run"), rows, whole=("name", "tenant"))
+        elif not declared:
+            terminal.out.print("No matching schedules." if prefix or tenant else passes.NONE_FOUND)
         if len(found) > limit:
             warn(f"Only the first {limit:,} are listed. Raise --limit for more.", as_json=as_json)
 
@@ -115,33 +140,103 @@ def list_schedules(  # noqa: PLR0917 - the options of a command
 
 
 @app.command(short_help="Run a schedule now.")
-def run(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Enqueue an extra run, even of a paused schedule, unless one is queued or running."""
-    with_app(lambda program: _change(program, "run", name, tenant, as_json), dsn=dsn, schema=schema)
+def run(
+    name: Name,
+    *,
+    tenant: Tenant = None,
+    in_code: InCode = False,
+    as_json: Json = False,
+    dsn: Dsn = None,
+    schema: Schema = None,
+) -> None:
+    """Run a schedule now, in addition to its regular runs.
+
+    A stored schedule runs even if it is paused, but gets no extra run while one is queued or running.
+    """
+    _change("run", name, tenant, in_code=in_code, as_json=as_json, dsn=dsn, schema=schema)
 
 
 @app.command(short_help="Pause a schedule.")
-def pause(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Pause a schedule, and cancel its queued run."""
-    with_app(lambda program: _change(program, "pause", name, tenant, as_json), dsn=dsn, schema=schema)
+def pause(
+    name: Name,
+    *,
+    tenant: Tenant = None,
+    in_code: InCode = False,
+    as_json: Json = False,
+    dsn: Dsn = None,
+    schema: Schema = None,
+) -> None:
+    """Pause a schedule.
+
+    The queued run of a stored schedule is cancelled. The run of a schedule in the code waits until the pause ends. To
+    pause a schedule in the code for a limited time, use: rota pause NAME --for 2h
+    """
+    _change("pause", name, tenant, in_code=in_code, as_json=as_json, dsn=dsn, schema=schema)
 
 
 @app.command(short_help="Resume a paused schedule.")
-def resume(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Resume a paused schedule at its next time. The times of the pause get no run."""
-    with_app(lambda program: _change(program, "resume", name, tenant, as_json), dsn=dsn, schema=schema)
+def resume(
+    name: Name,
+    *,
+    tenant: Tenant = None,
+    in_code: InCode = False,
+    as_json: Json = False,
+    dsn: Dsn = None,
+    schema: Schema = None,
+) -> None:
+    """Resume a paused schedule.
+
+    A stored schedule continues at its next time. A schedule in the code that has missed runs starts one at once.
+    """
+    _change("resume", name, tenant, in_code=in_code, as_json=as_json, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Delete a schedule.")
+@app.command(short_help="Delete a stored schedule.")
 def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Delete a schedule, and cancel its queued run."""
-    with_app(lambda program: _change(program, "delete", name, tenant, as_json), dsn=dsn, schema=schema)
+    """Delete a stored schedule, and cancel its queued run."""
+    _change("delete", name, tenant, in_code=False, as_json=as_json, dsn=dsn, schema=schema)
 
 
-async def _change(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> None:
-    if not (result := await getattr(program.schedules, verb)(name, tenant=tenant)):
-        hint = "" if tenant else " A tenant's schedule needs --tenant."
+def _check_selection(tenant: str | None, *, in_code: bool) -> None:
+    if in_code and tenant is not None:
+        raise SettingsError("A schedule in the code has no tenant: give either --in-code or --tenant.")
+
+
+def _change(
+    verb: str, name: str, tenant: str | None, *, in_code: bool, as_json: bool, dsn: str | None, schema: str | None
+) -> None:
+    """Changes the stored schedule of this name, or else the one in the code."""
+    _check_selection(tenant, in_code=in_code)
+
+    async def work(program: App) -> None:
+        if not in_code:
+            if await _change_stored(program, verb, name, tenant, as_json):
+                return
+            await _require_in_code(program, verb, name, tenant, as_json)
+        await _IN_CODE[verb](program, [name], as_json=as_json)
+
+    with_app(work, dsn=dsn, schema=schema)
+
+
+async def _require_in_code(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> None:
+    """Raises `JobNotFound` unless a command that found no stored schedule clearly means one in the code."""
+    names = [row.name for row in await passes.declared(program)] if tenant is None else []
+    if name not in names:
+        hint = "" if tenant else f"{suggestion(name, names)} A tenant's schedule needs --tenant."
         raise JobNotFound(f"There is no schedule {label_of(tenant, name)}.{hint} See `rota schedules list`.")
+    if any(one.name == name for one in await program.schedules.list(prefix=name, limit=NAMESAKES_MAX)):
+        flags = "--tenant" if verb == "delete" else "--tenant or --in-code"
+        raise JobNotFound(f"Both a tenant and the code have a schedule {name}: add {flags}.")
+    if verb == "delete":
+        raise JobNotFound(f"The schedule {name} is in the code. Remove it there, or pause it.")
+    if as_json:
+        raise JobNotFound(f"The schedule {name} is in the code. With --json, add --in-code.")
+
+
+async def _change_stored(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> bool:
+    """Changes a stored schedule and prints the outcome. Returns False if it does not exist."""
+    if not (result := await getattr(program.schedules, verb)(name, tenant=tenant)):
+        return False
     details = {"name": name, "tenant": tenant} | (dict(result) if verb == "run" else {})
     await audit.record(program, f"{verb}_schedule", details, as_json=as_json)
     if as_json:
@@ -150,6 +245,7 @@ async def _change(program: App, verb: str, name: str, tenant: str | None, as_jso
         terminal.write(f"{result.id} is {'queued' if result.created else 'queued or running, so no run was added'}\n")
     else:
         terminal.out.print(terminal.plain(f"The schedule {label_of(tenant, name)} is {verb}d."))
+    return True
 
 
 def _timing(schedule: Schedule) -> str:
