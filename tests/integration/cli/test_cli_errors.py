@@ -17,11 +17,11 @@ BOUNCED = Failure("smtplib.SMTPException", "bounced", "Traceback:\n  File [red]m
 GROUP = fingerprint("mail", BOUNCED)
 
 
-async def fail_twice(store):
+async def fail_twice(store, failure=BOUNCED):
     job = await store.enqueue(NewJob("mail", tenant="acme"))
     for outcome in (Outcome.RETRY, Outcome.FAILED):
         (claimed,) = await store.claim([ClaimRequest("mail", 1, 60, 2)], holder=Holder("web:1:aa"))
-        await store.finish([Finish(claimed.lease, outcome, error="It bounced", failure=BOUNCED)])
+        await store.finish([Finish(claimed.lease, outcome, error="It bounced", failure=failure)])
     return str(job.id)
 
 
@@ -39,6 +39,16 @@ def test_groups_are_listed_and_shown(rota):
         assert all(part in shown for part in (job_id, GROUP, "smtplib.SMTPException"))
     (job,) = json.loads(rota("jobs", "show", job_id, "--json").out)
     assert [(one["fingerprint"], one["traceback"]) for one in job["tries_kept"]] == [(GROUP, BOUNCED.traceback)] * 2
+
+
+def test_the_printed_command_retries_only_that_group(rota):
+    at(rota.dsn, lambda store: fail_twice(store, Failure("KeyError", "to", "Traceback")))
+    job_id = at(rota.dsn, fail_twice)
+    command = rota("errors", GROUP, "--tenant", "acme").out.rpartition(": rota ")[2].split()
+    assert command == ["jobs", "retry", "--error-group", GROUP, "--tenant", "acme"]
+    assert rota("jobs", "retry", "--failed", "--error-group", "", "--yes").status == 2
+    assert rota(*command, "--yes").status == 0
+    assert [job["id"] for job in rota.json("jobs", "list", "--task", "mail", "--state", "queued")["jobs"]] == [job_id]
 
 
 def test_a_bad_or_unknown_fingerprint_is_explained(rota):

@@ -1,5 +1,6 @@
 """`rota errors`: lists the error groups, or shows one of them."""
 
+import shlex
 from datetime import UTC, datetime
 from typing import Annotated
 
@@ -8,11 +9,11 @@ import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
+from rota.cli.queue.filters import parse_error_group
 from rota.cli.queue.history import print_traceback
 from rota.cli.queue.pause import with_app
-from rota.errors import JobNotFound, SettingsError
+from rota.errors import JobNotFound
 from rota.io import terminal
-from rota.queue.failures import parse_fingerprint
 from rota.queue.monitor.error_groups import ErrorDetails, ErrorFilter, ErrorGroup, ErrorOrder
 from rota.queue.monitor.io.error_groups import ErrorGroups
 from rota.queue.monitor.overview import EVERYTHING
@@ -20,7 +21,7 @@ from rota.queue.monitor.overview import EVERYTHING
 
 def errors(  # noqa: PLR0917 - the options of a command
     fingerprint: Annotated[
-        str | None, typer.Argument(help="Show this group, with a traceback and its newest jobs.", metavar="FINGERPRINT")
+        str | None, typer.Argument(help="Show this group, with a traceback and its newest jobs.", metavar="GROUP")
     ] = None,
     kind: Annotated[str | None, filter_option("--task", help="Only groups of this task.", metavar="TASK")] = None,
     tenant: Annotated[
@@ -44,11 +45,11 @@ def errors(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """List failures grouped by cause, or show one group with a traceback."""
-    try:
-        shown = None if fingerprint is None else parse_fingerprint(fingerprint)
-    except ValueError as error:
-        raise SettingsError(str(error)) from None
+    """List failures grouped by cause, or show one group with a traceback.
+
+    To retry the failed jobs of a group, run: rota jobs retry --error-group GROUP
+    """
+    shown = parse_error_group(fingerprint)
     wanted = ErrorFilter(kind=kind, tenant=tenant, within_s=since, failed_only=failed)
 
     async def work(program: App) -> None:
@@ -61,6 +62,8 @@ def errors(  # noqa: PLR0917 - the options of a command
                 terminal.print_json(msgspec.to_builtins(details))
             else:
                 _print_details(details)
+                if details.group.failed_jobs:
+                    _print_retry_hint(shown, tenant)
             return
         found = await groups.page(wanted, order=order, limit=limit + 1)
         if as_json:
@@ -71,8 +74,16 @@ def errors(  # noqa: PLR0917 - the options of a command
             _print_groups(found[:limit])
             if len(found) > limit:
                 terminal.out.print("There are more. Raise --limit to see them.", style="dim")
+            if any(group.failed_jobs for group in found[:limit]):
+                _print_retry_hint("GROUP", tenant)
 
     with_app(work, dsn=dsn, schema=schema)
+
+
+def _print_retry_hint(group: str, tenant: str | None) -> None:
+    options = shlex.join(["--error-group", group, *(() if tenant is None else ("--tenant", tenant))])
+    terminal.out.print()
+    terminal.out.print(terminal.plain(f"To retry the failed jobs: rota jobs retry {options}"), soft_wrap=True)
 
 
 def _ago(at: datetime | None) -> str:
@@ -81,7 +92,7 @@ def _ago(at: datetime | None) -> str:
 
 def _print_groups(groups: list[ErrorGroup]) -> None:
     terminal.print_table(
-        ("fingerprint", "task", "tries", "failed", "last seen", "error"),
+        ("group", "task", "tries", "failed", "last seen", "error"),
         [
             (
                 one.fingerprint, one.kind, f"{one.failed_tries:,}", f"{one.failed_jobs:,}", _ago(one.last_seen_at),
@@ -90,7 +101,7 @@ def _print_groups(groups: list[ErrorGroup]) -> None:
             for one in groups
         ],
         right=("tries", "failed"),
-        whole=("fingerprint",),
+        whole=("group",),
     )  # fmt: skip
 
 
@@ -98,7 +109,7 @@ def _print_details(details: ErrorDetails) -> None:
     group = details.group
     terminal.print_facts(
         [
-            ("fingerprint", group.fingerprint),
+            ("group", group.fingerprint),
             ("task", group.kind),
             ("class", group.error_class),
             ("error", group.error),

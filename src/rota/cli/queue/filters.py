@@ -13,6 +13,7 @@ from rota.cli.queue.names import parse_states
 from rota.errors import SettingsError
 from rota.formats.vocabulary import label
 from rota.io import terminal
+from rota.queue.failures import parse_fingerprint
 from rota.queue.job import JobFilter, State
 from rota.queue.monitor.io.listing import search_filter
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
@@ -68,10 +69,11 @@ class Selection:
     substates: tuple[Substate, ...] = ()
     worker: str | None = None
     queues: tuple[str, ...] = ()
+    fingerprint: str | None = None
 
     def as_search(self, *, now: datetime) -> SearchFilter:
         """Converts it. Ages count back from `now`."""
-        wanted = search_filter(self.jobs, now=now)
+        wanted = replace(search_filter(self.jobs, now=now), fingerprint=self.fingerprint)
         return replace(wanted, payload=self.payload, substates=self.substates, worker=self.worker, queues=self.queues)
 
 
@@ -97,6 +99,14 @@ def parse_filter(
     )
     names = tuple(checked_option("queue", name) for name in queues or ())
     return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker, names)
+
+
+def parse_error_group(text: str | None) -> str | None:
+    """Returns the fingerprint for the ID of an error group."""
+    try:
+        return None if text is None else parse_fingerprint(text)
+    except ValueError as error:
+        raise SettingsError(str(error)) from None
 
 
 def parse_age(text: str | None, option: str) -> float | None:

@@ -68,7 +68,7 @@ def print_tries(row: JobRow, tries: Sequence[Try]) -> None:
     # A job may fail a hundred times for one reason, so only the last try of each cause is shown.
     last_by_cause = {attempt.fingerprint: attempt for attempt in matching if attempt.fingerprint is not None}
     for attempt in sorted(last_by_cause.values(), key=lambda attempt: attempt.epoch):
-        heading = f"epoch {attempt.epoch}: {attempt.error_class or 'error'}, fingerprint {attempt.fingerprint}"
+        heading = f"epoch {attempt.epoch}: {attempt.error_class or 'error'}, error group {attempt.fingerprint}"
         terminal.out.print()
         terminal.out.print(terminal.plain(heading), style="bold", soft_wrap=True)
         if attempt.traceback is not None:

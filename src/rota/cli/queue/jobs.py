@@ -192,6 +192,10 @@ def retry(  # noqa: PLR0917 - the options of a command
         list[str] | None, typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")
     ] = None,
     failed: Annotated[bool, typer.Option("--failed", help="Retry all failed jobs instead of given ids.")] = False,
+    error_group: Annotated[
+        str | None,
+        typer.Option("--error-group", help="Retry the failed jobs of a group that rota errors lists.", metavar="GROUP"),
+    ] = None,
     state: filters.States = None,
     kind: filters.Kinds = None,
     queue: filters.Queues = None,
@@ -216,9 +220,12 @@ def retry(  # noqa: PLR0917 - the options of a command
 
     A job with steps continues: its finished steps do not run again, unless --from-step or --restart clears them.
 
-    With --failed or --state, this counts the matching jobs and asks for confirmation. To include the jobs that were
-    cancelled because they were to run after a failed one, use --state failed,cancelled.
+    With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation. To include the
+    jobs that were cancelled because they were to run after a failed one, use --state failed,cancelled.
     """
+    fingerprint = filters.parse_error_group(error_group)
+    if fingerprint is not None and not state:
+        failed = True
     many = any((failed, state, kind, queue, tenant, payload, worker, dry_run, since is not None))
     if many == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
@@ -241,7 +248,8 @@ def retry(  # noqa: PLR0917 - the options of a command
             worker=worker,
         )
         recent = dataclasses.replace(wanted.jobs, newer_s=filters.parse_age(since, "--since"))
-        wanted, settings = dataclasses.replace(wanted, jobs=recent), read_settings(dsn=dsn, schema=schema)
+        wanted = dataclasses.replace(wanted, jobs=recent, fingerprint=fingerprint)
+        settings = read_settings(dsn=dsn, schema=schema)
         command = retries.RetryFailed if failed else FilterCommand
         command(Action.RETRY, wanted, settings, as_json).run(yes=yes, dry_run=dry_run)
         return
