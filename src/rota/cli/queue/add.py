@@ -183,7 +183,7 @@ def job_from_argument(builder: JobBuilder, text: str | None) -> NewJob:
         hint = "Put the JSON in single quotes, as in '{\"user_id\": 7}', or read a file with --file."
         raise SettingsError(f"{error} {hint}") from None
     except (EnqueueError, PayloadError) as error:
-        raise SettingsError(str(error)) from None
+        raise SettingsError(json_input.with_fix(error)) from None
 
 
 def _from_file(builder: JobBuilder, path: str, *, as_json: bool) -> list[NewJob]:
@@ -202,7 +202,9 @@ def _from_file(builder: JobBuilder, path: str, *, as_json: bool) -> list[NewJob]
                 jobs.append(builder.build(checked))
             except (EnqueueError, PayloadError) as error:
                 number = line + (error.lines_before if isinstance(error, json_input.InvalidJson) else 0)
-                raise SettingsError(f"{source}, line {number}: {error} No job was added.") from None
+                raise SettingsError(
+                    f"{source}, line {number}: {json_input.with_fix(error)} No job was added."
+                ) from None
             advance(1)
     return jobs
 

@@ -1,6 +1,7 @@
 """Splits the input of `rota jobs add` into JSON values: one document, or JSON lines."""
 
 import json
+import re
 from typing import Any, Final
 
 import msgspec
@@ -11,6 +12,13 @@ from rota.queue.admin.manual import payload_text
 JOBS_MAX: Final = 1_000_000
 INPUT_BYTES_MAX: Final = 128 * 1024**2
 """The input is held in memory, so that all of it is validated before the transaction begins."""
+
+_STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]|\\.)*+"?|(?P<word>-?\b(?:NaN|Infinity)\b)')
+_BARE_DATE: Final = re.compile(r"\d*[/.-]\d{1,2}[/.-]\d|\.\d{4}\b")
+"""What remains of a date without quotes, after the parser has read its beginning as a number."""
+_DATE_ERROR: Final = re.compile(r"RFC3339 encoded date|valid date")
+"""How msgspec and pydantic report a text that is not a date or a datetime."""
+_DATE_FIX: Final = 'Write the year first, as in "2026-12-31", or with a time "2026-12-31T14:00:00Z".'
 
 
 def split(text: str, *, source: str) -> list[tuple[int, str]]:
@@ -56,6 +64,7 @@ def checked(text: str) -> str:
         return payload_text(text.encode(errors="surrogateescape"), Any)
     except PayloadError:
         try:
+            _refuse_non_finite(text)
             json.loads(text)
         except json.JSONDecodeError as error:
             raise InvalidJson(_explain(error), lines_before=error.lineno - 1) from None
@@ -64,7 +73,22 @@ def checked(text: str) -> str:
         raise
 
 
+def with_fix(error: Exception) -> str:
+    """Returns the message for an invalid job, and adds the format of a date if that is the cause."""
+    return f"{error} {_DATE_FIX}" if _DATE_ERROR.search(str(error)) else str(error)
+
+
+def _refuse_non_finite(text: str) -> None:
+    """Raises `JSONDecodeError` at a NaN or an Infinity, which Python's json module both writes and reads."""
+    for found in _STRING_OR_NON_FINITE.finditer(text):
+        if word := found["word"]:
+            reason = f"the value {word} is not allowed. Write a number, or null for a missing value"
+            raise json.JSONDecodeError(reason, text, found.start())
+
+
 def _explain(error: json.JSONDecodeError) -> str:
+    if _BARE_DATE.match(error.doc, error.pos):
+        return f"Invalid JSON at column {error.colno}: a date needs double quotes. {_DATE_FIX}"
     if error.msg == "Extra data":
         return f"Invalid JSON at column {error.colno}: more follows the value. Put each job on one line of its own."
     reason = error.msg.removesuffix(" at").removesuffix(" starting")
