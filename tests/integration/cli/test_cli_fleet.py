@@ -128,7 +128,7 @@ def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -
 def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
     assert rota("pause").out == "Nothing is paused.\n"
     done = rota("pause", "mail", "--note", "Provider is down", "--for", "2h")
-    assert done.status == 0 and "kind mail" in done.out and "Provider is down" in done.out
+    assert done.status == 0 and "task mail" in done.out and "Provider is down" in done.out
     rota("pause", "--tenant", "acme")
     everything = rota.json("pause", "--all")
     assert [(pause["scope"], pause["name"]) for pause in everything] == [
@@ -147,7 +147,7 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
     nothing = rota("resume", "mail")
     assert (nothing.status, nothing.out) == (1, "That was not paused. `rota pause` lists the pauses.\n")
     for wrong in (("pause", "mail", "--all"), ("pause", "--note", "why"), ("resume",), ("resume", "mail", "--all")):
-        refused(rota(*wrong), "Give exactly one of a kind, --queue Q, --tenant T and --all.", status=2)
+        refused(rota(*wrong), "Give exactly one of a task, --queue Q, --tenant T and --all.", status=2)
 
 
 @pytest.mark.soak

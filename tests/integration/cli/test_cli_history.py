@@ -49,7 +49,7 @@ def test_a_job_is_shown_with_its_tries(rota: Rota) -> None:
     shown = rota("jobs", "show", str(job_id)).out
     table = shown.partition("epoch  started")[2].partition("\n\n")[0].splitlines()[1:]
     assert [" ".join(line.split()[5:]) for line in table[:2]] == [
-        "given back web-1:7:aa",
+        "requeued web-1:7:aa",
         r"snoozed web-1:7:aa closed\x1b[2J",
     ]
     assert (

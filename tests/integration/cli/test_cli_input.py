@@ -13,7 +13,7 @@ from tests.postgres_servers import Psql
 
 __all__ = ["folder", "rota"]  # fixtures
 
-WARNING = "Unknown kind 'send_emial': no worker, pass or recent job has it. Did you mean send_email?"
+WARNING = "Unknown task 'send_emial': no worker, schedule or recent job has it. Did you mean send_email?"
 
 
 def test_pausing_an_unknown_kind_warns_and_pauses(rota: Rota, psql: Psql):

@@ -111,14 +111,14 @@ def test_a_list_has_one_line_per_job(rota: Rota) -> None:
     done = rota("jobs", "list")
     assert (done.status, done.err) == (0, "")
     head, *lines = done.out.splitlines()
-    assert head.split() == ["id", "kind", "state", "tries", "added", "details"]
+    assert head.split() == ["id", "task", "state", "tries", "added", "details"]
     cells = [line.split(maxsplit=4) for line in lines]
     assert [cell[:4] for cell in cells] == [
         [str(ids.waiting), "later", "scheduled", "0/–"],
         [str(ids.cancelled), "report", "cancelled", "0/–"],
         [str(ids.failed), "scan", "failed", "1/3"],
         [str(ids.done), "mail", "done", "1/3"],
-        [str(ids.leased), "build", "leased", "1/3"],
+        [str(ids.leased), "build", "running", "1/3"],
         [str(ids.queued), "resize", "queued", "0/–"],
     ]
     details = [cell[4] for cell in cells]

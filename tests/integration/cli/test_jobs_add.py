@@ -53,7 +53,7 @@ def test_the_program_from_the_setting_validates_jobs_and_runs_them(rota, psql):
         failed = rota("jobs", "add", "send_email", '{"user_id": 0}', "--wait")
         assert (failed.status, failed.out) == (1, "") and "ZeroDivisionError" in failed.err
     other = rota("jobs", "add", "other", "--no-app")
-    assert other.status == 0 and "warning: Unknown kind 'other'" in other.err
+    assert other.status == 0 and "warning: Unknown task 'other'" in other.err
 
 
 def test_a_task_takes_its_arguments_by_name(rota, psql):
@@ -81,7 +81,7 @@ def test_json_lines_are_added_together_or_not_at_all(rota, psql):
 
 
 def test_lines_without_a_kind_argument_are_whole_jobs(rota, psql):
-    lines = '{"kind": "hello", "payload": [1], "key": "k"}\n' * 2 + '{"kind": "forever", "priority": 9}'
+    lines = '{"kind": "hello", "payload": [1], "key": "k"}\n' * 2 + '{"task": "forever", "priority": 9}'
     argv, environ = [*ROTA, "jobs", "add", "--priority", "2"], {"ROTA_DSN": rota.dsn, "ROTA_APP": "shop"}
     done = run([*argv, "-"], folder=rota.folder, environ=environ, stdin=lines)
     assert done.out == "2 queued, 1 not added because another job holds the key\n"
@@ -97,21 +97,25 @@ def test_an_indented_file_is_one_payload(rota, psql):
 def test_bad_input_is_refused_with_its_cause(rota, psql):
     files = {
         "indented": '{\n "a": 1,\n "b": oops\n}', "array": '[{"a": 1}, {"a": 2}]', "two": "{}\n{}",
-        "typo": '{"kind": "a", "priorty": 1}',
+        "typo": '{"kind": "a", "priorty": 1}', "nan": '{"a": "NaN"}\n{"a": "NaN", "b": NaN}',
+        "date": '{"task": "a", "run_after": "31/12/2026"}', "bare": '{"on": 31/12/2026}',
     }  # fmt: skip
     for name, text in files.items():
         (rota.folder / name).write_text(text)
     cases = {
         ("a", "{n: 1}"): "Put the JSON in single quotes",
         ("a", '{"n": 1, "n": 2}'): "appears more than once",
-        ("{}",): "The kind is missing",
+        ("{}",): "The task is missing",
         ("rota.webhook",): "are Rota's own",
         ("a", "-f", "indented"): "indented, line 3: Invalid JSON",
         ("a", "-f", "array"): "jq -c",
         ("a", "-f", "two", "--key", "k"): "--key would allow only one",
         ("a", "-f", "absent"): "absent cannot be read",
-        ("-f", "two"): "two, line 1: The job has no kind",
+        ("-f", "two"): "two, line 1: The job has no task",
         ("-f", "typo"): "Did you mean priority?",
+        ("a", "-f", "nan"): "line 2: Invalid JSON at column 19: the value NaN is not allowed. Write a number, or null",
+        ("-f", "date"): "Write the year first",
+        ("a", "-f", "bare"): "a date needs double quotes",
     }
     for message, done in zip(cases.values(), rota.each(*(("jobs", "add", *args) for args in cases)), strict=True):
         refused(done, message, status=2)

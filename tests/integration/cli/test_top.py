@@ -47,7 +47,7 @@ def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_ds
         (server,) = until(lambda: json_of("top")["servers"], "the worker has registered")
         assert (server["kinds"], server["running"], server["draining"]) == ({"film": 4}, {}, False)
         report = {(check["about"], check["level"]): check["words"] for check in json_of("doctor")["checks"]}
-        assert report["servers", "ok"] == "1 live" and "runs the kind flim" in report["kinds", "warning"]
+        assert report["servers", "ok"] == "1 live" and "runs the task flim" in report["kinds", "warning"]
         (blocker,) = json_of("jobs", "why", lost)["gates"]
         assert blocker["words"] == "No live worker runs kind flim. Did you mean film?"
         worker.signal(signal.SIGTERM)

@@ -48,7 +48,7 @@ def test_names_are_truncated_but_numbers_are_not() -> None:
     lines = rendered(BUSY, width=80)
     assert lines[1] == "10 running, 120,003 due, 3,000 retrying, 2 workers"
     assert lines[2].startswith("no worker runs: a kind with a name")
-    assert lines[3].split() == ["kind", "running", "due", "retrying", "oldest", "done/min", "failed/min"]
+    assert lines[3].split() == ["task", "running", "due", "retrying", "oldest", "done/min", "failed/min"]
     assert lines[4].split() == ["film", "8/4", "120,000", "3,000", "12", "min", "1,234,567", "3"]
     assert "a kind with a name t…" in lines[5] and lines[5].split()[-4:] == ["28", "h", "·", "·"]
     assert lines[6].startswith(r"bad\x1b[31mkind with")
@@ -67,9 +67,9 @@ def test_more_leased_jobs_than_the_limit_are_explained(leased: int, explained: b
 
 def test_a_narrow_terminal_drops_columns_instead_of_cutting_numbers() -> None:
     lines = rendered(BUSY, width=40)
-    assert lines[3].split() == ["kind", "running", "due", "retrying"]
+    assert lines[3].split() == ["task", "running", "due", "retrying"]
     assert lines[4].split() == ["film", "8/4", "120,000", "3,000"]
-    assert lines[8].split() == ["worker", "role", "kinds"]
+    assert lines[8].split() == ["worker", "queues", "tasks"]
 
 
 def test_kinds_that_do_not_fit_the_screen_are_counted() -> None:
@@ -78,7 +78,7 @@ def test_kinds_that_do_not_fit_the_screen_are_counted() -> None:
     )
     lines = rendered(summary, width=80, lines=24)
     assert len(lines) <= 24
-    assert "; 26 more kinds" in lines[1], lines[1]
+    assert "; 26 more tasks" in lines[1], lines[1]
     assert lines[4].split()[:2] == ["kind", "40"], "the kinds with the most due jobs are shown"
 
 

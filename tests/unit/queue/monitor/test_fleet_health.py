@@ -35,7 +35,7 @@ def findings(**facts: Any) -> list[Check]:
 
 def test_healthy_workers_pass_every_check() -> None:
     assert [(check.about, check.words) for check in examine_fleet(HEALTHY)] == [
-        ("servers", "2 live"), ("kinds", "every kind with due jobs has a live worker"),
+        ("servers", "2 live"), ("kinds", "every task with due jobs has a live worker"),
         ("leases", "none has expired"),
     ]  # fmt: skip
 
@@ -52,13 +52,13 @@ def test_healthy_workers_pass_every_check() -> None:
         ({"servers": [ONE, replace(TWO, live=False, seen_at=ago(90), settings={"lease_s": "6"})]}, "servers", "note",
          "stopped reporting without shutting down: web-2:1:b (90 s ago)", "when their leases expire"),
         ({"orphans": [OrphanKind("report", ago(600), is_pass=False)]}, "kinds", "warning",
-         "no live worker runs the kind report, and its oldest job has been due for 10 min", "check the name"),
+         "no live worker runs the task report, and its oldest job has been due for 10 min", "check the name"),
         ({"orphans": [OrphanKind("nightly", ago(-600), is_pass=True)]}, "kinds", "warning",
-         "no live worker runs the pass nightly", "a role that includes it"),
+         "no live worker runs the schedule nightly", "serves its queue"),
         ({"overdue": {"film": 2, "sound": 1}}, "leases", "warning",
          "leases have expired and were not recovered: 2 of film, 1 of sound", "once a second"),
         ({"pauses": [Pause(PauseScope.KIND, "film", "bad codec", "ann", ago(60), ago(-60))]}, "pauses", "note",
-         "kind film is paused by ann until 2026-12-01 12:01 UTC: bad codec", ""),
+         "task film is paused by ann until 2026-12-01 12:01 UTC: bad codec", ""),
         ({"pauses": [Pause(PauseScope.ALL, "", None, "ann", ago(60), None)]}, "pauses", "note",
          "everything is paused by ann until it is resumed", ""),
     ],
