@@ -118,7 +118,7 @@ def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -
     rota("schedules", "set", "hourly", "mail", "--every", "5m", "--tenant", "acme")
     refused(rota("schedules", "resume", "hourly"), "add --tenant or --in-code", status=1)
     rota("schedules", "set", "hourly", "mail", "--every", "5m")
-    assert rota("schedules", "resume", "hourly").out == "The schedule hourly is resumed.\n"
+    assert rota("schedules", "resume", "hourly").out == "The schedule 'hourly' is resumed.\n"
     in_code, stored = rota("schedules", "list").out.split("Stored in the database:")
     assert "paused" in in_code and "acme" in stored
     assert rota("schedules", "resume", "hourly", "--in-code").out == "hourly is resumed.\n"

@@ -242,7 +242,7 @@ def test_a_job_is_shown_by_its_id_or_its_first_digits(rota: Rota) -> None:
     shown = rota.each(*(("jobs", "show", form) for form in forms))
     assert [done.out.splitlines()[0] for done in shown] == [text] * len(forms)
     facts = {line[:15].strip(): line[15:].strip() for line in shown[0].out.splitlines()[1:]}
-    assert facts["kind"] == "scan" and facts["state"] == "failed" and facts["tries"] == "1 of 3"
+    assert facts["task"] == "scan" and facts["state"] == "failed" and facts["tries"] == "1 of 3"
     assert facts["key"] == "scan:1 (open)"
     assert facts["error"] == "disk \\x1b[31mfull\\x1b[0m <b>&[red] second line"
     assert facts["added"].endswith(" UTC (20 h ago)")

@@ -114,7 +114,7 @@ def test_bad_input_is_refused_with_its_cause(rota, psql):
         ("-f", "two"): "two, line 1: The job has no task",
         ("-f", "typo"): "Did you mean priority?",
         ("a", "-f", "nan"): "line 2: Invalid JSON at column 19: the value NaN is not allowed. Write a number, or null",
-        ("-f", "date"): "Write the year first",
+        ("-f", "date"): 'Write a date as "2026-12-31"',
         ("a", "-f", "bare"): "a date needs double quotes",
     }
     for message, done in zip(cases.values(), rota.each(*(("jobs", "add", *args) for args in cases)), strict=True):

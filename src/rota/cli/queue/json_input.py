@@ -18,7 +18,7 @@ _BARE_DATE: Final = re.compile(r"\d*[/.-]\d{1,2}[/.-]\d|\.\d{4}\b")
 """What remains of a date without quotes, after the parser has read its beginning as a number."""
 _DATE_ERROR: Final = re.compile(r"RFC3339 encoded date|valid date")
 """How msgspec and pydantic report a text that is not a date or a datetime."""
-_DATE_FIX: Final = 'Write the year first, as in "2026-12-31", or with a time "2026-12-31T14:00:00Z".'
+_DATE_FIX: Final = 'Write a date as "2026-12-31", and a time as "2026-12-31T14:00:00Z".'
 
 
 def split(text: str, *, source: str) -> list[tuple[int, str]]:

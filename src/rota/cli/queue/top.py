@@ -46,7 +46,8 @@ def top(
 ) -> None:
     """Show a live view of the tasks, the queues and the workers. Press q or Ctrl-C to quit.
 
-    Under running, 2/10 means that 2 jobs are running, and that at most 10 can run at once.
+    Under running, 2/10 means that 2 jobs are running, and that at most 10 can run at once. A worker's row is from
+    its last report, whose age is under seen.
 
     With --json, or when the output is not a terminal, the view is printed once.
     """

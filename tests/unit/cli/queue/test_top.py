@@ -52,7 +52,7 @@ def test_names_are_truncated_but_numbers_are_not() -> None:
     assert lines[4].split() == ["film", "8/4", "120,000", "3,000", "12", "min", "1,234,567", "3"]
     assert "a kind with a name t…" in lines[5] and lines[5].split()[-4:] == ["28", "h", "·", "·"]
     assert lines[6].startswith(r"bad\x1b[31mkind with")
-    assert lines[9].split()[-7:] == ["api,", "builds", "2", "4/12", "·", "3.0", "s"]
+    assert lines[9].split()[-6:] == ["api,", "builds", "2", "4/12", "3.0", "s"]
     assert lines[10].split() == ["web-2:1:aa", "stopping", "1", "0/4", "·", "50", "s"]
     wide = rendered(BUSY, width=180)
     assert LONG in wide[5] and [line.split()[-2:] for line in wide[3:5]] == [["scheduled", "suspended"], ["400", "56"]]
@@ -85,4 +85,4 @@ def test_kinds_that_do_not_fit_the_screen_are_counted() -> None:
 def test_an_empty_queue_has_its_headings() -> None:
     lines = rendered(Summary([], []), width=80)
     assert lines[1] == "0 running, 0 due, 0 workers"
-    assert lines[3].split()[0] == "kind" and lines[5].split()[0] == "worker"
+    assert lines[3].split()[0] == "task" and lines[5].split()[0] == "worker"
