@@ -125,6 +125,17 @@ def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -
     assert [one["paused"] for one in rota.json("schedules", "list", "--in-code")] == [False]
 
 
+def test_an_enqueuer_lists_the_stored_schedules(rota: Rota, psql: Psql) -> None:
+    role = "schedule_lister"
+    psql(rota.dsn, f"CREATE ROLE {role} LOGIN; SELECT rota.set_schedule('digest', 'mail', every_s => 60)")
+    try:
+        rota("migrate", "grants", role, "--for", "enqueuer", "--apply")
+        listed = rota("schedules", "list", "--dsn", rota.dsn.replace("//rota@", f"//{role}@"))
+    finally:
+        psql(rota.dsn, f"DROP OWNED BY {role}; DROP ROLE {role}")
+    assert listed.status == 0 and "digest" in listed.out, listed
+
+
 def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
     assert rota("pause").out == "Nothing is paused.\n"
     done = rota("pause", "mail", "--note", "Provider is down", "--for", "2h")

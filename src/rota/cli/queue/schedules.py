@@ -20,7 +20,8 @@ from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
 from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
 from rota.io import terminal
-from rota.queue.periodic import Cron, Every
+from rota.queue.monitor.io.statistics import monitor_statements
+from rota.queue.periodic import Cron, Every, PassRow
 from rota.queue.schedules import Schedule, label_of
 
 NAMESAKES_MAX: Final = 10_000
@@ -121,7 +122,7 @@ def list_schedules(  # noqa: PLR0917 - the options of a command
             await passes.print_list(program, await passes.declared(program, prefix=prefix), as_json=as_json)
             return
         found = await program.schedules.list(tenant=tenant, prefix=prefix, limit=limit + 1)
-        if declared := [] if as_json or tenant is not None else await passes.declared(program, prefix=prefix):
+        if declared := [] if as_json else await _also_in_code(program, tenant, prefix=prefix):
             terminal.out.print("In the code:")
             await passes.print_list(program, declared, as_json=False)
         if as_json:
@@ -197,6 +198,14 @@ def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = 
     _change("delete", name, tenant, in_code=False, as_json=as_json, dsn=dsn, schema=schema)
 
 
+async def _also_in_code(program: App, tenant: str | None, *, prefix: str = "") -> list[PassRow]:
+    """Returns the schedules in the code. A tenant has none, and an enqueuer's database role sees only stored ones."""
+    if tenant is not None:
+        return []
+    (access,) = await monitor_statements(await program.database()).fetch("may_read_passes.sql")
+    return await passes.declared(program, prefix=prefix) if access["allowed"] else []
+
+
 def _check_selection(tenant: str | None, *, in_code: bool) -> None:
     if in_code and tenant is not None:
         raise SettingsError("A schedule in the code has no tenant: give either --in-code or --tenant.")
@@ -220,7 +229,7 @@ def _change(
 
 async def _require_in_code(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> None:
     """Raises `JobNotFound` unless a command that found no stored schedule clearly means one in the code."""
-    names = [row.name for row in await passes.declared(program)] if tenant is None else []
+    names = [row.name for row in await _also_in_code(program, tenant)]
     if name not in names:
         hint = "" if tenant else f"{suggestion(name, names)} A tenant's schedule needs --tenant."
         raise JobNotFound(f"There is no schedule {label_of(tenant, name)}.{hint} See `rota schedules list`.")

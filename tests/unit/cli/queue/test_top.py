@@ -53,7 +53,7 @@ def test_names_are_truncated_but_numbers_are_not() -> None:
     assert "a kind with a name t…" in lines[5] and lines[5].split()[-4:] == ["28", "h", "·", "·"]
     assert lines[6].startswith(r"bad\x1b[31mkind with")
     assert lines[9].split()[-6:] == ["api,", "builds", "2", "4/12", "3.0", "s"]
-    assert lines[10].split() == ["web-2:1:aa", "stopping", "1", "0/4", "·", "50", "s"]
+    assert lines[10].split() == ["web-2:1:aa", "stopping", "1", "0/4", "50", "s"]
     wide = rendered(BUSY, width=180)
     assert LONG in wide[5] and [line.split()[-2:] for line in wide[3:5]] == [["scheduled", "suspended"], ["400", "56"]]
 
