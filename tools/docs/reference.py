@@ -80,7 +80,8 @@ def _api_sections() -> Iterator[str]:
     yield "## Task options"
     yield (
         "Pass these to [`@app.task`](#apptask) or [`@app.job`](#appjob): `@app.task(max_tries=5)`. Only `@app.job` "
-        "takes `payload`.\nA `Duration` is a number of seconds or a `timedelta`.\n"
+        "takes `payload`.\nA `Duration` is a number of seconds or a `timedelta`. An argument or attribute named "
+        "`kind` is a task or its name.\n"
         "The defaults of `limit`, `lease_s`, `heartbeat_s` and `max_tries` are the "
         "[settings](settings.md) of the same names."
     )

@@ -163,7 +163,7 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
 
 @pytest.mark.soak
 def test_a_worker_runs_only_the_kinds_of_its_role(rota: Rota, psql: Psql) -> None:
-    refused(rota("worker", "shop:app", "--role", "bulids"), "'bulids'. Its roles: all, builds, default.", status=2)
+    refused(rota("worker", "shop:app", "--role", "bulids"), "'bulids'. Its queues: all, builds, default.", status=2)
     jobs = {kind: psql(rota.dsn, f"SELECT id FROM rota.enqueue('{kind}')") for kind in ("mail", "build")}
     with rota.start("worker", "shop:app", environ={"ROTA_ROLE": "builds"}):
         until(lambda: state_of(rota, psql, jobs["build"]) == "done", "the build")

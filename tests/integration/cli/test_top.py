@@ -49,7 +49,7 @@ def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_ds
         report = {(check["about"], check["level"]): check["words"] for check in json_of("doctor")["checks"]}
         assert report["servers", "ok"] == "1 live" and "runs the task flim" in report["kinds", "warning"]
         (blocker,) = json_of("jobs", "why", lost)["gates"]
-        assert blocker["words"] == "No live worker runs kind flim. Did you mean film?"
+        assert blocker["words"] == "No live worker runs task flim. Did you mean film?"
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
         assert json_of("top")["servers"] == [], "a worker unregisters when it stops"
