@@ -21,7 +21,7 @@ class RotaError(Exception):
 
 
 class SettingsError(RotaError):
-    """A setting or the declaration of a handler is unknown, missing or invalid.
+    """A setting or the declaration of a task is unknown, missing or invalid.
 
     The message names the setting and its source. Correct it and restart; a retry does not help. The `rota` command
     exits with status 2 on this error.
@@ -34,8 +34,8 @@ class SettingsError(RotaError):
 class PayloadError(RotaError):
     """A payload or a result cannot be stored as JSON, or does not match its declared type.
 
-    It is also raised for a kind, tenant or key that PostgreSQL cannot store. Correct the value; a retry does not help.
-    A job whose stored payload does not match its handler's type fails without being retried.
+    It is also raised for a task name, tenant or key that PostgreSQL cannot store. Correct the value; a retry does not
+    help. A job whose stored payload does not match its task's type fails without being retried.
 
     Attributes:
         path: Where the problem is, such as `$.width` or `$.parts[2].name`. `$` is the whole payload.
@@ -47,7 +47,7 @@ class PayloadError(RotaError):
 
 
 class EnqueueError(RotaError):
-    """An argument of an enqueue or a pause is invalid: the kind, priority, key, time, number of tries or connection.
+    """An argument of an enqueue or a pause is invalid: the task, priority, key, time, number of tries or connection.
 
     Nothing was written. Correct the call; a retry does not help.
     """
@@ -89,7 +89,7 @@ class JobFailed(JobEnded):
 class JobCancelled(JobEnded):
     """The job whose result you waited for was cancelled. The message contains the reason.
 
-    In a handler with `compensate=True`, the step calls also raise it when the handler's own job is cancelled.
+    In a task with `compensate=True`, the step calls also raise it when the task's own job is cancelled.
     """
 
 
@@ -103,8 +103,8 @@ class ResultTimeout(RotaError, TimeoutError):
 class JobTimeout(RotaError):
     """A try ran longer than its `timeout_s`.
 
-    A plain handler gets this exception where it is at that moment, so that it can clean up. The try fails even if the
-    handler catches it. It is retried whatever `retry_on` lists, unless `fail_on` matches it.
+    A plain function gets this exception where it is at that moment, so that it can clean up. The try fails even if the
+    function catches it. It is retried whatever `retry_on` lists, unless `fail_on` matches it.
     """
 
 
@@ -112,14 +112,14 @@ class LeaseLost(RotaError):
     """The running job must stop, because its lease has ended or the job was cancelled.
 
     Another worker may already be running the job, and this one can no longer update it (fencing). This is an expected
-    event, not a crash: clean up, and let the exception propagate from the handler.
+    event, not a crash: clean up, and let the exception propagate from the task.
     """
 
 
 class NotNow(RotaError):
     """Something that the job needs is temporarily unavailable.
 
-    If this propagates from a handler, the job is given back (requeued) and the try (attempt) does not count. A handler
+    If this propagates from a task, the job is requeued and the try (attempt) does not count. A task
     may raise it too.
 
     Attributes:
@@ -135,15 +135,15 @@ class NotNow(RotaError):
 
 
 class StepError(RotaError):
-    """A handler used a step wrongly, or a step's stored result no longer fits its type.
+    """A task used a step wrongly, or a step's stored result no longer fits its type.
 
     The message names the step and the cause. The job fails at once, because another try would fail in the same way.
-    Fix the handler, and continue the job with `rota jobs retry`.
+    Fix the task, and continue the job with `rota jobs retry`.
     """
 
 
 class StepFailed(RotaError):
-    """The last try of a step failed. Every later run of the handler gets the same error from that step.
+    """The last try of a step failed. Every later run of the task gets the same error from that step.
 
     Catch it to clean up or to take another path. Otherwise the job fails, and `rota jobs retry` continues at the step.
 
@@ -206,8 +206,8 @@ class DatabaseAway(DatabaseError):
 class PoolTimeout(DatabaseAway):
     """`ctx.connection()` waited 5 seconds, and all connections of the job pool stayed in use.
 
-    If this propagates from a handler, the try fails and the job is retried. Hold connections for less time, lower the
-    kinds' limits, or raise the setting `job_pool_size`.
+    If this propagates from a task, the try fails and the job is retried. Hold connections for less time, lower the
+    tasks' limits, or raise the setting `job_pool_size`.
     """
 
 
@@ -246,14 +246,14 @@ class ExecStopped(NotNow, ExecError):
 class ExecRefused(ExecError):
     """The command was not run, because its arguments are invalid or too large.
 
-    The same call can never succeed, so a job whose handler lets this propagate fails without being retried.
+    The same call can never succeed, so a job whose task lets this propagate fails without being retried.
     """
 
 
 class ExecFailed(ExecError):
     """The command ran and failed, exceeded a limit, or its input or output was not transferred completely.
 
-    If this propagates from a handler, the try fails and the job is retried as usual.
+    If this propagates from a task, the try fails and the job is retried as usual.
 
     Attributes:
         receipt: How the command ended, with its exit status and the most relevant line of its stderr.
@@ -267,7 +267,7 @@ class ExecFailed(ExecError):
 class ExecLost(ExecError):
     """The connection to the exec server broke while the command ran.
 
-    The server kills the command, and it is unknown how far it got. If this propagates from a handler, the try fails
+    The server kills the command, and it is unknown how far it got. If this propagates from a task, the try fails
     and the job is retried as usual.
     """
 
@@ -275,7 +275,7 @@ class ExecLost(ExecError):
 class ProtocolError(RotaError):
     """A message to or from an exec server, a gateway or a runner is invalid or too large.
 
-    A handler sees this when a runner answers an op with a malformed result, which must not be trusted. Let it
+    A task sees this when a runner answers an op with a malformed result, which must not be trusted. Let it
     propagate, so that the try fails, and check the version of that runner.
 
     Attributes:
@@ -297,12 +297,12 @@ class ProtocolError(RotaError):
 class SessionError(RotaError):
     """A session on a runner did not succeed. The base class of the errors of `ctx.session`.
 
-    If one propagates from a handler, a `NotNow` requeues the job, an error of the class `input` fails the job without
+    If one propagates from a task, a `NotNow` requeues the job, an error of the class `input` fails the job without
     further tries, and any other fails the try, so that the job is retried as usual.
 
     Attributes:
         code: The protocol's error code.
-        retryable: Whether trying again may help. Return `rota.Fail` from the handler to skip the remaining tries.
+        retryable: Whether trying again may help. Return `rota.Fail` from the task to skip the remaining tries.
         failure_class: Whose fault it is: `platform`, `runner` or `input`. `None` if that is unknown or nothing failed.
     """
 
@@ -332,7 +332,7 @@ class OwnRunnerUnavailable(NoRunner):
 class ComputeNotAllowed(SessionError):
     """The organisation's `ComputePolicy` does not allow the session, so no runner job was created.
 
-    If this propagates from a handler, the job fails without being retried.
+    If this propagates from a task, the job fails without being retried.
 
     Attributes:
         code: `no_active_plan` or `target_not_allowed`.
@@ -466,7 +466,7 @@ class OpFailed(SessionError):
 class ProgramFailed(SessionError):
     """A program such as ffmpeg ran on the runner and exited with a non-zero status. Check its input and its arguments.
 
-    If this propagates from a handler, the job is retried only if the program crashed, was killed or lacked a resource.
+    If this propagates from a task, the job is retried only if the program crashed, was killed or lacked a resource.
 
     Attributes:
         exit_code: The exit status.

@@ -112,7 +112,7 @@ else:
     WorkspaceOptions = lazy_type("rota.interfaces.workspaces", "WorkspaceOptions")
 
 Then = NewJob | tuple[KindOrHandler, Any]
-"""The follow-up job of a batch: the result of `app.new`, or a `(kind, payload)` tuple."""
+"""The follow-up job of a batch: the result of `app.new`, or a `(task, payload)` tuple."""
 Lookup = TypeVar("Lookup", bound=Callable[[str], str])
 Policy = TypeVar("Policy", bound="PolicyFunction")
 P = ParamSpec("P")
@@ -120,17 +120,17 @@ T = TypeVar("T")
 
 
 class App(Declarations):
-    """A program's handlers and its job queue.
+    """A program's tasks and its job queue.
 
     ```python
     app = rota.App()
 
 
-    @app.job(limit=4)
-    async def thumbnail(ctx: rota.Context, job: Thumbnail) -> dict: ...
+    @app.task(limit=4)
+    def thumbnail(path: str) -> None: ...
 
 
-    await app.enqueue(thumbnail, Thumbnail("a.mp4"))
+    thumbnail.enqueue("a.mp4")
     ```
 
     An app opens connections when it first needs them, so calling `start` is optional. `start` and `stop` may be called
@@ -142,9 +142,9 @@ class App(Declarations):
             folder. The default is the setting `dsn`.
         schema: The PostgreSQL schema that holds Rota's tables. The default is the setting `schema`.
         settings: The complete settings. By default they are loaded from `rota.toml` and the environment on first use.
-        defaults: Options of `job` for all tasks, handlers and periodic tasks, such as `{"timeout_s": 300}`. A kind's
+        defaults: Options of `job` for all tasks, including scheduled ones, such as `{"timeout_s": 300}`. A task's
             own options override them, also with None.
-        qualified_names: Puts the module before a function's name in the default name of its kind, as in
+        qualified_names: Puts the module before the function's name in a task's default name, as in
             `shop.mail.send`.
 
     Attributes:
@@ -164,7 +164,7 @@ class App(Declarations):
         self._defaults, self._qualified_names = dict(defaults or {}), qualified_names
         check_names(self._defaults, known=KindOptions, where="App(defaults=…)", error=SettingsError)
         if callable(self._defaults.get("on_failure")):
-            raise SettingsError("App(defaults=…) takes on_failure as the name of a kind, which the app declares later.")
+            raise SettingsError("App(defaults=…) takes on_failure as the name of a task, which the app declares later.")
         self._registry.check_tenant = self._check_follow_up
         self._replacement: Backend | None = None
         self._compute_policy: PolicyFunction | None = None
@@ -477,7 +477,7 @@ class App(Declarations):
     def on(self, name: str) -> "App":
         """Returns this program on one of several databases: `await app.on("eu").enqueue(...)`.
 
-        It has the app's handlers, hooks and methods, and all its calls without `conn` go to that database. If the app's
+        It has the app's tasks, hooks and methods, and all its calls without `conn` go to that database. If the app's
         only database has no name, as in development, every name leads to it. See docs/operations/several-databases.md.
 
         Args:
@@ -545,10 +545,10 @@ class App(Declarations):
         """Adds one job to the queue.
 
         Args:
-            kind: The kind (job type): a handler or task of this app, or a name. The name may belong to another
-                program's handler. A job from `new` is accepted too, with no other argument than `conn`.
-            payload: The job's input: JSON values, a dataclass, a pydantic model or similar. For a task, a dict of its
-                arguments.
+            kind: A task of this app, or a task's name, which may belong to another program. A job from `new` is
+                accepted too, with no other argument than `conn`.
+            payload: The job's input. For `@app.task`, a dict of the arguments. For `@app.job`, JSON values, a
+                dataclass, a pydantic model or similar.
             conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
                 only if that commits. Without `conn`, the job is committed when this call returns.
             priority: A 32-bit integer. Jobs with a higher priority run first.
@@ -567,7 +567,7 @@ class App(Declarations):
             if_failed: What happens if one of them fails, is cancelled or expires. `"cancel"` cancels this job at once,
                 and `"run"` runs it when all have ended.
             metadata: Up to 8 KiB of JSON values, such as a request ID, which each try reads as `ctx.metadata`.
-            queue: The queue whose workers (`rota worker --queue`) run the job. The default is the task's `role`.
+            queue: The queue whose workers (`rota worker --queue`) run the job. The default is the task's.
             expires: A deadline: a `datetime` with a time zone, or a duration from the job's start time. A job that has
                 not started by then ends as expired.
             order_key: Jobs with this key run one at a time, in the order of their enqueues, across tasks and through
@@ -578,7 +578,7 @@ class App(Declarations):
             The job's `id`, and `created`. If another job holds the key, `created` is False and `id` is that job's.
 
         Raises:
-            PayloadError: The payload cannot be stored, or does not match the handler's type.
+            PayloadError: The payload cannot be stored, or does not match the task's type.
             EnqueueError: Another argument is invalid, or a job in `after` does not exist.
             SchemaError: Rota's schema is missing from the database.
             DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
@@ -595,7 +595,7 @@ class App(Declarations):
         """Adds many jobs atomically. This is much faster than adding them one by one, and raises the same errors.
 
         Args:
-            jobs: The jobs, of any kinds, each built with `app.new`.
+            jobs: The jobs, of any tasks, each built with `app.new`.
             conn: Your own connection, as for `enqueue`.
 
         Returns:
@@ -613,7 +613,7 @@ class App(Declarations):
 
         Args:
             jobs: The jobs, each built with `app.new`. A job whose key another job holds does not join the batch.
-            then: The follow-up job (callback): `(kind, payload)`, or the result of `app.new`. If its payload is an
+            then: The follow-up job (callback): `(task, payload)`, or the result of `app.new`. If its payload is an
                 object, it gets a field `batch` with the counts `jobs`, `done`, `failed`, `cancelled` and `expired`.
             conn: Your own connection, as for `enqueue`.
 
@@ -698,7 +698,7 @@ class App(Declarations):
     ) -> State | None:
         """Cancels a job. A queued job is cancelled at once; a running job is asked to stop.
 
-        A started job whose handler has `compensate=True` keeps running instead, and gets `JobCancelled` from its steps.
+        A started job whose task has `compensate=True` keeps running instead, and gets `JobCancelled` from its steps.
 
         Args:
             job_id: The job. To cancel only its children, it may be a job that has ended.
@@ -848,7 +848,7 @@ class App(Declarations):
             timeout_s: The longest time to wait. 0 checks once, and None waits indefinitely.
 
         Returns:
-            The return value: for a task of this app as its annotated type, and otherwise as JSON values.
+            The return value: for an `@app.task` of this app as its annotated type, and otherwise as JSON values.
 
         Raises:
             JobFailed: The job failed or expired.
@@ -937,11 +937,11 @@ class App(Declarations):
 
         This works both for a job whose exec call is waiting and for a job that no worker has claimed yet. `ahead`
         counts the waiting calls and the unclaimed jobs that come first; `unclaimed` counts only the latter. Workers
-        report their calls every few seconds, so the position may be that old. Inside a handler, `run.position()`
+        report their calls every few seconds, so the position may be that old. Inside a task, `run.position()`
         queries the exec servers directly.
 
         Returns:
-            The position, or None if the kind declares no `exec` services, the job is not waiting for a slot, or
+            The position, or None if the task declares no `exec` services, the job is not waiting for a slot, or
             the position is unknown.
 
         Raises:
@@ -980,15 +980,15 @@ class App(Declarations):
         paused_by: str | None = None,
         for_s: Duration | None = None,
     ) -> None:
-        """Pauses a kind, a queue, a tenant, or all jobs. All workers stop claiming these jobs within about a second.
+        """Pauses a task, a queue, a tenant, or all jobs. All workers stop claiming these jobs within about a second.
 
         Running jobs continue. Pausing the same thing again replaces the note and the end time. Give exactly one of
         `kind`, `queue`, `tenant` and `everything`.
 
         Args:
-            kind: A handler, or the name of a kind or of a pass (periodic task).
-            queue: A queue: the jobs that name it, and those that name none and whose task has it as its role.
-            tenant: A tenant, whose jobs of all kinds are paused. If one of them pauses it without `for_s`, the jobs
+            kind: A task, or its name. This also pauses the task's scheduled runs.
+            queue: A queue: the jobs that were sent to it, and those that are in it by their task's default.
+            tenant: A tenant, all of whose jobs are paused. If one of them pauses it without `for_s`, the jobs
                 that inherit the tenant from that job still run, so that they can resume it.
             everything: Pauses all jobs.
             note: The reason, which is shown to operators.
@@ -1016,7 +1016,7 @@ class App(Declarations):
         tenant: str | None = None,
         everything: bool = False,
     ) -> "Pause | None":
-        """Ends the pause of a kind, a queue, a tenant, or all jobs. The arguments are those of `pause`.
+        """Ends the pause of a task, a queue, a tenant, or all jobs. The arguments are those of `pause`.
 
         Returns:
             The pause that was ended, or None if there was no such pause.
@@ -1048,7 +1048,7 @@ class App(Declarations):
         from rota.queue.pause import PauseScope
 
         if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
-            raise EnqueueError("Give exactly one of kind, queue=…, tenant=… and everything=True.")
+            raise EnqueueError("Give exactly one of a task, queue=…, tenant=… and everything=True.")
         if everything:
             return PauseScope.ALL, ""
         if queue is not None:
@@ -1058,30 +1058,30 @@ class App(Declarations):
         )
         check_text(scope.value, name)
         if not name:
-            raise EnqueueError(f"The name of a {scope.value} is empty.")
+            raise EnqueueError(f"The name of a {'tenant' if kind is None else 'task'} is empty.")
         return scope, name
 
     # Workers
 
     def worker(self, *, ends_process: bool = False, metering: "StatsRecorder | None" = None) -> "Worker":
-        """Creates a worker for this app's handlers. `await worker.run()` runs jobs until `worker.stop()` is called.
+        """Creates a worker for this app's tasks. `await worker.run()` runs jobs until `worker.stop()` is called.
 
         Use this to run a worker inside your own process. Otherwise use the command `rota worker`. The worker also
-        delivers webhooks. For an app that only does that, set the role to `webhooks`.
+        delivers webhooks. For an app that only does that, set `ROTA_QUEUE=webhooks`.
 
         Args:
             ends_process: Set this if the process exists only for the worker, and exits as soon as `run` returns.
             metering: Records the worker's statistics, for metrics.
 
         Raises:
-            SettingsError: The app has no handlers, or a handler or a setting is invalid.
+            SettingsError: The app has no tasks, or a task or a setting is invalid.
         """
         # A program that only enqueues must start quickly, and may run on Windows.
         from rota.app.worker_setup import new_worker
         from rota.webhooks.io.kind import is_configured
 
         if not self.handlers and not is_configured(self.settings):
-            raise SettingsError("This app has no handlers. Decorate a function with @app.job.")
+            raise SettingsError("This app has no tasks. Decorate a function with @app.task.")
         if self._replacement is not None:
             raise SettingsError("The queue of this app is in memory: run its jobs with `await queue.drain()`.")
         return new_worker(self, clients=self, ends_process=ends_process, metering=metering)

@@ -73,7 +73,7 @@ def _with_app_defaults(job: Function) -> Function:
 
         def register(function: Any) -> Any:
             if not callable(function):
-                raise SettingsError(f"@app.job takes the kind's name as a string, or a function; not {function!r}.")
+                raise SettingsError(f"@app.job takes the task's name as a string, or a function; not {function!r}.")
             kind = name if name and isinstance(name, str) else app._default_name(function)
             written = with_defaults(options, app._defaults, name=kind)
             return job(app, kind, **{"at_most_once": None, **written})(function)
@@ -155,17 +155,17 @@ class Declarations(HookDecorators):
         at_most_once: bool = False,
         compensate: bool = False,
     ) -> Any:
-        """Registers a function as the handler of a kind (job type, task name), and returns the function unchanged.
+        """Registers a function that takes `(ctx, payload)`, `(ctx)` or nothing as a task, and returns it unchanged.
 
         Use it as `@app.job`, or with options as `@app.job("send_email", max_tries=5)`. The defaults of `limit`,
         `lease_s`, `heartbeat_s` and `max_tries` are the settings of the same names.
 
         Args:
-            name: The name of the kind, 1 to 200 characters. The default is the function's name.
+            name: The name of the task, 1 to 200 characters. The default is the function's name.
             limit: The concurrency limit in one worker process, 0 to 100,000; 0 turns the task off. `"cpu"` allows one
                 job per CPU that the process may use, shared with the other tasks that have `limit="cpu"`.
-                `ROTA_LIMIT_<KIND>` overrides it.
-            fleet_limit: The concurrency limit across all workers, 1 to 100,000. `ROTA_FLEET_LIMIT_<KIND>` overrides it.
+                `ROTA_LIMIT_<TASK>` overrides it.
+            fleet_limit: The concurrency limit across all workers, 1 to 100,000. `ROTA_FLEET_LIMIT_<TASK>` overrides it.
             tenant_limit: The concurrency limit of each tenant across all workers, 1 to 100,000. It implies `fair`.
             fair: Serves tenants round-robin, one job each. Priority then orders the jobs within each tenant.
             rate: A rate limit across all workers: `rota.Rate(100, per_s=60)` starts at most 100 jobs in any 60 seconds.
@@ -203,15 +203,15 @@ class Declarations(HookDecorators):
                 it can run further steps to undo its work. See docs/guide/steps.md.
 
         Raises:
-            SettingsError: An option is invalid, or the kind already has a handler. A function that does not fit its
+            SettingsError: An option is invalid, or another task has this name. A function that does not fit its
                 options, or a conflict with the settings, is reported when a worker starts.
         """
 
         def register(function: Function) -> Function:
             kind = str(name)
-            check_text("The name of a kind", kind)
+            check_text("The name of a task", kind)
             if not kind or len(kind) > 200:
-                raise SettingsError(f"Invalid kind name {kind[:50]!r}: use 1 to 200 characters.")
+                raise SettingsError(f"Invalid task name {kind[:50]!r}: use 1 to 200 characters.")
             if kind in self._functions and not self._definitions[kind].is_replaced_by(Definition.of(function)):
                 raise _two_handlers(kind, self._functions[kind][0], function)
             options = {
@@ -261,7 +261,7 @@ class Declarations(HookDecorators):
 
         Args:
             function: The function, or the task's name.
-            name: The task's name, which is the kind of its jobs. The default is the function's name.
+            name: The task's name, which is stored with its jobs. The default is the function's name.
             **options: The options of `job`, except `payload`.
 
         Raises:
@@ -281,8 +281,8 @@ class Declarations(HookDecorators):
         if callable(handler):
             if (rules := self._registry.find(handler)) is None:
                 raise SettingsError(
-                    f"Kind {kind!r} has on_failure={getattr(handler, '__name__', handler)}, which is not a handler of "
-                    "this app. Decorate it with @app.job, or give the name of its kind."
+                    f"Task {kind!r} has on_failure={getattr(handler, '__name__', handler)}, which is not a task of "
+                    "this app. Decorate it with @app.task, or give a task's name."
                 )
             if isinstance(handler, Task):
                 check_takes(handler, JobFailure, use=f"the on_failure of {kind!r}")
@@ -313,7 +313,7 @@ class Declarations(HookDecorators):
         expires: Duration | None = None,
         **options: Any,
     ) -> Callable[[Function], Function]:
-        """Registers a function as a pass (periodic task) that runs once per interval, across all workers.
+        """Schedules a task or a function to run once per interval, across all workers.
 
         Write `@app.every(minutes=5)` or `@app.every(timedelta(minutes=5))`. The parts add up to an interval from 1
         second to ten years. It is elapsed time, so daylight saving time does not affect it.
@@ -324,9 +324,9 @@ class Declarations(HookDecorators):
             hours: Hours of the interval.
             minutes: Minutes of the interval.
             seconds: Seconds of the interval.
-            name: The name of the pass, which is also the kind of its jobs. The default is the function's name.
+            name: The name of the schedule and of its task. The default is the function's name.
             priority: The priority of its jobs.
-            first_after_s: The delay before the first run of a new pass, from 0 seconds to ten years. The default is one
+            first_after_s: The delay before a new schedule's first run, from 0 seconds to ten years. The default is one
                 interval.
             expires: A run that has not started this long after its due time ends as `expired`.
             **options: The options of `job`. `limit` defaults to 1.
@@ -340,7 +340,7 @@ class Declarations(HookDecorators):
         parts = {"interval": interval, "days": days, "hours": hours, "minutes": minutes, "seconds": seconds}
         for part, value in parts.items():
             if not is_number(value, 0, INTERVAL_S_MAX):
-                raise SettingsError(f"Invalid {part}={value!r} for a pass: use a number, for at most ten years.")
+                raise SettingsError(f"Invalid {part}={value!r} for a schedule: use a number, for at most ten years.")
         interval_s = interval + days * 86_400 + hours * 3600 + minutes * 60 + seconds
         return self._pass(
             Every(interval_s),
@@ -361,13 +361,13 @@ class Declarations(HookDecorators):
         expires: Duration | None = None,
         **options: Any,
     ) -> Callable[[Function], Function]:
-        """Registers a function as a pass (periodic task) that runs on a cron schedule, once across all workers.
+        """Schedules a task or a function to run at the times of a cron expression, once across all workers.
 
         Args:
             line: A cron expression: minute, hour, day, month and weekday, such as `0 3 * * *`. With six fields, the
                 first is the second. Nicknames such as `@daily` work too.
             tz: The time zone of the schedule, such as `Europe/Berlin`.
-            name: The name of the pass, which is also the kind of its jobs. The default is the function's name.
+            name: The name of the schedule and of its task. The default is the function's name.
             priority: The priority of its jobs.
             expires: A run that has not started this long after its due time ends as `expired`.
             **options: The options of `job`. `limit` defaults to 1.
@@ -397,9 +397,11 @@ class Declarations(HookDecorators):
             kind = self._task_as_pass(function, name, options) if is_task else str(name or self._default_name(function))
             check_schedule(schedule, name=kind)
             if not is_number(priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
-                raise SettingsError(f"The pass {kind!r} has priority={priority!r}: use a 32-bit integer.")
+                raise SettingsError(f"The schedule {kind!r} has priority={priority!r}: use a 32-bit integer.")
             if first_after_s is not None and not is_number(first_after_s, 0, INTERVAL_S_MAX):
-                raise SettingsError(f"The pass {kind!r} has first_after_s={first_after_s!r}: use 0 seconds or more.")
+                raise SettingsError(
+                    f"The schedule {kind!r} has first_after_s={first_after_s!r}: use 0 seconds or more."
+                )
             expires_s = checked_expiry(expires, name=kind)
             if not is_task:
                 self.job(kind, **{"limit": 1, **options})(function)
@@ -434,10 +436,10 @@ class Declarations(HookDecorators):
 
     @cached_property
     def handlers(self) -> dict[str, Handler]:
-        """The handlers by kind, with the defaults and limits of the settings applied.
+        """The tasks by name, with the defaults and limits of the settings applied.
 
         Raises:
-            SettingsError: A handler is invalid, or a limit is set for a kind that has no handler.
+            SettingsError: A task is invalid, or a limit is set for an unknown task.
         """
         from rota.io.host import cpu_count
         from rota.worker.claiming.budget import default_limit
@@ -477,19 +479,19 @@ class Declarations(HookDecorators):
         unknown = settings_module.unknown_limits(settings, list(handlers))
         if unknown:
             known = ", ".join(sorted(handlers)) or "none"
-            raise SettingsError(f"{unknown[0]} limits a kind that this program does not have. Its kinds: {known}.")
+            raise SettingsError(f"{unknown[0]} limits a task that this program does not have. Its tasks: {known}.")
         return handlers
 
     @property
     def passes(self) -> "Mapping[str, Declared]":
-        """The declared passes (periodic tasks), by name."""
+        """The schedules that are declared in the code, by name."""
         return self._passes
 
     def taken(self) -> dict[str, Handler]:
-        """Returns the handlers of the kinds that this process runs, given its settings `role` and `queue`.
+        """Returns the tasks that this process runs, given its settings `queue` and `role`.
 
         Raises:
-            SettingsError: A setting, a handler or a role is invalid.
+            SettingsError: A setting, a task or a queue is invalid.
         """
         from rota.worker.claiming.budget import check_roles
 
@@ -538,7 +540,7 @@ class Declarations(HookDecorators):
 
     def _follow_up(self, then: NewJob | tuple[KindOrHandler, Any]) -> NewJob:
         if not isinstance(then, NewJob) and not (isinstance(then, tuple | list) and len(then) in (1, 2)):
-            raise EnqueueError("Invalid `then` of a batch: give (kind, payload), or a job made with app.new(…).")
+            raise EnqueueError("Invalid `then` of a batch: give (task, payload), or a job made with app.new(…).")
         job = checked_follow_up(then if isinstance(then, NewJob) else self.new(*then))
         payload_type = self._registry.payload_type(job.kind)
         return job if payload_type is None else structs.replace(job, payload=payload_type.for_batch(job.payload))
@@ -557,9 +559,9 @@ def _two_handlers(kind: str, first: Callable[..., Any], second: Callable[..., An
     modules = [getattr(function, "__module__", None) for function in (first, second)]
     decorator = "task" if getattr(second, "__qualname__", "").endswith(HANDLER) else "job"
     if modules[0] == modules[1]:
-        return SettingsError(f"The kind {kind!r} has two handlers. Give one of them another name.")
+        return SettingsError(f"Two tasks have the name {kind!r}. Give one of them another name.")
     return SettingsError(
-        f"The kind {kind!r} has two handlers, in the modules {modules[0]} and {modules[1]}: a kind's default name does "
+        f"Two tasks have the name {kind!r}, in the modules {modules[0]} and {modules[1]}: a task's default name does "
         f'not include the module. Give one of them another name, such as @app.{decorator}("{modules[1]}.{kind}").'
         " A new app can qualify all names instead: rota.App(qualified_names=True)."
     )
@@ -578,10 +580,10 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
     Kind(name=kind, **{"lease_s": 86_400, "heartbeat_s": 0.1, **given}).check()
     if given.get("at_most_once"):
         if given.get("compensate"):
-            raise SettingsError(f"Kind {kind!r} has at_most_once=True, so it cannot run again to compensate.")
+            raise SettingsError(f"Task {kind!r} has at_most_once=True, so it cannot run again to compensate.")
         for name in RETRY_OPTIONS:
             if given.get(name, 1) != 1:
-                raise SettingsError(f"Kind {kind!r} has at_most_once=True, so it is never retried: leave out {name}.")
+                raise SettingsError(f"Task {kind!r} has at_most_once=True, so it is never retried: leave out {name}.")
     if isinstance(options["payload_type"], CustomPayload):
         # Its annotations may refer to classes that are defined further down.
         return
@@ -591,4 +593,4 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
         # The type refers to a class that is defined further down.
         return
     except TypeError as error:
-        raise SettingsError(f"Kind {kind!r} has a payload type that cannot be read from JSON: {error}.") from None
+        raise SettingsError(f"Task {kind!r} has a payload type that cannot be read from JSON: {error}.") from None

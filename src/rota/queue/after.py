@@ -44,7 +44,7 @@ def _job_id(job: Any) -> JobId:
         return JobId(found)
     if isinstance(job, NewJob):
         raise EnqueueError(
-            f"after has a job of kind {job.kind!r} that is not enqueued yet. Enqueue it first, and pass the result."
+            f"after has a job of task {job.kind!r} that is not enqueued yet. Enqueue it first, and pass the result."
         )
     raise EnqueueError(
         f"after has {job!r:.100}, which is not a job id: pass the result of enqueue, its id, or the id as a string."

@@ -23,7 +23,7 @@ class BatchResult(Record, frozen=True):
 
     Attributes:
         id: The job's ID.
-        kind: Its kind (job type).
+        kind: The name of its task.
         state: Its state. Only a job that is `done` has a result.
         result: The return value: for a task of this app as its annotated type, and otherwise as JSON values.
         error: Why the job failed, was cancelled or expired. It is None in the other states.

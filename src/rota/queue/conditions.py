@@ -22,7 +22,7 @@ KEY_RATE_COUNT_MAX: Final = 100_000
 
 @dataclass(frozen=True, slots=True)
 class KeyLimit:
-    """Limits all jobs with the same key, across kinds and workers. Pass it to an enqueue as `key_limit=`.
+    """Limits all jobs with the same key, across tasks and workers. Pass it to an enqueue as `key_limit=`.
 
     Attributes:
         key: 1 to 500 characters, such as `f"shop:{shop.id}"`.

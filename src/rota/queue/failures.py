@@ -43,7 +43,7 @@ class JobFailure(Struct, frozen=True):
 
     Attributes:
         job_id: The id of the failed job.
-        kind: Its kind.
+        kind: The same as `task`.
         tenant: Its tenant, if any.
         payload: Its payload as plain JSON values, or None if `payload_omitted` is set.
         error: The error of its last try, in one line.

@@ -121,7 +121,7 @@ def open_key(key: str) -> Dedupe:
     """Returns a key for a unique job, to pass as `dedupe=`.
 
     While a job with this key is queued or running, enqueueing the key again returns the existing job. Keys are shared
-    by all kinds.
+    by all tasks.
 
     Args:
         key: 1 to 500 characters.
@@ -204,18 +204,18 @@ class NewJob(Struct, frozen=True, gc=False):
     """A validated job that has not been enqueued yet. Create one with `App.new`.
 
     Attributes:
-        kind: The job's kind (task name).
+        kind: The name of the job's task.
         payload: The payload, as JSON text.
         priority: Higher priorities run first. None means 0.
         tenant: The organisation that the job belongs to, if any.
         dedupe: The job's uniqueness key, if any.
         run_after: The earliest time at which the job may start.
         delay_s: The same, in seconds after the enqueue.
-        max_tries: The maximum number of tries (attempts). None means the kind's setting.
+        max_tries: The maximum number of tries (attempts). None means the task's setting.
         trace: The W3C `traceparent` of the span that enqueued the job.
         parent_id: The job's parent, if any.
         batch_id: The batch that the job belongs to, if any.
-        timeout_s: How long one try may run. None means the kind's setting.
+        timeout_s: How long one try may run. None means the task's setting.
         after: The jobs that must have ended before this one may start.
         runs_after_failure: Whether it runs even if one of them did not succeed. Otherwise it is cancelled.
         conditions: Its queue, deadline, order key and key limit, if it has any.
@@ -596,7 +596,7 @@ class BatchStatus(Record, frozen=True, gc=False):
         failed: The number of jobs that failed.
         cancelled: The number of jobs that were cancelled.
         expired: The number of jobs that expired.
-        then_kind: The kind of the follow-up job (callback), or None if there is none.
+        then_kind: The task of the follow-up job (callback), or None if there is none.
         then_id: The id of the follow-up job, once it has been enqueued.
     """
 

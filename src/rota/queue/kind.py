@@ -110,7 +110,7 @@ class Kind:
             (1 <= len(self.name) <= 200, "needs a name of 1 to 200 characters"),
             (
                 is_number(self.limit, 0, 100_000, whole=True),
-                f'has limit={self.limit!r}; give "cpu", or 0 (keeps the kind off) to 100,000',
+                f'has limit={self.limit!r}; give "cpu", or 0 (keeps the task off) to 100,000',
             ),
             (is_number(self.lease_s, 1, 86_400), f"has lease_s={self.lease_s!r}; give 1 to 86,400 seconds"),
             (
@@ -128,7 +128,8 @@ class Kind:
             ),
             (
                 is_role(self.role),
-                f"has role={self.role!r}; give a name of lower-case letters, digits, _ and -, other than {ALL_ROLES!r}",
+                f"has the queue {self.role!r}; give up to 50 lower-case letters, digits, _ and -, "
+                f"other than {ALL_ROLES!r}",
             ),
             *policy_faults(self.retry),
             *class_faults("retry_on", self.retry_on),
@@ -151,7 +152,7 @@ class Kind:
             ),
             (
                 self.on_failure is None or (isinstance(self.on_failure, str) and 1 <= len(self.on_failure) <= 200),
-                f"has on_failure={self.on_failure!r}; give a handler of this app, or the name of a kind",
+                f"has on_failure={self.on_failure!r}; give a task of this app, or a task's name",
             ),
             (
                 self.timeout_s is None or is_number(self.timeout_s, TIMEOUT_S_MIN, TIMEOUT_S_MAX),
@@ -160,7 +161,7 @@ class Kind:
             (
                 self.timeout_s is None or self.isolation != "thread",
                 "has timeout_s with isolation='thread', but a thread cannot be stopped; "
-                "leave out isolation, so that the handler runs in a child process",
+                "leave out isolation, so that the task runs in a child process",
             ),
             *self.limits.faults(),
         )
@@ -172,12 +173,12 @@ class Kind:
             )
             for name, seconds in keeps.items()
         )
-        check_text("The name of a kind", self.name)
+        check_text("The name of a task", self.name)
         for valid, problem in rules:
             if not valid:
-                raise SettingsError(f"Kind {self.name!r} {problem}.")
+                raise SettingsError(f"Task {self.name!r} {problem}.")
         if self.on_failure is not None:
-            check_text(f"The on_failure of kind {self.name!r}", self.on_failure)
+            check_text(f"The on_failure of task {self.name!r}", self.on_failure)
 
 
 def on_failure_kinds(kinds: Iterable[Kind]) -> dict[str, str]:

@@ -27,7 +27,7 @@ RECLAIM_WAIT_S_MIN: Final = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """A rate limit: at most `count` jobs of a kind start within any `per_s` seconds, across all workers.
+    """A rate limit: at most `count` jobs of a task start within any `per_s` seconds, across all workers.
 
     Pass it to `@app.job` as `rate=`, for example `rate=rota.Rate(100, per_s=60)`.
 

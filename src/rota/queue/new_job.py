@@ -123,9 +123,9 @@ def build_job(
     if max_tries is None:
         max_tries = target.max_tries
     elif (max_tries := checked_option("max_tries", max_tries)) != 1 and target.at_most_once:
-        raise EnqueueError(f"A job of kind {target.name!r} cannot have max_tries={max_tries!r}: it runs at most once.")
+        raise EnqueueError(f"A job of task {target.name!r} cannot have max_tries={max_tries!r}: it runs at most once.")
     if timeout_s is not None and target.why_no_timeout is not None:
-        raise EnqueueError(f"A job of kind {target.name!r} cannot have timeout_s: {target.why_no_timeout}")
+        raise EnqueueError(f"A job of task {target.name!r} cannot have timeout_s: {target.why_no_timeout}")
     limit_s = None if timeout_s is None else checked_option("timeout_s", timeout_s)
     parent_id = None if parent is None else _parent_id(parent)
     payload_type = target.payload_type()
@@ -167,7 +167,7 @@ def _unchanged(job: NewJob, given: dict[str, Any]) -> NewJob:
     """Returns a job that was passed instead of a kind. Raises `EnqueueError` if another argument is given."""
     if given["payload"] is not None or any(given[option.name] not in (None, option.default) for option in OPTIONS):
         raise EnqueueError(
-            f"The job of kind {job.kind!r} is already built, so it takes no payload and no options. "
+            f"The job of task {job.kind!r} is already built, so it takes no payload and no options. "
             "Give them to app.new(…), or to the task's .using(…).new(…)."
         )
     return job
@@ -247,7 +247,7 @@ def check_times(run_after: Any, delay_s: Any) -> None:
 @lru_cache(maxsize=256)
 def _checked_kind(kind: str) -> str:
     if not kind or len(kind) > 200:
-        raise EnqueueError(f"Invalid kind {kind[:50]!r}: use a name of 1 to 200 characters.")
+        raise EnqueueError(f"Invalid task {kind[:50]!r}: use a name of 1 to 200 characters.")
     check_text("kind", kind)
     return str.__str__(kind)
 
@@ -320,5 +320,5 @@ def checked(jobs: Iterable[Any]) -> list[NewJob]:
     given = list(jobs)
     if not set(map(type, given)) <= {NewJob}:
         invalid = next(job for job in given if not isinstance(job, NewJob))
-        raise EnqueueError(f"{invalid!r} is not a NewJob: create one with app.new(kind, payload).")
+        raise EnqueueError(f"{invalid!r} is not a NewJob: create one with app.new(task, payload).")
     return given

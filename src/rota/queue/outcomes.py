@@ -80,12 +80,12 @@ def _as_builtin(outcome: Any, field: str) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Retry(_Raisable):
-    """Return or raise this in a handler to fail the current try (attempt) and retry later.
+    """Return or raise this in a task to fail the current try (attempt) and retry later.
 
     The try counts towards `max_tries`. If it was the last one, the job fails.
 
     Attributes:
-        after_s: The delay before the next try, from 0 seconds to 100 years. None uses the kind's backoff.
+        after_s: The delay before the next try, from 0 seconds to 100 years. None uses the task's backoff.
         error: Stored as the job's last error. An exception is stored as its class and message.
         queue: Moves the job to this queue for its further tries. A step cannot do that.
     """
@@ -111,7 +111,7 @@ class Retry(_Raisable):
 
 @dataclass(frozen=True, slots=True)
 class Snooze(_Raisable):
-    """Return or raise this in a handler to postpone the job. It does not count as a try (attempt).
+    """Return or raise this in a task to postpone the job. It does not count as a try (attempt).
 
     Attributes:
         after_s: The delay before the job runs again, from 0 seconds to 100 years.
@@ -133,7 +133,7 @@ class Snooze(_Raisable):
 
 @dataclass(frozen=True, slots=True)
 class Again(_Raisable):
-    """Return or raise this in a handler that succeeded, to run the same job again with its tries reset to 0.
+    """Return or raise this in a task that succeeded, to run the same job again with its tries reset to 0.
 
     The job keeps its id, and no new job is added.
 
@@ -143,7 +143,7 @@ class Again(_Raisable):
             encoded at once, as by an enqueue.
 
     Raises:
-        PayloadError: The payload does not fit the running job's handler, or cannot be stored.
+        PayloadError: The payload does not fit the running job's task, or cannot be stored.
     """
 
     after_s: float = 0.0
@@ -177,7 +177,7 @@ def split_payload(outcome: "HandlerOutcome") -> "tuple[HandlerOutcome, str | Non
 
 @dataclass(frozen=True, slots=True)
 class Yield(_Raisable):
-    """Return or raise this in a handler to let more urgent jobs run first.
+    """Return or raise this in a task to let more urgent jobs run first.
 
     The job is requeued at its old position. It does not count as a try (attempt).
     """
@@ -185,7 +185,7 @@ class Yield(_Raisable):
 
 @dataclass(frozen=True, slots=True)
 class GiveBack(_Raisable):
-    """Return or raise this in a handler to release (requeue) a job that this worker cannot run at the moment.
+    """Return or raise this in a task to requeue a job that this worker cannot run at the moment.
 
     It does not count as a try (attempt).
 
@@ -209,7 +209,7 @@ class GiveBack(_Raisable):
 
 @dataclass(frozen=True, slots=True)
 class Fail(_Raisable):
-    """Return or raise this in a handler to fail the job permanently, without using its remaining tries.
+    """Return or raise this in a task to fail the job permanently, without using its remaining tries.
 
     Attributes:
         reason: Stored as the job's last error. An exception is stored as its class and message.
@@ -227,7 +227,7 @@ class Fail(_Raisable):
 
 @dataclass(frozen=True, slots=True)
 class Cancelled(_Raisable):
-    """Return or raise this in a handler to end the job as cancelled.
+    """Return or raise this in a task to end the job as cancelled.
 
     Attributes:
         reason: Stored with the job, for operators.

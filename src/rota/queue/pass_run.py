@@ -6,7 +6,7 @@ from datetime import datetime
 
 @dataclass(frozen=True, slots=True)
 class PassRun:
-    """The payload that the handler of a pass (periodic task) receives.
+    """The payload of a task that `@app.cron` or `@app.every` runs.
 
     Attributes:
         due_at: The scheduled time of this run, however late it starts. For a manual run, the time of the request.

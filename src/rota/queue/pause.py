@@ -33,7 +33,7 @@ class Pause:
 
     Attributes:
         scope: What is paused: `kind`, `queue`, `tenant` or `all`.
-        name: The name of the kind, queue or tenant. Empty for `all`.
+        name: The name of the task, queue or tenant. Empty for `all`.
         note: The reason given for the pause, if any.
         paused_by: Who paused it.
         paused_at: When the pause began.

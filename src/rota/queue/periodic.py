@@ -156,43 +156,45 @@ def cron_schedule(line: Any, tz: Any) -> Cron:
         raise SettingsError(f"Invalid cron line {line!r}: {error}.") from None
 
 
-def check(schedule: Schedule, *, name: str, what: str = "pass") -> None:
+def check(schedule: Schedule, *, name: str) -> None:
     """Validates a schedule.
 
     Raises:
-        SettingsError: The schedule is invalid. The message has `what` and `name`.
+        SettingsError: The schedule is invalid.
     """
     if isinstance(schedule, Every):
         # Written this way, the comparison also rejects NaN.
         if not INTERVAL_S_MIN <= schedule.interval_s <= INTERVAL_S_MAX:
             raise SettingsError(
-                f"The {what} {name!r} has an interval of {schedule.interval_s:g} s: give 1 second to ten years."
+                f"The schedule {name!r} has an interval of {schedule.interval_s:g} s: give 1 second to ten years."
             )
         return
     try:
         _zone(schedule.tz)
     except (ZoneInfoNotFoundError, ValueError, OSError):
         raise SettingsError(
-            f"The {what} {name!r} has tz={schedule.tz!r}, which is not a known time zone: use one such as "
+            f"The schedule {name!r} has tz={schedule.tz!r}, which is not a known time zone: use one such as "
             "'Europe/Berlin'."
         ) from None
     try:
         _after(schedule, datetime(2000, 1, 1, tzinfo=UTC))
     except CronSimError as error:
         raise SettingsError(
-            f"The {what} {name!r} has the cron line {schedule.line!r}, which is invalid ({error}): give minute, hour, "
+            f"The schedule {name!r} has the cron line {schedule.line!r}, which is invalid ({error}): give minute, hour, "
             "day, month and weekday, such as '0 3 * * *'."
         ) from None
     except StopIteration:
-        raise SettingsError(f"The {what} {name!r} has the cron line {schedule.line!r}, which never matches.") from None
+        raise SettingsError(
+            f"The schedule {name!r} has the cron line {schedule.line!r}, which never matches."
+        ) from None
 
 
-def checked_expiry(expires: Any, *, name: str, what: str = "pass") -> float | None:
+def checked_expiry(expires: Any, *, name: str) -> float | None:
     """Returns the option `expires` in seconds. Raises `SettingsError` if it is invalid."""
     if expires is None:
         return None
     if not is_number(seconds := to_seconds(expires), INTERVAL_S_MIN, INTERVAL_S_MAX):
-        raise SettingsError(f"The {what} {name!r} has expires={expires!r}: give a duration of 1 second to ten years.")
+        raise SettingsError(f"The schedule {name!r} has expires={expires!r}: give a duration of 1 second to ten years.")
     return float(seconds)
 
 

@@ -73,8 +73,8 @@ class Registry:
             return others.popitem()[1]
         shown = getattr(kind, "__name__", repr(kind))
         if names:
-            raise EnqueueError(f"Several apps register {shown}, as {' and '.join(names)}. Pass the kind's name.")
-        raise EnqueueError(f"{shown} is not a handler of this app. Decorate it with @app.job, or pass the kind's name.")
+            raise EnqueueError(f"Several apps register {shown}, as {' and '.join(names)}. Pass the task's name.")
+        raise EnqueueError(f"{shown} is not a task of this app. Decorate it with @app.task, or pass a task's name.")
 
     def resolve(self, target: object, *, any_app: bool = False) -> KindRules | NewJob:
         """Converts the first argument of an enqueue to that of `build_job`. Raises the errors of `rules_of`."""

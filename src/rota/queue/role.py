@@ -41,8 +41,8 @@ def kinds_of(roles: Sequence[str], *, kinds: Mapping[str, str], table: Mapping[s
         for kind in named:
             if kind not in kinds and kind != WEBHOOK_KIND:
                 raise SettingsError(
-                    f"[roles] {role} names {kind!r}, a kind that this program does not have. "
-                    f"Its kinds: {', '.join(sorted(kinds)) or 'none'}."
+                    f"[roles] {role} names {kind!r}, a task that this program does not have. "
+                    f"Its tasks: {', '.join(sorted(kinds)) or 'none'}."
                 )
     if ALL_ROLES in roles:
         return frozenset(kinds)
@@ -51,7 +51,7 @@ def kinds_of(roles: Sequence[str], *, kinds: Mapping[str, str], table: Mapping[s
         own = table[role] if role in table else [kind for kind, named in kinds.items() if named == role]
         if not own and role not in table and role != WEBHOOK_ROLE:
             known = sorted({*kinds.values(), *table, ALL_ROLES})
-            raise SettingsError(f"No kind of this program has the role {role!r}. Its roles: {', '.join(known)}.")
+            raise SettingsError(f"No task of this program has the queue {role!r}. Its queues: {', '.join(known)}.")
         taken.update(own)
     return frozenset(taken)
 

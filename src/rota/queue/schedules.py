@@ -49,9 +49,9 @@ class Schedule:
         tz: The time zone of the cron expression.
         every_s: Its interval in seconds, or None if it has a cron expression.
         priority: The priority of its jobs.
-        max_tries: Their number of tries (attempts), or None for the kind's.
-        timeout_s: Their time limit, or None for the kind's.
-        queue: Their queue, or None for the kind's.
+        max_tries: Their number of tries (attempts), or None for the task's.
+        timeout_s: Their time limit, or None for the task's.
+        queue: Their queue, or None for the task's.
         expires_s: How long after its due time a run may still start, or None for no limit.
         metadata: The metadata of its jobs.
         paused: Whether it is paused.
@@ -209,14 +209,14 @@ def define(
     if not isinstance(paused, bool | None):
         raise EnqueueError(f"Invalid paused={paused!r}: use True, False or None.")
     if job.kind.startswith("rota."):
-        raise EnqueueError(f"The kind {job.kind!r} is Rota's own, and cannot be scheduled.")
+        raise EnqueueError(f"The task {job.kind!r} is Rota's own, and cannot be scheduled.")
     values = {field: value for field, value in values_of(job).items() if value or field != "delay_s"}
     for refused in refused_by("schedule", values):
         raise EnqueueError(f"The schedule {name!r} cannot keep the option {refused}: {LEFT_OUT['schedule'][refused]}.")
     if "expires_at" in values:
         raise EnqueueError(f"The schedule {name!r} cannot keep the option expires as a time: give a duration.")
     try:
-        expires_s = periodic.checked_expiry(values.get("expires_s"), name=name, what="schedule")
+        expires_s = periodic.checked_expiry(values.get("expires_s"), name=name)
     except SettingsError as error:
         raise EnqueueError(str(error)) from None
     if "schedule" in metadata_of(job.trace):
@@ -325,7 +325,7 @@ def _timing(name: str, cron: Any, tz: Any, every_s: Any) -> Every | Cron:
         raise EnqueueError(f"Invalid cron={cron!r:.60}: use a string of at most {CRON_CHARS_MAX:,} characters.")
     try:
         timing = periodic.cron_schedule(cron, "UTC" if tz is None else tz)
-        periodic.check(timing, name=name, what="schedule")
+        periodic.check(timing, name=name)
     except SettingsError as error:
         raise EnqueueError(str(error)) from None
     return timing

@@ -19,9 +19,9 @@ class JobStatus(Record, frozen=True):
 
     Attributes:
         id: The job's ID.
-        kind: Its kind (job type).
+        kind: The same as `task`.
         tenant: Its tenant, or None.
-        state: Its state. A job that waits for a retry is `queued`, and one that is running is `leased`.
+        state: Its state. A job that waits for a retry is `State.QUEUED`.
         tries: The number of tries (attempts) so far, including one that is running.
         progress: The last stored arguments of `ctx.progress`: `fraction`, `text` and any others. A worker stores them
             at each heartbeat and when the run ends.
@@ -58,7 +58,7 @@ class StepStatus(Record, frozen=True):
     """One step of a job, or a signal that no wait has received yet.
 
     Attributes:
-        name: The name that the handler gave it.
+        name: The name that the task gave it.
         type: The call that created it: `step`, `sleep`, `wait`, `receive`, `spawn` or `join`.
         state: `waiting`, `done`, `failed`, `timed_out`, or `cancelled` if it has raised the cancellation of its job. A
             step that is running its first try is not stored yet.
@@ -71,7 +71,7 @@ class StepStatus(Record, frozen=True):
         ended_at: When it ended, or None.
         due_at: When a waiting sleep ends, a wait times out, or the next try starts. Otherwise None.
         child_id: The job that a spawn added, or None.
-        abandoned: Whether the handler has cancelled the call, as it does with the losers of a race.
+        abandoned: Whether the task has cancelled the call, as it does with the losers of a race.
     """
 
     name: str

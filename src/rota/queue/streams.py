@@ -26,13 +26,13 @@ PAGE_BYTES_MAX: Final = 1024 * 1024
 
 
 class StreamItem(Record, frozen=True):
-    """A value that a handler has passed to `ctx.emit`, as `app.stream` yields it.
+    """A value that a task has passed to `ctx.emit`, as `app.stream` yields it.
 
     Attributes:
         offset: Its position in the job's stream, from 0. To resume after it, read from `offset + 1`.
         value: The value, as JSON values.
         step: The name of the step that emitted it, or None outside steps.
-        run: The run of the handler that emitted it, from 1.
+        run: The run of the task that emitted it, from 1.
         tries: The try (attempt) of its step, or outside steps of the job. A try that a crash or a postponement has
             ended may be repeated in a later run, so `(run, tries)` identifies a try.
         emitted_at: When it was stored, by the database's clock.

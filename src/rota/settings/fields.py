@@ -154,20 +154,20 @@ class Settings:
     limits: Mapping[str, int] = _table(
         checks.whole(0, 100_000),
         WORKERS,
-        "Concurrency limits in one worker process, by task: `[limits]` in the file, or `ROTA_LIMIT_<KIND>`. They "
+        "Concurrency limits in one worker process, by task: `[limits]` in the file, or `ROTA_LIMIT_<TASK>`. They "
         "override the limits in the code. A limit of 0 turns the task off.",
     )
     fleet_limits: Mapping[str, int] = _table(
         checks.whole(1, 100_000),
         WORKERS,
-        "Concurrency limits across all workers, by task: `[fleet_limits]` in the file, or `ROTA_FLEET_LIMIT_<KIND>`. "
+        "Concurrency limits across all workers, by task: `[fleet_limits]` in the file, or `ROTA_FLEET_LIMIT_<TASK>`. "
         "They override the limits in the code.",
     )
     role: tuple[str, ...] = _setting(
         ("all",),
         checks.names,
         WORKERS,
-        "Restricts this worker to the tasks that have this `role`: `all`, one name, or a list such as `api,builds`.",
+        "Restricts this worker to the tasks that declare this queue: `all`, one name, or a list such as `api,builds`.",
     )
     roles: Mapping[str, tuple[str, ...]] = _table(
         checks.names,
@@ -836,7 +836,7 @@ class Settings:
         (),
         checks.names,
         WORKERS,
-        "The queues whose jobs this worker runs, whatever their task. A job's default queue is its task's `role`.",
+        "The queues whose jobs this worker runs, whatever their task. A job's default queue is that of its task.",
     )
     webhook_proxy_resolves: bool = _setting(
         False,

@@ -22,7 +22,7 @@ class Added:
 
     Attributes:
         id: The job's ID.
-        kind: The name of its kind (job type).
+        kind: The name of its task.
         tenant: Its tenant, if any.
         priority: Its priority.
         state: Its current state.
@@ -86,7 +86,7 @@ def check_enqueued(
     expected = "a job" if count is None else f"{count} jobs"
     found_count = "no such job was" if not found else "1 was" if len(found) == 1 else f"{len(found)} were"
     raise AssertionError(
-        f"Expected {expected} of kind {name!r}{_describe(wanted)}, but {found_count} added. {_list_jobs(jobs, name)}"
+        f"Expected {expected} of task {name!r}{_describe(wanted)}, but {found_count} added. {_list_jobs(jobs, name)}"
     )
 
 
@@ -94,7 +94,7 @@ def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *,
     """Raises AssertionError if any job matches."""
     name, found = _matching(jobs, kind, wanted)
     if found:
-        raise AssertionError(f"Expected no job of kind {name!r}{_describe(wanted)}. {_list_jobs(found, name)}")
+        raise AssertionError(f"Expected no job of task {name!r}{_describe(wanted)}. {_list_jobs(found, name)}")
 
 
 def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
@@ -124,7 +124,7 @@ def _list_jobs(jobs: Sequence[Added], name: str) -> str:
     of_kind = [job for job in jobs if job.kind == name]
     if not of_kind:
         kinds = ", ".join(sorted({job.kind for job in jobs}))
-        return f"Kinds that were added: {kinds}." if kinds else "Nothing was added."
+        return f"Tasks that were enqueued: {kinds}." if kinds else "Nothing was added."
     lines = [
         f"  {job.state} payload={job.payload!r} tenant={job.tenant!r} priority={job.priority} delay_s={job.delay_s:g} "
         f"dedupe_key={job.dedupe_key!r}"
@@ -132,4 +132,4 @@ def _list_jobs(jobs: Sequence[Added], name: str) -> str:
         for job in of_kind[:SHOWN_MAX]
     ]
     more = [f"  and {len(of_kind) - SHOWN_MAX} more"] if len(of_kind) > SHOWN_MAX else []
-    return "\n".join([f"Jobs of this kind: {len(of_kind)}", *lines, *more])
+    return "\n".join([f"Jobs of this task: {len(of_kind)}", *lines, *more])

@@ -32,7 +32,7 @@ class NoAnswer(AssertionError):
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """An exec call that a handler made.
+    """An exec call that a task made.
 
     Attributes:
         service: The name of the service.
@@ -122,7 +122,7 @@ class Answers:
         for name, target in targets.items() if answer.report.ok else ():
             if name not in answer.outputs:
                 raise NoAnswer(
-                    f"A handler asked the service {call.service!r} for the file {name!r}, and this test has no answer "
+                    f"A task asked the service {call.service!r} for the file {name!r}, and this test has no answer "
                     f"for it. Add one with queue.answer({call.service!r}, outputs={{{name!r}: b…}})."
                 )
             files[target] = _content(answer.outputs[name], asked)
@@ -136,13 +136,13 @@ class Answers:
         answers = self._answers.get(service)
         if not answers:
             raise NoAnswer(
-                f"A handler called the service {service!r}, and this test has no answer for it. "
+                f"A task called the service {service!r}, and this test has no answer for it. "
                 f"Add one with queue.answer({service!r}, output=b…)."
             )
         return answers.pop(0) if len(answers) > 1 else answers[0]
 
     def room(self, kind: str, *, services: Mapping[str, Sequence[str]], running: Mapping[str, int]) -> int:
-        """Returns how many jobs of a kind may run, which is always 1000."""
+        """Returns how many jobs of a task may run, which is always 1000."""
         return SLOTS
 
     def watch(self, changed: Callable[[], None]) -> None:

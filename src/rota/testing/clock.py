@@ -18,7 +18,7 @@ START: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)
 class FakeClock:
     """A clock that a test advances by hand. Calling it returns the current time.
 
-    It stands in for the database's clock in an in-memory queue, and so controls due times, leases and periodic tasks.
+    It stands in for the database's clock in an in-memory queue, and so controls due times, leases and schedules.
     It does not affect the application's own clocks, such as `time.time()`.
 
     Args:

@@ -47,13 +47,13 @@ async def drain(
         app: The application. Its database must have Rota's schema.
         timeout_s: The longest time to wait.
         for_s: Skips this many seconds of delays, retries, sleeps and timeouts of waits, by changing their due times in
-            the database. Periodic tasks and the database's clock are not affected.
-        replay_steps: Runs a handler again from its first line after each step.
+            the database. Schedules and the database's clock are not affected.
+        replay_steps: Runs a task again from its first line after each step.
 
     Raises:
         AssertionError: Jobs are still due or running after `timeout_s`.
         ValueError: `for_s` is negative or longer than 100 years.
-        SettingsError: A handler or a setting is invalid.
+        SettingsError: A task or a setting is invalid.
         DatabaseError: The database cannot be used.
     """
     timeout_s, left_s = to_seconds(timeout_s), to_seconds(for_s)
@@ -141,7 +141,7 @@ async def assert_enqueued_on(
 
     Args:
         conn: A connection of a type that `app.enqueue` accepts.
-        kind: A handler, or the name of a kind (job type).
+        kind: A task, or its name.
         count: The exact number of matching jobs. By default, at least one must match.
         schema: The PostgreSQL schema of Rota's tables.
         **wanted: The values to match: `payload`, `tenant`, `priority`, `dedupe_key`, `state`, `delay_s`, `queue` and

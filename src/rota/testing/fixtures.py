@@ -27,7 +27,7 @@ def rota_clock() -> FakeClock:
 
 @pytest.fixture
 def rota_dsn() -> str | None:
-    """The test database that `ctx.connection()` connects to. Override this fixture if your handlers use it."""
+    """The test database that `ctx.connection()` connects to. Override this fixture if your tasks use it."""
     return None
 
 

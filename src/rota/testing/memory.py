@@ -60,7 +60,7 @@ class Memory:
         sync: Provides `drain` and `run_one` for tests that do not use asyncio.
         answers: The `Answers` that stand in for exec servers.
         state: Set it to a mapping to use that as `ctx.state`, instead of running the app's lifespan hooks.
-        replay_steps: Whether `drain` replays handlers after each step. See `in_memory`.
+        replay_steps: Whether `drain` replays tasks after each step. See `in_memory`.
     """
 
     def __init__(
@@ -101,19 +101,19 @@ class Memory:
         A job that waits for a signal or for a later time is not due, and stays in the queue.
 
         Args:
-            kinds: Runs only these kinds (job types), given as handlers or names.
+            kinds: Runs only these tasks, which may be given by name.
             queues: Runs only the jobs of these queues, like `rota worker --queue`.
             for_s: Simulates this many seconds. The clock jumps to each next due time (retries, sleeps, timeouts of
-                waits, periodic tasks), and finally to the end of the period.
+                waits, schedules), and finally to the end of the period.
             runs_max: Fails the test after this many runs, to catch a job that requeues itself forever.
-            reraise: Raises a handler's exception here, after the job's state has been updated.
+            reraise: Raises a task's exception here, after the job's state has been updated.
 
         Returns:
             The runs, in order.
 
         Raises:
             AssertionError: There were more than `runs_max` runs, or an exec call had no answer.
-            RuntimeError: A handler called `drain` while the queue was being drained.
+            RuntimeError: A task called `drain` while the queue was being drained.
         """
         return await self._drain(_awaited, kinds, for_s, runs_max, queues=queues, reraise=reraise)
 
@@ -130,12 +130,12 @@ class Memory:
         stop_asked: bool = False,
         reraise: bool = False,
     ) -> Ran:
-        """Runs a handler once, bypassing the queue. Neither the job nor its follow-up jobs are stored.
+        """Runs a task once, bypassing the queue. Neither the job nor its follow-up jobs are stored.
 
-        A handler with steps runs until it has to wait. Its steps and children are not stored either.
+        A task with steps runs until it has to wait. Its steps and children are not stored either.
 
         Args:
-            handler: The handler, or the name of its kind.
+            handler: The task, or its name.
             payload: The job's input, as for `app.enqueue`.
             tenant: The job's tenant.
             priority: The job's priority.
@@ -143,13 +143,13 @@ class Memory:
             progress: The progress that an earlier try stored.
             yield_asked: The value of `ctx.should_yield`, as if a more urgent job were waiting.
             stop_asked: The value of `ctx.should_stop`, as if the job had been cancelled.
-            reraise: Raises the handler's exception here.
+            reraise: Raises the task's exception here.
 
         Returns:
             The outcome of the run.
 
         Raises:
-            EnqueueError: The app has no handler for the kind.
+            EnqueueError: The app has no such task.
             PayloadError: The payload cannot be stored.
         """
         return await self._run_one(
@@ -195,7 +195,7 @@ class Memory:
     def tries(self, job_id: JobId) -> list[Try]:
         """Returns the stored tries of a job, oldest first. A job that succeeded at its first try has none.
 
-        A failed try has an `error`, an `error_class`, a `fingerprint` and, if the handler raised, a `traceback`.
+        A failed try has an `error`, an `error_class`, a `fingerprint` and, if the task raised, a `traceback`.
         """
         return self._store.tries([job_id])
 
@@ -205,7 +205,7 @@ class Memory:
         """Asserts that matching jobs were enqueued, whether or not they have run.
 
         Args:
-            kind: A handler, or the name of a kind.
+            kind: A task, or its name.
             count: The exact number of matching jobs. By default, at least one must match.
             **wanted: The values to match: `payload`, `tenant`, `priority`, `dedupe_key`, `state`, `delay_s`, `queue`
                 and `order_key`.
@@ -222,7 +222,7 @@ class Memory:
         """Asserts that no matching job was enqueued.
 
         Args:
-            kind: A handler, or the name of a kind.
+            kind: A task, or its name.
             **wanted: The values to match, as for `assert_enqueued`.
 
         Raises:
@@ -249,13 +249,13 @@ class Memory:
 
     @property
     def asked(self) -> list[Asked]:
-        """The exec calls that handlers have made so far, in order."""
+        """The exec calls that tasks have made so far, in order."""
         return self.answers.asked
 
     # Passes
 
     def add_passes(self) -> None:
-        """Registers the app's passes (periodic tasks) as a worker does, and schedules the first run of each."""
+        """Registers the schedules in the app's code as a worker does, and enqueues the first run of each."""
         if isinstance(self.clock, PresentClock):
             self.clock.prefer_fixed_start()
         self._picker.passes = self._app.passes
@@ -284,7 +284,7 @@ class Memory:
         reraise: bool = False,
     ) -> list[Ran]:
         if self._draining:
-            raise RuntimeError("This queue is being drained. Jobs that a handler enqueues run after it returns.")
+            raise RuntimeError("This queue is being drained. Jobs that a task enqueues run after it returns.")
         names = None if kinds is None else [kind_of(kind, self._app._registry) for kind in kinds]
         if queues is not None:
             queues = [checked_option("queue", name) for name in ([queues] if isinstance(queues, str) else queues)]
@@ -313,7 +313,7 @@ class Memory:
         if len(done) >= runs_max:
             self._store.release([Release(job.lease)])
             raise AssertionError(
-                f"{runs_max:,} jobs ran, and one of kind {job.kind!r} is still due. A handler may be requeueing its "
+                f"{runs_max:,} jobs ran, and one of task {job.kind!r} is still due. A task may be requeueing its "
                 "job forever without a delay. If this many runs are expected, raise runs_max."
             )
 
@@ -395,7 +395,7 @@ class Memory:
         handler = self._app.handlers.get(kind)
         if handler is None:
             known = ", ".join(sorted(self._app.handlers)) or "none"
-            raise EnqueueError(f"This app has no handler for the kind {kind!r}. Its kinds: {known}.")
+            raise EnqueueError(f"This app has no task {kind!r}. Its tasks: {known}.")
         return handler
 
     def _host(
@@ -472,7 +472,7 @@ class SyncMemory:
         )
 
     def run_one(self, handler: KindOrHandler, payload: Any = None, **options: Any) -> Ran:
-        """Runs a handler once, bypassing the queue. See `Memory.run_one`."""
+        """Runs a task once, bypassing the queue. See `Memory.run_one`."""
         return run_without_loop(self._memory._run_one(_run_on_new_loop, handler, payload, **options))
 
 
@@ -497,14 +497,14 @@ def in_memory(
         passes: Registers the app's passes (periodic tasks), so that `drain(for_s=…)` runs them.
         runs_at_once: Runs each due job before `enqueue` returns, like Celery's eager mode.
         dsn: The test database that `ctx.connection()` connects to. It needs only your own tables.
-        replay_steps: Ends a run after each step that it records, and runs the handler again from its first line. This
+        replay_steps: Ends a run after each step that it records, and runs the task again from its first line. This
             reveals code between steps that must not run twice.
 
     Yields:
         The queue.
 
     Raises:
-        SettingsError: A handler or a setting is invalid.
+        SettingsError: A task or a setting is invalid.
     """
     queue = Memory(app, clock=clock or PresentClock(), runs_at_once=runs_at_once, dsn=dsn, replay_steps=replay_steps)
     if passes:

@@ -61,7 +61,7 @@ Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """A record that a handler logged with `ctx.log`, at level `info` or above.
+    """A record that a task logged with `ctx.log`, at level `info` or above.
 
     Attributes:
         level: The level's name, such as `"info"`.
@@ -76,20 +76,20 @@ class Logged:
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """The outcome of one run of a handler.
+    """The outcome of one run of a task.
 
     Attributes:
-        job: The job, as the handler saw it in `ctx.job`.
-        returned: The handler's result, or the outcome that it returned or raised, such as `rota.Snooze(60)`.
-        error: The exception that the handler raised, or a `PayloadError` if the payload did not match its type. If
+        job: The job, as the task saw it in `ctx.job`.
+        returned: The task's result, or the outcome that it returned or raised, such as `rota.Snooze(60)`.
+        error: The exception that the task raised, or a `PayloadError` if the payload did not match its type. If
             the job is suspended until the next try of a step, it is the exception that the step raised.
         state: The job's state after the run.
         result: The job's result, as JSON values.
         reason: Why the run did not succeed, as stored in `last_error`.
         wait_s: The delay before the job runs again. None if it has ended, is suspended or keeps its position in the
             queue.
-        progress: What the handler reported with `ctx.progress`, in order.
-        logs: What the handler logged with `ctx.log`, in order.
+        progress: What the task reported with `ctx.progress`, in order.
+        logs: What the task logged with `ctx.log`, in order.
         follow_ups: The jobs that were enqueued together with the success.
         waits_for: The names of the steps at which the job is suspended.
         emitted: The values that this run added to the job's stream with `ctx.emit`, in order.
@@ -233,7 +233,7 @@ class MemoryHost(Host):
         """Returns a pool on the database that the test has named."""
         if self.job_pools is None:
             raise NoDatabase(
-                f"The handler of {self.kind.name!r} uses ctx.connection(), and the in-memory queue has no database. "
+                f"Task {self.kind.name!r} uses ctx.connection(), and the in-memory queue has no database. "
                 "Name a test database with in_memory(app, dsn=…), or with the fixture rota_dsn."
             )
         return self.job_pools.get()

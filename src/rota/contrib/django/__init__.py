@@ -17,7 +17,7 @@ def thumbnail(path): ...
 thumbnail.enqueue("a.mp4")
 ```
 
-`manage.py rota worker` runs the tasks. For Rota's own handlers, create an app with `make_app`. docs/guide/django.md
+`manage.py rota worker` runs the tasks. For Rota's own tasks, create an app with `make_app`. docs/guide/django.md
 lists the Django settings. All other settings come from `rota.toml` and the environment.
 """
 

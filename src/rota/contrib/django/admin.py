@@ -26,7 +26,7 @@ class JobAdmin(admin.ModelAdmin):
     list_display = ("id", "kind", "tenant", "state", "priority", "tries", "due", "finished_at", "last_error")
     list_filter = ("state",)
     search_fields = ("id__exact", "kind__exact", "tenant__exact")
-    search_help_text = "An exact id, kind or tenant"
+    search_help_text = "An exact id, task or tenant"
     ordering = ("-id",)
     list_per_page = 50
     show_full_result_count = False

@@ -7,7 +7,9 @@ from typing import Any, ClassVar
 from django.db import connections, models, transaction
 
 from rota.contrib.django import conf, dumps, fixtures
+from rota.formats.vocabulary import label
 from rota.model.stored_options import COLUMNS
+from rota.queue.job import State
 from rota.queue.payloads.codec import readable
 
 
@@ -60,9 +62,9 @@ class Job(models.Model):
     """A job in any state. The model is read-only: `save` and `delete` raise `TypeError`."""
 
     id = models.UUIDField(primary_key=True)
-    kind = models.TextField()
+    kind = models.TextField("task")
     tenant = models.TextField(null=True)
-    state = models.TextField(choices=[(s, s) for s in ("queued", "leased", "done", "failed", "cancelled", "expired")])
+    state = models.TextField(choices=[(state.value, label(state.value)) for state in State])
     priority = models.IntegerField()
     tries = models.IntegerField()
     max_tries = models.IntegerField(null=True)
@@ -70,7 +72,7 @@ class Job(models.Model):
     created_at = models.DateTimeField()
     started_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
-    leased_by = models.TextField(null=True)
+    leased_by = models.TextField("worker", null=True)
     lease_until = models.DateTimeField(null=True)
     last_error = models.TextField(null=True)
     dedupe_key = models.TextField(null=True)

@@ -42,9 +42,9 @@ _lock: Final = threading.Lock()
 def make_app(**options: Any) -> App:
     """Creates the project's `rota.App`, which uses the database of the Django settings.
 
-    Before and after each plain (non-async) handler, Django connections that are broken or older than `CONN_MAX_AGE` are
+    Before and after each plain (non-async) task, Django connections that are broken or older than `CONN_MAX_AGE` are
     closed, as they are around a request. No thread or child process therefore keeps a connection that the server has
-    dropped. Async handlers share one connection, which is replaced when it is broken. Idle connections are closed.
+    dropped. Async tasks share one connection, which is replaced when it is broken. Idle connections are closed.
 
     The first use of the app raises `SettingsError` if the database is not PostgreSQL.
 
@@ -126,7 +126,7 @@ class _ImplicitApp(DjangoApp):
 
 @functools.cache
 def project_app() -> App:
-    """Returns the app that has the project's tasks and handlers. Django must be set up.
+    """Returns the app that has the project's tasks. Django must be set up.
 
     The first call imports the `tasks` module of each installed app. The app is the one that ROTA_APP names, or else the
     one that the project has created with `make_app`, or else a new one.

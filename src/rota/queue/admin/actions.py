@@ -94,7 +94,7 @@ REFUSALS: Final = {
     ActionOutcome.BATCH_OPEN: "The job's batch is still open and must count it. Delete it after the batch has ended.",
     ActionOutcome.BUILT_IN: "The job is Rota's own, so only a user of the whole deployment can change it.",
     ActionOutcome.NO_QUEUE: "A runner's job or a webhook delivery cannot be given a queue.",
-    ActionOutcome.PERIODIC: "The job is the next run of a periodic task. Use Run now on the Periodic page.",
+    ActionOutcome.PERIODIC: "The job is the next run of a schedule. Use Run now on the Schedules page.",
     ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
     ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",

@@ -58,7 +58,7 @@ class HiddenFields:
         if stray := _MASK.search(_replaced(text, [(field, "null") for field, _ in known])):
             raise PayloadError(
                 f"The mask {stray[0]} stands for no hidden value here. Type the value, or leave the mask in its field "
-                "of a job of the same kind and tenant."
+                "of a job of the same task and tenant."
             )
         sealed = {value for (name, _), value in values.items() if name == SEALED}
         if any(one.name == SEALED and (value or text[one.start : one.end]) not in sealed for one, value in found):

@@ -13,19 +13,19 @@ from rota.queue.limits import FLEET_LIMIT_MAX, Limits, Override
 from rota.queue.payloads.codec import DEPTH_MAX, PAYLOAD_BYTES_MAX, check_size, decoder, encode
 
 NOT_ENDED: Final = "Only a failed, cancelled or expired job can be corrected. Cancel a queued or running job first."
-NOT_ORDINARY: Final = "The payload of a periodic task, a runner's job or one of Rota's own jobs cannot be corrected."
+NOT_ORDINARY: Final = "The payload of a scheduled run, a runner's job or one of Rota's own jobs cannot be corrected."
 
 
 class NumbersTooLarge(PayloadError):
     """The numbers of a value alone exceed its size limit, once they are written without exponents."""
 
 
-def check_kind(kind: str, *, passes: Collection[str], run_now: str = "Run now on the Periodic page") -> None:
+def check_kind(kind: str, *, passes: Collection[str], run_now: str = "Run now on the Schedules page") -> None:
     """Raises `EnqueueError` if jobs of this kind cannot be enqueued by hand. Built-in handlers trust their input."""
     if is_built_in(kind):
-        raise EnqueueError(f"Kinds that begin with {BUILT_IN_PREFIX!r} are Rota's own, and cannot be enqueued by hand.")
+        raise EnqueueError(f"Tasks that begin with {BUILT_IN_PREFIX!r} are Rota's own, and cannot be enqueued by hand.")
     if kind in passes:
-        raise EnqueueError(f"{kind} is a periodic task. To start it, use {run_now}.")
+        raise EnqueueError(f"{kind} runs on a schedule. To start it, use {run_now}.")
 
 
 def is_ordinary(job: JobRow) -> bool:
@@ -36,7 +36,7 @@ def is_ordinary(job: JobRow) -> bool:
 def check_limits(kind: str, limits: Override) -> None:
     """Raises `SettingsError` unless an operator may set these limits for this kind."""
     if is_built_in(kind):
-        raise SettingsError(f"The kind {kind} is Rota's own, and its limits cannot be changed.")
+        raise SettingsError(f"The task {kind} is Rota's own, and its limits cannot be changed.")
     if limits.worker is not None and not 1 <= limits.worker <= FLEET_LIMIT_MAX:
         raise SettingsError(f"The override of {kind} has limit={limits.worker}; give 1 to {FLEET_LIMIT_MAX:,}.")
     for holds, fault in Limits(limits.fleet, rate=limits.rate).faults():

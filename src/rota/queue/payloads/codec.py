@@ -43,7 +43,7 @@ SEALED: Final = "__sealed__"
 DEPTH_MAX: Final = 500
 """The deepest nesting allowed in a payload, result or progress value."""
 
-MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the handler, or use a str"
+MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the task, or use a str"
 
 INVALID: Final[Any] = object()
 """Stands for a value that cannot be decoded."""

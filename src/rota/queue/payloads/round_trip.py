@@ -204,7 +204,7 @@ class PayloadType:
             return "{}" if self._fits(_with_counts("{}")) else text
         if text.startswith("{") and self._fits(text) and not self._fits(_with_counts(text)):
             raise PayloadError(
-                "The follow-up of a batch gets the counts in $.batch, which the handler's type does not accept: "
+                "The follow-up of a batch gets the counts in $.batch, which the task's type does not accept: "
                 "add the field `batch: rota.BatchCounts | None = None`.",
                 path="$.batch",
             )

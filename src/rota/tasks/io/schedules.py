@@ -89,7 +89,7 @@ class Schedules:
 
         Args:
             name: The schedule's name, 1 to 200 characters.
-            job: The job to run, from a task's `new`. A task, a handler or the name of a kind is accepted too.
+            job: The job to run, from a task's `new`. A task or its name is accepted too.
             payload: The input of a job that is not built yet, as for `App.enqueue`, in at most 256 KiB.
             cron: A cron expression, as for `App.cron`.
             tz: The time zone of `cron`. The default is UTC.
@@ -101,7 +101,7 @@ class Schedules:
                 `timeout_s`, `metadata`, `order_key` and `key_limit`. A built job may have the same ones.
 
         Raises:
-            PayloadError: The payload cannot be stored, or does not match the handler's type.
+            PayloadError: The payload cannot be stored, or does not match the task's type.
             EnqueueError: Another argument is invalid. The other errors of `App.enqueue` apply too.
         """
         with _template(self._app, job, payload, tenant, options) as built:

@@ -55,7 +55,7 @@ class Task(Generic[P, R_co]):
     """A function that `@app.task` has registered. Calling it runs the function, and `enqueue` adds a job that does.
 
     Attributes:
-        name: The task's name, which is the kind of its jobs.
+        name: The task's name, which is stored with its jobs.
         function: The undecorated function.
     """
 
@@ -236,7 +236,7 @@ def _check_function(function: Callable[..., Any], *, name: str) -> None:
         if (named_so or _is_context(parameter.annotation)) and parameter.name not in shape.optional:
             raise SettingsError(
                 f"Task {name!r} has the parameter {parameter.name!r}, but a task receives only the arguments that are "
-                "enqueued. Use a plain function, and call rota.current() for the job's context. For a handler that "
+                "enqueued. Use a plain function, and call rota.current() for the job's context. For a function that "
                 "takes (ctx, payload), use @app.job."
             )
 

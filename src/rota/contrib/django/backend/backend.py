@@ -145,7 +145,7 @@ class RotaBackend(BaseTaskBackend):
             self.declare_tasks(app)
         if (route := REGISTRY.routes.get(kind)) is None or route.alias != self.alias:
             raise TaskResultDoesNotExist(
-                f"The job {result_id} has the kind {kind!r}, which is not a known task of the backend {self.alias!r}."
+                f"The job {result_id} runs {kind!r}, which is not a known task of the backend {self.alias!r}."
             )
         return results.stored_result(route, *history)
 

@@ -66,4 +66,4 @@ def check(options: Mapping[str, Any], *, owner: str) -> None:
     try:
         Declarations({}, None).job(owner, **values)(lambda: None)
     except SettingsError as error:
-        raise SettingsError(str(error).replace(f"Kind {owner!r}", owner, 1)) from None
+        raise SettingsError(str(error).replace(f"Task {owner!r}", owner, 1)) from None

@@ -32,7 +32,7 @@ class Batch:
 
         Raises:
             PayloadError: The payload is invalid. This is raised here, not at the end of the block.
-            EnqueueError: The kind or an option is invalid.
+            EnqueueError: The task or an option is invalid.
         """
         self.waiting.append(self._new(kind, payload, **options))
 
