@@ -707,8 +707,8 @@ class App(Declarations):
             force: Skips the compensation, or interrupts it.
 
         Returns:
-            `State.CANCELLED` if the job was queued, `State.LEASED` if it is running and was asked to stop, or None
-            if it had already ended. For a job that compensates, its state: `State.QUEUED` or `State.LEASED`.
+            `State.CANCELLED` if the job was queued, `State.RUNNING` if it is running and was asked to stop, or None
+            if it had already ended. For a job that compensates, its state: `State.QUEUED` or `State.RUNNING`.
         """
         job = job_id_of(job_id)
         queue = await self._queue_with(job=job)
@@ -820,7 +820,7 @@ class App(Declarations):
             queue: The new queue. None keeps the current one.
 
         Returns:
-            `State.QUEUED` if the job was changed, `State.LEASED` if it is running and was left unchanged, or None
+            `State.QUEUED` if the job was changed, `State.RUNNING` if it is running and was left unchanged, or None
             if it has ended.
 
         Raises:

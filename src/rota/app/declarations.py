@@ -149,6 +149,7 @@ class Declarations(HookDecorators):
         payload: Any = Any,
         keep_s: Duration | None = None,
         keep_failed_s: Duration | None = None,
+        queue: str | None = None,
         role: str | None = None,
         on_failure: KindOrHandler | None = None,
         timeout_s: Duration | None = None,
@@ -189,8 +190,8 @@ class Declarations(HookDecorators):
             keep_s: How long ended jobs are kept, from 0 seconds to ten years. The default is the setting `keep_days`.
             keep_failed_s: How long failed jobs are kept. They are never deleted sooner than other jobs. The default is
                 the setting `keep_failed_days`.
-            role: The queue of the task's jobs, unless an enqueue names another. The default is `default`.
-                `rota worker --role` selects tasks by this option.
+            queue: The queue of the task's jobs, unless an enqueue names another. The default is `default`.
+            role: Another name for `queue`.
             on_failure: Another task, or its name, to enqueue in the transaction that fails a job of this task
                 for good. Its payload is a `JobFailure`. A cancelled job does not count as failed.
             timeout_s: The time limit of one try, from a millisecond to a year. A try that runs longer is stopped and
@@ -214,6 +215,8 @@ class Declarations(HookDecorators):
                 raise SettingsError(f"Invalid task name {kind[:50]!r}: use 1 to 200 characters.")
             if kind in self._functions and not self._definitions[kind].is_replaced_by(Definition.of(function)):
                 raise _two_handlers(kind, self._functions[kind][0], function)
+            if None not in (queue, role) and queue != role:
+                raise SettingsError(f"Task {kind!r} has queue={queue!r} and role={role!r}: give only queue.")
             options = {
                 "limit": limit, "max_tries": max_tries,
                 "lease_s": to_seconds(lease_s), "heartbeat_s": to_seconds(heartbeat_s),
@@ -222,7 +225,7 @@ class Declarations(HookDecorators):
                 "retry_on": as_tuple(retry_on), "fail_on": as_tuple(fail_on),
                 "limits": Limits(fleet_limit, tenant_limit, fair, rate), "urgent_priority": urgent_priority,
                 "exec": (exec,) if isinstance(exec, str) else tuple(exec) if isinstance(exec, Iterable) else exec,
-                "role": role, "on_failure": self._on_failure_kind(kind, on_failure),
+                "role": role if queue is None else queue, "on_failure": self._on_failure_kind(kind, on_failure),
                 "timeout_s": to_seconds(timeout_s), "at_most_once": at_most_once, "compensate": compensate,
             }  # fmt: skip
             _check_options(kind, options)

@@ -65,6 +65,11 @@ class JobFailure(Struct, frozen=True):
     failed_at: datetime | None = None
     payload_omitted: bool = False
 
+    @property
+    def task(self) -> str:
+        """The name of the failed job's task."""
+        return self.kind
+
 
 def message_pattern(message: str) -> str:
     """Returns a message with `#` in place of quoted text, numbers, ids, paths, URLs and email addresses."""

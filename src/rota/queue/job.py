@@ -28,7 +28,8 @@ class State(StrEnum):
 
     Attributes:
         QUEUED: Waiting for its due time or for a free slot.
-        LEASED: Running.
+        RUNNING: A worker is running it. Its value, as in SQL and JSON, is `leased`.
+        LEASED: Another name for `RUNNING`.
         DONE: Succeeded, or the duplicate that took over its work has.
         FAILED: Failed and will not be retried automatically (a dead letter).
         CANCELLED: Cancelled.
@@ -37,6 +38,7 @@ class State(StrEnum):
 
     QUEUED = "queued"
     LEASED = "leased"
+    RUNNING = LEASED
     DONE = "done"
     FAILED = "failed"
     CANCELLED = "cancelled"
@@ -355,6 +357,11 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     def id(self) -> JobId:
         """The job's id."""
         return self.lease.job_id
+
+    @property
+    def task(self) -> str:
+        """The name of the job's task."""
+        return self.kind
 
     @property
     def run_after(self) -> datetime:

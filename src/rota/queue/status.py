@@ -49,6 +49,11 @@ class JobStatus(Record, frozen=True):
     waiting_for: str | None = None
 
     @property
+    def task(self) -> str:
+        """The name of the job's task."""
+        return self.kind
+
+    @property
     def ended(self) -> bool:
         """Whether the job is neither queued nor running."""
         return self.state in ENDED

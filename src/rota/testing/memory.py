@@ -481,6 +481,7 @@ def in_memory(
     app: App,
     *,
     clock: FakeClock | None = None,
+    schedules: bool = False,
     passes: bool = False,
     runs_at_once: bool = False,
     dsn: str | None = None,
@@ -493,8 +494,10 @@ def in_memory(
 
     Args:
         app: The application under test.
-        clock: The queue's clock. By default, it starts at the present, or with `passes` at noon UTC on 1 January 2030.
-        passes: Registers the app's passes (periodic tasks), so that `drain(for_s=…)` runs them.
+        clock: The queue's clock. By default, it starts at the present, or with `schedules` at noon UTC on
+            1 January 2030.
+        schedules: Registers the schedules in the app's code, so that `drain(for_s=…)` runs them.
+        passes: Another name for `schedules`.
         runs_at_once: Runs each due job before `enqueue` returns, like Celery's eager mode.
         dsn: The test database that `ctx.connection()` connects to. It needs only your own tables.
         replay_steps: Ends a run after each step that it records, and runs the task again from its first line. This
@@ -507,7 +510,7 @@ def in_memory(
         SettingsError: A task or a setting is invalid.
     """
     queue = Memory(app, clock=clock or PresentClock(), runs_at_once=runs_at_once, dsn=dsn, replay_steps=replay_steps)
-    if passes:
+    if schedules or passes:
         queue.add_passes()
     desk, servers = app.use_queue(queue.desk), app.use_exec_servers(queue.answers)
     events = app.webhooks.record_events(queue.events)

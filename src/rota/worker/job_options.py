@@ -30,8 +30,7 @@ _FROM_OTHER_QUEUES: Final = {
     "max_retries": "Use max_tries, which also counts the first try.",
     "pass_context": "Leave it out, and call rota.current() for the job's context.",
     "priority": "A priority belongs to a job: set it with .using(priority=…).",
-    "queue": "Use the task's option role for its default queue, or .using(queue=…) for one job.",
-    "queue_name": "Use the task's option role.",
+    "queue_name": "Use queue.",
     "queueing_lock": "Use .using(dedupe=rota.queued_key(…)).",
     "rate_limit": "Use rate=rota.Rate(…).",
     "retry_backoff": "Use retry=rota.Exponential(…).",
@@ -42,7 +41,7 @@ _FROM_OTHER_QUEUES: Final = {
     "takes_context": "Leave it out, and call rota.current() for the job's context.",
     "task_id": "Rota chooses the ID. To prevent duplicates, use .using(dedupe=rota.open_key(…)).",
     "time_limit": "Use timeout_s.",
-    "track_started": "Leave it out: a running job always has the state leased.",
+    "track_started": "Leave it out: Rota always records that a job is running.",
 }
 """Advice for the option names of Celery, Procrastinate and Django's tasks."""
 
@@ -70,6 +69,7 @@ class KindOptions(TypedDict, total=False):
     ends_alone: bool
     keep_s: Duration | None
     keep_failed_s: Duration | None
+    queue: str | None
     role: str | None
     on_failure: str | Callable[..., Any] | None
     timeout_s: Duration | None
@@ -93,6 +93,7 @@ def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, na
         *(["at_most_once"] if runs_again and defaults.get("at_most_once") else ()),
         *(["timeout_s"] if options.get("isolation") == "thread" else ()),
         *(["isolation"] if options.get("timeout_s") and merged.get("isolation") == "thread" else ()),
+        *(("queue", "role") if options.keys() & {"queue", "role"} else ()),
         *(["heartbeat_s"] if "lease_s" in options else ()),
         *(["urgent_priority"] if merged.get("limit") != "cpu" else ()),
         *(["on_failure"] if defaults.get("on_failure") == name else ()),

@@ -60,3 +60,17 @@ def test_a_script_has_the_names_that_its_worker_has(tmp_path):
     ):
         (tmp_path / path).write_text(program)
         assert subprocess.check_output([sys.executable, *arguments], cwd=tmp_path, text=True).strip() == name
+
+
+@pytest.mark.parametrize(("default", "own"), [("queue", "role"), ("role", "queue"), ("queue", "queue")])
+def test_queue_and_role_are_one_option(default, own):
+    app = make_app(defaults={default: "bulk"})
+    app.task(work, name="plain")
+    app.task(work, name="cleared", **{own: None})
+    app.every(60, name="scheduled", **{own: "mail"})(lambda: None)
+    assert [handler.kind.role for handler in app.handlers.values()] == ["bulk", "default", "mail"]
+    with in_memory(app, schedules=True) as queue:
+        (run,) = queue.sync.drain(queues=["mail"], for_s=61)
+        assert run.job.task == app.sync.status(run.job.id).task == "scheduled"
+    with pytest.raises(rota.SettingsError, match="give only queue"):
+        app.task(work, queue="mail", role="bulk")

@@ -1,5 +1,6 @@
 """`manage.py rota_worker`: runs the project's jobs."""
 
+import argparse
 from typing import Any, ClassVar
 
 from django.core.management.base import BaseCommand, CommandParser
@@ -18,10 +19,11 @@ class Command(BaseCommand):
         parser.add_argument("--processes", type=int, default=1, help="The number of worker processes. Default: 1.")
         parser.add_argument("--concurrency", "-c", type=int, help="The jobs that each worker process runs at once.")
         parser.add_argument("--pool", "-P", help="Where plain functions run: thread (the default) or process.")
-        parser.add_argument("--role", action="append", default=[], help="Run only this role's kinds. May be repeated.")
+        parser.add_argument("--queue", action="append", default=[], help="Run only this queue's jobs. May be repeated.")
+        parser.add_argument("--role", action="append", default=[], help=argparse.SUPPRESS)
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Turns this process into `rota worker`, so that signals reach the worker itself."""
-        flags = [f"--role={role}" for role in options["role"]]
+        flags = [f"--{name}={value}" for name in ("queue", "role") for value in options[name]]
         flags += [f"--{name}={options[name]}" for name in ("concurrency", "pool") if options[name] is not None]
         exec_rota(["worker", "rota.contrib.django.worker:app", *flags, "--processes", str(options["processes"])])
