@@ -43,7 +43,7 @@ from rota.reflection.introspection import program_stacklevel, signature_of
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
-from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare
+from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 from rota.worker.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
@@ -408,6 +408,7 @@ class Declarations(HookDecorators):
             expires_s = checked_expiry(expires, name=kind)
             if not is_task:
                 self.job(kind, **{"limit": 1, **options})(function)
+                explain_enqueue(function)
             self._passes[kind] = Declared(str(schedule), priority, first_after_s, expires_s)
             return function
 

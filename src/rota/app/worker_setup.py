@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Protocol
+from typing import Final, Protocol
 
 from rota import settings as settings_module
 from rota.app.compute_clients import ComputeClients
 from rota.app.declarations import Declarations
 from rota.interfaces.commands import ExecServers
 from rota.interfaces.sessions import Sessions
+from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.postgres.database import Target
 from rota.model.metrics import ExecStats
@@ -21,6 +22,7 @@ from rota.queue.role import roles_of
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.settings import Settings
 from rota.settings.shared import shared_values
+from rota.settings.unread import unread_settings
 from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
@@ -29,6 +31,8 @@ from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
 from rota.worker.time_limit import with_recovery_time
+
+log: Final = get_logger("rota.worker")
 
 
 class _Clients(Protocol):
@@ -54,6 +58,8 @@ def new_worker(
 ) -> Worker:
     """Returns a worker for the app's database. `App.worker` describes the options."""
     settings = app.settings
+    for advice in unread_settings():
+        log.warning("some settings are not read", advice=advice)
     served.only_jobs |= ends_process
     handlers = in_children(app.taken(), app=app) if settings.pool == "process" else app.taken()
     worker = make(

@@ -257,6 +257,14 @@ else:
     ResultT_co = TypeVar("ResultT_co", covariant=True)
 
 
+_INSTEAD_OF: Final = {
+    **dict.fromkeys(("get", "result", "wait"), "result"),
+    **dict.fromkeys(("ready", "state", "status"), "status"),
+    **dict.fromkeys(("cancel", "revoke"), "cancel"),
+}
+"""The method of `App` for each attribute that the jobs of other queues have."""
+
+
 class Enqueued(Record, Generic[ResultT_co], frozen=True, gc=False):
     """The result of enqueueing one job. For type checkers, `Enqueued[str]` is a job whose result is a `str`.
 
@@ -267,6 +275,13 @@ class Enqueued(Record, Generic[ResultT_co], frozen=True, gc=False):
 
     id: JobId
     created: bool
+
+    if not TYPE_CHECKING:
+        # Hidden from type checkers, which would otherwise accept every attribute.
+        def __getattr__(self, name):
+            method = _INSTEAD_OF.get(name)
+            advice = f": use app.sync.{method}(job), or `await app.{method}(job)`" if method else ""
+            raise AttributeError(f"An enqueued job has no attribute {name!r}{advice}.")
 
 
 class EnqueuedBatch(Record, frozen=True):

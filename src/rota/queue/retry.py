@@ -92,7 +92,10 @@ def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
         yield from policy.faults()
     method = getattr(policy, "wait_s", None)
     if not callable(method):
-        yield False, "has a retry without wait_s; give rota.Fixed or Exponential"
+        # Other queues take the number of retries here.
+        tries = policy + 1 if is_number(policy, 0, 999, whole=True) else "…"
+        advice = f"give rota.Fixed(…) or rota.Exponential(…). For the number of tries in all, use max_tries={tries}"
+        yield False, f"has retry={policy!r:.60}, which is not a backoff policy; {advice}"
         return
     yield not inspect.iscoroutinefunction(method), "has a retry whose wait_s is async; make it a plain method"
     try:

@@ -16,6 +16,7 @@ from rota.formats.durations import Duration
 from rota.settings import checks
 from rota.settings import databases as named
 from rota.settings.checks import Check
+from rota.settings.unread import unread_settings
 
 ForkMode = bool | Literal["always"]
 
@@ -899,6 +900,7 @@ class Settings:
         raise SettingsError(
             "No database is set. Set ROTA_DSN=postgresql://user@host/database (or embedded:./rota-data for an "
             f"embedded PostgreSQL), or set dsn in rota.toml. {URL_VARIABLE} {fallback}."
+            + "".join(f" {advice}" for advice in unread_settings(URL_VARIABLE, "PGHOST", "PGDATABASE"))
         )
 
     def check_databases(self) -> None:

@@ -1,5 +1,7 @@
 """The Django app configuration."""
 
+from contextlib import suppress
+
 from django.apps import AppConfig
 from django.db import router
 from django.db.backends.signals import connection_created
@@ -8,6 +10,7 @@ from django.db.models.signals import post_migrate
 from rota.contrib.django import cleanup, conf, isolation, queries
 from rota.contrib.django.management import overrides
 from rota.contrib.django.router import JobRouter
+from rota.errors import SchemaError, SettingsError
 
 
 class RotaConfig(AppConfig):
@@ -22,6 +25,8 @@ class RotaConfig(AppConfig):
         """Installs the router, and the hooks for dumps, for the connections of jobs and for tests."""
         if not any(isinstance(installed, JobRouter) for installed in router.routers):
             router.routers.insert(0, JobRouter())
+        with suppress(SettingsError):  # The first use reports an invalid ROTA_DATABASES.
+            SchemaError._advice = _migration_advice()
         overrides.keep_jobs_whole()
         connection_created.connect(queries.end_with_process)
         isolation.DATABASES.record_real_names()
@@ -31,3 +36,9 @@ class RotaConfig(AppConfig):
         cleanup.prepare()
         # Importing the backend registers its system checks, even if no task has been imported yet.
         conf.task_backends()
+
+
+def _migration_advice() -> str:
+    flags = ("" if alias == "default" else f" --database {alias}" for alias in conf.aliases())
+    commands = " && ".join(f"python manage.py migrate{flag}" for flag in flags)
+    return f"Run: {commands} (or, if Django does not manage this database: rota migrate up)"

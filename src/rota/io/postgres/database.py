@@ -281,7 +281,7 @@ def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR09
             )
         case asyncpg.UndefinedTableError() | asyncpg.UndefinedFunctionError() | asyncpg.InvalidSchemaNameError():
             return SchemaError(
-                f"The schema {target.schema!r} in {target.shown} is missing or incomplete. Run: rota migrate up"
+                f"The schema {target.schema!r} in {target.shown} is missing or incomplete. {SchemaError._advice}"
             )
         case asyncpg.InsufficientPrivilegeError():
             return DatabaseError(

@@ -192,10 +192,10 @@ async def require_current(target: Target) -> None:
             with contextlib.suppress(asyncpg.InsufficientPrivilegeError):  # The role may be denied DO blocks.
                 await conn.execute(fill_in(_COMPLETE_GRANTS, schema=target.schema))
     if not applied:
-        raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. Run: rota migrate up")
+        raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. {SchemaError._advice}")
     if missing:
         names = ", ".join(step.label for step in missing)
-        raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. Run: rota migrate up")
+        raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. {SchemaError._advice}")
 
 
 async def grant(target: Target, grants: str) -> None:

@@ -44,6 +44,7 @@ DEPTH_MAX: Final = 500
 """The deepest nesting allowed in a payload, result or progress value."""
 
 MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the task, or use a str"
+BY_PRIMARY_KEY: Final = "pass its primary key, and load the row in the task"
 
 INVALID: Final[Any] = object()
 """Stands for a value that cannot be decoded."""
@@ -537,6 +538,8 @@ def _encode_fault(value: Any) -> str | None:
     except RecursionError:
         return _TOO_DEEP
     except _ENCODE_ERRORS as error:
+        if hasattr(value.__class__, "refresh_from_db") or hasattr(value.__class__, "__mapper__"):  # Django, SQLAlchemy
+            return f"is an instance of the model {value.__class__.__name__}: {BY_PRIMARY_KEY}"
         return MASKED if is_secret(value) else f"is a {type(value).__name__}: {error}"
     return None
 

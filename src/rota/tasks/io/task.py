@@ -32,6 +32,7 @@ _CELERY_METHODS: Final = {
     "si": "new(…)",
     "signature": "new(…)",
 }
+_ENQUEUE_METHODS: Final = ("enqueue", "aenqueue", "using")
 
 
 class _BlockingQueue(Protocol):
@@ -202,7 +203,23 @@ def declare(app: Any, function: Callable[P, T], *, name: object, options: Mappin
     app._registry.result_decoders[task.name] = functools.partial(_result_of, task)
     # A registry recognizes the task by the attributes of its handler.
     vars(task).update(vars(handler))
+    for method in _ENQUEUE_METHODS:
+        # The task has copied the attributes of its function, which may be those of `explain_enqueue`.
+        vars(task).pop(method, None)
     return task
+
+
+def explain_enqueue(function: Callable[..., Any]) -> None:
+    """Makes `enqueue` name the fix on a scheduled function that is not a `Task`, and must stay a plain function."""
+
+    def refuse(*_args: Any, **_kwargs: Any) -> None:
+        raise AttributeError(
+            f"{function.__name__} only has a schedule. To enqueue it too, add @app.task below @app.cron or @app.every."
+        )
+
+    if inspect.isfunction(function):
+        for method in _ENQUEUE_METHODS:
+            vars(function).setdefault(method, refuse)
 
 
 def _result_of(task: Task[..., Any], text: str) -> Any:

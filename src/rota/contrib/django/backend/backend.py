@@ -29,6 +29,7 @@ from rota.io import waiting
 from rota.model.ids import JobId
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
+from rota.queue.payloads.codec import BY_PRIMARY_KEY
 from rota.reflection.introspection import signature_of
 from rota.worker.job_options import check_names
 
@@ -123,7 +124,10 @@ class RotaBackend(BaseTaskBackend):
         try:
             arguments = Arguments(normalize_json(args), normalize_json(kwargs), run_after, other_queue)
         except TypeError as error:
-            raise TypeError(f"The arguments of {task.module_path} must be JSON values. {error}") from None
+            raise TypeError(
+                f"The arguments of {task.module_path} must be JSON values. {error}. "
+                f"For a model instance, {BY_PRIMARY_KEY}."
+            ) from None
         return app, route, arguments
 
     def get_result(self, result_id: str) -> Any:

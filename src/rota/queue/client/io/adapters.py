@@ -111,7 +111,7 @@ def translate_error(error: BaseException, *, schema: str) -> EnqueueError | Sche
     if state in _MISSING and re.search(rf"\b{re.escape(schema)}\b", message):
         return SchemaError(
             f"The schema {schema!r} in the database of this connection is missing or incomplete: {message}. "
-            "Run: rota migrate up"
+            f"{SchemaError._advice}"
         )
     return None
 
