@@ -11,7 +11,7 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
@@ -150,6 +150,9 @@ class App(Declarations):
     Attributes:
         sync: Blocking versions of the methods, for code without asyncio: `app.sync.enqueue(...)`.
     """
+
+    _join_transaction: "ClassVar[Callable[[Backend], Backend] | None]" = None
+    """A framework's wrapper for the backend of an enqueue, which supplies the framework's open transaction."""
 
     def __init__(
         self,
@@ -506,6 +509,8 @@ class App(Declarations):
         if inherits and backend is self._router and self.settings.databases:
             backend = self._router.inheriting(tenant)
         jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
+        if App._join_transaction is not None and self._replacement is None:
+            backend = App._join_transaction(backend)
         is_wrapped = self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
         return self._with_middleware(backend) if is_wrapped else backend, jobs
 
@@ -550,7 +555,8 @@ class App(Declarations):
             payload: The job's input. For `@app.task`, a dict of the arguments. For `@app.job`, JSON values, a
                 dataclass, a pydantic model or similar.
             conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
-                only if that commits. Without `conn`, the job is committed when this call returns.
+                only if that commits. Without `conn`, the job is committed when this call returns, unless the Django
+                setting `ROTA_ATOMIC_ENQUEUE` applies.
             priority: A 32-bit integer. Jobs with a higher priority run first.
             tenant: The customer or organisation that the job belongs to, in at most 200 characters. Inside a running
                 job, None means that job's tenant, and `rota.NO_TENANT` means none.

@@ -51,6 +51,15 @@ def test_enqueueing(store, tmp_path):
     succeed([sys.executable, "-m", "unittest", "suites.without_worker"], tmp_path, environ(store))
 
 
+def test_atomic_enqueue(store, dsn, tmp_path):
+    databases = {
+        alias: {"ENGINE": "django.db.backends.postgresql", **json.loads(environment(address)["SHOP_DATABASE"])}
+        for alias, address in (("default", store), ("other", dsn))
+    }
+    variables = environ(store, DATABASES=databases, ROTA_ATOMIC_ENQUEUE=True)
+    succeed([sys.executable, "-m", "unittest", "suites.atomic"], tmp_path, variables)
+
+
 def test_tasks_on_a_worker(store, tmp_path):
     variables = environ(store) | {"ROTA_HEARTBEAT_S": "0.2"}
     with running([*MANAGE, "rota", "worker", "--alone"], folder=tmp_path, environ=variables) as worker:

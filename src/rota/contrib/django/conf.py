@@ -61,6 +61,11 @@ def autodiscovers() -> bool:
     return bool(getattr(settings, "ROTA_AUTODISCOVER", True))
 
 
+def atomic_enqueue() -> bool:
+    """Whether every enqueue joins Django's open transaction."""
+    return bool(settings.configured and getattr(settings, "ROTA_ATOMIC_ENQUEUE", False))
+
+
 def task_modules() -> list[str]:
     """Returns the further modules that define tasks or handlers.
 

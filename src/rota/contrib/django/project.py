@@ -58,6 +58,18 @@ def make_app(**options: Any) -> App:
     return app
 
 
+def _join_transaction(backend: Any) -> Any:
+    if not conf.atomic_enqueue():
+        return backend
+    from rota.contrib.django.atomic import AtomicBackend  # noqa: PLC0415 - slow to load
+
+    return AtomicBackend(backend)
+
+
+# On the base class, so that the setting also covers a plain `rota.App()`.
+App._join_transaction = _join_transaction
+
+
 class DjangoApp(App):
     """Reads the Django settings on first use, because a module of handlers may be imported before they are ready."""
 

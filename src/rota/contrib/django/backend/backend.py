@@ -205,7 +205,12 @@ def _connection(app: App) -> Any:
     if DATABASES.lacks_postgres():
         return None
     name = app._router.default()
-    return conf.connection(name) if name is None or name in conf.aliases() else None
+    connection = conf.connection(name) if name is None or name in conf.aliases() else None
+    if conf.atomic_enqueue() and app._replacement is None:
+        from rota.contrib.django.atomic import check_joins  # noqa: PLC0415 - slow to load
+
+        check_joins(connection)
+    return connection
 
 
 def _check_arguments(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:

@@ -1,0 +1,95 @@
+"""ROTA_ATOMIC_ENQUEUE: an enqueue without `conn` joins Django's open transaction, or fails if it cannot."""
+
+import functools
+from collections.abc import Sequence
+from typing import Any, Final
+
+from asgiref.sync import sync_to_async
+from django.db import connections
+from django.utils.asyncio import async_unsafe
+
+from rota.contrib.django import conf
+from rota.contrib.django.dsn import project_dsn
+from rota.errors import EnqueueError
+from rota.queue.client.io.adapters import fetch_on_sync
+from rota.queue.client.io.routing import Router
+from rota.queue.job import NewJob
+
+_IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
+_SAME_DATABASE: Final[set[tuple[str, str]]] = set()
+"""The pairs of a Django alias and a DSN that are known to lead to one database."""
+
+
+class AtomicBackend:
+    """The enqueue methods of a `DatabaseBackend` or a `Router`, with Django's transaction as the default `conn`."""
+
+    def __init__(self, backend: Any) -> None:
+        self._backend = backend
+
+    def _add_sync(self, method: str, jobs: Any, *, conn: Any, **options: Any) -> Any:
+        added = self._join(method, jobs, **options) if conn is None and not _is_from_celery(jobs) else None
+        return added or getattr(self._backend, method)(jobs, conn=conn, **options)
+
+    async def _add(self, method: str, jobs: Any, *, conn: Any, **options: Any) -> Any:
+        # A coroutine's transaction is that of the thread which runs its ORM queries.
+        added = await sync_to_async(self._join)(f"{method}_sync", jobs, **options) if conn is None else None
+        return added or await getattr(self._backend, method)(jobs, conn=conn, **options)
+
+    @async_unsafe("With ROTA_ATOMIC_ENQUEUE, a coroutine must await the enqueue, as in `await task.aenqueue(…)`.")
+    def _join(self, method: str, jobs: NewJob | Sequence[NewJob], **options: Any) -> Any:
+        """Enqueues in this thread's transaction. Returns None if there is none."""
+        if not (transactions := _open_transactions()):
+            return None
+        backend = self._backend
+        if isinstance(backend, Router):
+            backend = backend._batch_backend([jobs] if isinstance(jobs, NewJob) else jobs, options.get("then"), None)
+        for connection in transactions:
+            if _is_same_database(connection, backend):
+                return getattr(backend, method)(jobs, conn=connection, **options)
+        raise _cannot_join(transactions[0])
+
+    enqueue = functools.partialmethod(_add, "enqueue")
+    enqueue_many = functools.partialmethod(_add, "enqueue_many")
+    enqueue_batch = functools.partialmethod(_add, "enqueue_batch")
+    enqueue_sync = functools.partialmethod(_add_sync, "enqueue_sync")
+    enqueue_many_sync = functools.partialmethod(_add_sync, "enqueue_many_sync")
+    enqueue_batch_sync = functools.partialmethod(_add_sync, "enqueue_batch_sync")
+
+
+def check_joins(connection: Any) -> None:
+    """Raises `EnqueueError` if only other connections than this one have a transaction."""
+    if (transactions := _open_transactions()) and connection not in transactions:
+        raise _cannot_join(transactions[0])
+
+
+def _is_from_celery(job: Any) -> bool:
+    """Celery has its own option, `transactional`. Only its jobs have an execution ID."""
+    return isinstance(job, NewJob) and job._execution_id is not None
+
+
+def _open_transactions() -> list[Any]:
+    """Returns this thread's connections that are in a transaction, those of Rota's aliases first. It opens none."""
+    own = [connections[alias] for alias in conf.aliases()]
+    manual = [each for each in own if not (each.autocommit if each.connection else each.settings_dict["AUTOCOMMIT"])]
+    return manual + [each for each in connections.all(initialized_only=True) if each.in_atomic_block]
+
+
+def _is_same_database(connection: Any, backend: Any) -> bool:
+    """If the addresses differ, it queries both, because one of them may be a pooler's."""
+    target = backend._target()
+    if connection.vendor != "postgresql" or (target.name in conf.several() and target.name != connection.alias):
+        return False
+    if (connection.alias, target.dsn) not in _SAME_DATABASE and target.dsn != project_dsn(connection.alias):
+        (theirs,) = fetch_on_sync(connection, _IDENTITY, (), schema=target.schema)
+        (ours,) = backend.fetch_sync(_IDENTITY, ())
+        if ours["identity"] != theirs["identity"]:
+            return False
+    _SAME_DATABASE.add((connection.alias, target.dsn))
+    return True
+
+
+def _cannot_join(connection: Any) -> EnqueueError:
+    return EnqueueError(
+        f"ROTA_ATOMIC_ENQUEUE is set, but the job belongs in another database than the transaction on "
+        f"{connection.alias!r}. Enqueue it in transaction.on_commit(…, using={connection.alias!r})."
+    )

@@ -1,0 +1,130 @@
+"""ROTA_ATOMIC_ENQUEUE. The alias `other` is a second database, without Rota's tables."""
+
+import asyncio
+import unittest
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+from asgiref.sync import async_to_sync
+from django.core.exceptions import SynchronousOnlyOperation
+from django.db import connection, transaction
+from django.test import override_settings
+from store.jobs import app
+from store.models import Signal
+from store.tasks import add
+
+import rota
+from rota.contrib.django import project
+from rota.contrib.django.dsn import project_dsn
+from rota.contrib.django.models import Job
+from rota.testing import drain, in_memory
+
+
+@app.task
+def note(value=None): ...
+
+
+def parent():
+    with rolled_back():
+        note.enqueue()
+    with transaction.atomic():
+        note.enqueue()
+
+
+@contextmanager
+def rolled_back():
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+
+
+WAYS = {
+    "Django's task": lambda: add.enqueue(1),
+    "enqueue": note.enqueue,
+    "many": lambda: app.sync.enqueue_many([note.new()]),
+    "batch": lambda: app.sync.enqueue_batch([note.new()], then=note.new()),
+    "aenqueue": async_to_sync(note.aenqueue),
+    "async many": lambda: async_to_sync(app.enqueue_many)([note.new()]),
+    "async batch": lambda: async_to_sync(app.enqueue_batch)([note.new()], then=note.new()),
+    "plain app at another address": lambda: rota.App(dsn=project_dsn(application_name="x")).sync.enqueue("note"),
+}
+
+
+class Atomic(unittest.TestCase):
+    @contextmanager
+    def adds(self, count):
+        before = Job.objects.count()
+        yield
+        assert Job.objects.count() - before == count
+
+    def test_each_way_to_enqueue_follows_the_transaction(self):
+        for name, enqueue in WAYS.items():
+            with self.subTest(name):
+                with self.adds(0), rolled_back():
+                    enqueue()
+                with self.adds(1), transaction.atomic():
+                    enqueue()
+                    with rolled_back():
+                        enqueue()
+                with self.adds(1), transaction.atomic(using="other"):
+                    with pytest.raises(rota.EnqueueError, match="on_commit"):
+                        enqueue()
+                    transaction.on_commit(enqueue, using="other")
+
+    def test_a_job_survives_without_the_setting_or_on_its_own_connection(self):
+        with self.adds(1), override_settings(ROTA_ATOMIC_ENQUEUE=False), rolled_back():
+            note.enqueue()
+        with self.adds(1), psycopg.connect(project_dsn()) as own, rolled_back():
+            note.using(conn=own).enqueue()
+
+    def test_a_manual_transaction_is_joined(self):
+        with self.adds(0):
+            transaction.set_autocommit(False)
+            note.enqueue()
+            transaction.rollback()
+            transaction.set_autocommit(True)
+
+    def test_no_connection_of_djangos_is_opened_outside_a_transaction(self):
+        connection.close()
+        note.enqueue()
+        assert connection.connection is None
+
+    def test_a_blocking_enqueue_in_a_coroutine_is_refused(self):
+        async def view():
+            note.enqueue()
+
+        with rolled_back(), pytest.raises(SynchronousOnlyOperation, match="aenqueue"):
+            async_to_sync(view)()
+
+    def test_a_job_joins_its_own_transactions(self):
+        own = project.DjangoApp()
+        own.task(parent).enqueue()
+        with self.adds(1):
+            asyncio.run(drain(own))
+
+    def test_the_in_memory_queue_gets_the_job(self):
+        with self.adds(0), in_memory(app) as queue, transaction.atomic():
+            note.enqueue()
+            queue.assert_enqueued(note)
+
+    def test_a_tenants_job_joins_only_the_transaction_of_its_database(self):
+        with override_settings(ROTA_DATABASES=["other", "default"]):
+            several = project.DjangoApp()
+            several.tenant_database(lambda tenant: tenant)
+            with transaction.atomic(), pytest.raises(rota.EnqueueError, match="on_commit"):
+                several.sync.enqueue("note", tenant="other")
+            with transaction.atomic(using="other"), rolled_back():
+                jobs = [several.sync.enqueue("note", tenant="default"), several.on("default").sync.enqueue("note")]
+                added = Job.objects.using("default").filter(id__in=[job.id for job in jobs])
+                assert added.count() == 2
+        assert added.count() == 0
+
+    def test_errors_name_the_fix(self):
+        for task, error in ((add, TypeError), (note, rota.PayloadError)):
+            with pytest.raises(error, match="pass its primary key"):
+                task.enqueue(Signal())
+        with override_settings(ROTA_DATABASE="other"):
+            for enqueue in (lambda: add.enqueue(1), lambda: project.DjangoApp().sync.enqueue("note")):
+                with pytest.raises(rota.SchemaError, match=r"Run: python manage\.py migrate"):
+                    enqueue()
