@@ -97,5 +97,5 @@ def parse_fingerprint(text: str) -> str:
     """
     cleaned = text.strip().strip("\ufeff").lower()
     if not re.fullmatch(r"[0-9a-f]{16}", cleaned):
-        raise ValueError(f"Invalid fingerprint {text[:40]!r}: use the 16 hex digits that `rota errors` shows.")
+        raise ValueError(f"Invalid error group {text[:40]!r}: use the 16 hex digits that `rota errors` shows.")
     return cleaned

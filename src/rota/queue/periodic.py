@@ -180,8 +180,8 @@ def check(schedule: Schedule, *, name: str) -> None:
         _after(schedule, datetime(2000, 1, 1, tzinfo=UTC))
     except CronSimError as error:
         raise SettingsError(
-            f"The schedule {name!r} has the cron line {schedule.line!r}, which is invalid ({error}): give minute, hour, "
-            "day, month and weekday, such as '0 3 * * *'."
+            f"The schedule {name!r} has the cron line {schedule.line!r}, which is invalid ({error}): give minute, "
+            "hour, day, month and weekday, such as '0 3 * * *'."
         ) from None
     except StopIteration:
         raise SettingsError(

@@ -90,12 +90,12 @@ def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
     """Yields each validation condition for a kind's `retry`, with the message to use if it is false."""
     if isinstance(policy, Fixed | Exponential):
         yield from policy.faults()
+    elif is_number(policy, 0, 999, whole=True):
+        advice = f"for that many retries write max_tries={policy + 1}, or for a delay retry=rota.Fixed({policy})"
+        yield False, f"has retry={policy}; {advice}"
     method = getattr(policy, "wait_s", None)
     if not callable(method):
-        # Other queues take the number of retries here.
-        tries = policy + 1 if is_number(policy, 0, 999, whole=True) else "…"
-        advice = f"give rota.Fixed(…) or rota.Exponential(…). For the number of tries in all, use max_tries={tries}"
-        yield False, f"has retry={policy!r:.60}, which is not a backoff policy; {advice}"
+        yield False, "has a retry without wait_s; give rota.Fixed or Exponential"
         return
     yield not inspect.iscoroutinefunction(method), "has a retry whose wait_s is async; make it a plain method"
     try:

@@ -179,7 +179,7 @@ def test_every_command_rejects_invalid_settings(rota: Rota) -> None:
         (
             ("dev", "shop:app"),
             {"ROTA_LIMIT_NOTHING": "1"},
-            "ROTA_LIMIT_NOTHING limits a kind that this program does not",
+            "ROTA_LIMIT_NOTHING limits a task that this program does not",
         ),
         (
             ("demo",),

@@ -117,7 +117,7 @@ def test_a_reloaded_module_replaces_its_tasks_but_one_module_cannot_have_a_name_
         with in_memory(app) as queue:
             assert queue.sync.run_one("answer").result == 22
         (tmp_path / "reloaded_tasks.py").write_text(CELL.format(1) * 2)
-        with pytest.raises(rota.SettingsError, match="two handlers"):
+        with pytest.raises(rota.SettingsError, match="Two tasks have the name"):
             importlib.reload(module)
     finally:
         del sys.modules["reloaded_tasks"]

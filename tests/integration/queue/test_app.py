@@ -100,7 +100,7 @@ def test_function_may_have_two_kinds_but_a_kind_only_one_handler() -> None:
     app.job("two")(work)
     assert sorted(app.handlers) == ["one", "two"]
     message = refusal(rota.SettingsError, lambda: app.job("one")(lambda ctx: None))
-    assert message == "The kind 'one' has two handlers. Give one of them another name."
+    assert message == "Two tasks have the name 'one'. Give one of them another name."
 
 
 def test_invalid_kind_names_are_rejected() -> None:
@@ -126,13 +126,13 @@ def test_limit_for_an_unknown_kind_is_rejected() -> None:
     app = rota.App(settings=rota.Settings(limits={"biuld": 1}))
     app.job("build")(lambda ctx: None)
     assert refusal(rota.SettingsError, lambda: app.handlers) == (
-        "biuld limits a kind that this program does not have. Its kinds: build."
+        "biuld limits a task that this program does not have. Its tasks: build."
     )
 
 
 def test_an_app_without_handlers_has_no_worker(migrated_dsn: str) -> None:
     message = refusal(rota.SettingsError, rota.App(dsn=migrated_dsn).worker)
-    assert message == "This app has no handlers. Decorate a function with @app.job."
+    assert message == "This app has no tasks. Decorate a function with @app.task."
 
 
 def test_handlers_can_be_added_after_first_use() -> None:
@@ -238,9 +238,9 @@ def test_handler_of_another_app_is_rejected() -> None:
     def elsewhere(ctx: Any) -> None: ...
 
     assert refusal(rota.EnqueueError, lambda: app.new(elsewhere)) == (
-        "elsewhere is not a handler of this app. Decorate it with @app.job, or pass the kind's name."
+        "elsewhere is not a task of this app. Decorate it with @app.task, or pass a task's name."
     )
-    assert "is not a handler of this app" in refusal(rota.EnqueueError, lambda: app.new(5))  # type: ignore[arg-type]
+    assert "is not a task of this app" in refusal(rota.EnqueueError, lambda: app.new(5))  # type: ignore[arg-type]
 
 
 async def test_missing_payload_is_an_empty_object_and_falsy_ones_are_kept(app: rota.App) -> None:
@@ -316,7 +316,7 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
         ({"max_tries": 1001}, "Invalid max_tries=1001"),
         ({"dedupe": rota.open_key("")}, "A dedupe key must have 1 to 500 characters."),
         ({"dedupe": rota.open_key("k" * 501)}, "A dedupe key must have 1 to 500 characters."),
-        ({"kind": ""}, "Invalid kind '': use a name of 1 to 200 characters."),
+        ({"kind": ""}, "Invalid task '': use a name of 1 to 200 characters."),
         ({"kind": "k" * 201}, "use a name of 1 to 200 characters."),
         ({"kind": "a\0b"}, "kind cannot be stored: it has the character U+0000"),
         ({"tenant": "\ud800"}, "tenant cannot be stored: it has a lone surrogate (U+D800)"),

@@ -57,7 +57,7 @@ async def test_a_target_without_one_kind_is_refused():
     async def start(ctx):
         with pytest.raises(rota.EnqueueError, match="as ours and theirs"):
             ctx.enqueue(enqueue_program.shared)
-        with pytest.raises(rota.EnqueueError, match="send is not a handler"):
+        with pytest.raises(rota.EnqueueError, match="send is not a task"):
             ctx.enqueue(enqueue_program.Mailer().send)
 
     with testing.in_memory(app) as queue:

@@ -139,9 +139,9 @@ async def test_the_in_memory_queue_keeps_tracebacks_and_runs_the_failure_handler
     [
         ("b", "form a loop: 'b' -> 'b'"),
         ("a", "form a loop: 'b' -> 'a' -> 'b'"),
-        (print, "on_failure=print, which is not a handler of this app"),
-        (7, "has on_failure=7; give a handler"),
-        ("", "has on_failure=''; give a handler"),
+        (print, "on_failure=print, which is not a task of this app"),
+        (7, "has on_failure=7; give a task"),
+        ("", "has on_failure=''; give a task"),
     ],
 )
 def test_an_invalid_on_failure_is_refused_where_it_is_declared(on_failure, message):

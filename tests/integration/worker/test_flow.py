@@ -131,8 +131,8 @@ async def test_ctx_enqueue_rejects_invalid_arguments(bench: Bench) -> None:
         row = await bench.ends(job.id)
     assert row.state is State.DONE, row.last_error
     assert [message.split(":")[0] for message in messages] == [
-        "stranger is not a handler of this app. Decorate it with @app.job, or pass the kind's name.",
-        f"Invalid kind {'x' * 50!r}",
+        "stranger is not a task of this app. Decorate it with @app.task, or pass a task's name.",
+        f"Invalid task {'x' * 50!r}",
         "The payload cannot be stored",
         "Invalid priority=1.5",
     ]

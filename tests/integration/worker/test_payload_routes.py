@@ -94,7 +94,7 @@ async def test_the_follow_up_of_a_batch_gets_its_counts_or_is_refused(bench):
     app.job("report", payload=Report | None)(lambda ctx, payload: payload.batch.jobs)
     with pytest.raises(rota.PayloadError, match=r"\$\.batch"):
         await app.enqueue_batch([], then=("closed", Closed(1)))
-    with pytest.raises(rota.EnqueueError, match=r"give \(kind, payload\)"):
+    with pytest.raises(rota.EnqueueError, match=r"give \(task, payload\)"):
         await app.enqueue_batch([], then="report")
     batch = await app.enqueue_batch([app.new("closed", Closed(1))], then=("report", None))
     async with working(app):

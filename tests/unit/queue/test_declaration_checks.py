@@ -39,7 +39,7 @@ class Static:
         ({"retry": rota.Fixed}, "retry=Fixed()"),
         ({"retry": NoRandom()}, "write wait_s(self, tries, *, random)"),
         ({"retry": Async()}, "wait_s is async"),
-        ({"retry": 3}, "retry without wait_s"),
+        ({"retry": 3}, "max_tries=4"),
         ({"retry": rota.Fixed(timedelta(seconds=-3))}, "give seconds"),
         ({"retry": rota.Exponential(jitter=True)}, "jitter from 0 to 1"),
         ({"rate": rota.Rate}, "give rota.Rate(count"),
@@ -65,7 +65,7 @@ class Static:
 )
 def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):
     for decorator in (app.job, functools.partial(app.every, hours=1), functools.partial(app.cron, "@daily")):
-        with pytest.raises(rota.SettingsError, match="Kind 'work' has") as refused:
+        with pytest.raises(rota.SettingsError, match="Task 'work' has") as refused:
             decorator(**options)(work)
         assert message in str(refused.value)
     assert (app.handlers, app.passes) == ({}, {})
@@ -73,7 +73,7 @@ def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):
 
 @pytest.mark.parametrize("options", [{"priority": "high"}, {"priority": 2**31}, {"first_after_s": "5"}])
 def test_an_invalid_option_of_a_pass_is_refused(app, options):
-    with pytest.raises(rota.SettingsError, match=f"The pass 'work' has {next(iter(options))}="):
+    with pytest.raises(rota.SettingsError, match=f"The schedule 'work' has {next(iter(options))}="):
         app.every(hours=1, **options)(work)
 
 

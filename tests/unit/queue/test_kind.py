@@ -45,7 +45,7 @@ def test_boundary_values_are_accepted(settings: dict[str, Any]) -> None:
     [
         ({"name": ""}, "needs a name of 1 to 200 characters"),
         ({"name": "k" * 201}, "needs a name of 1 to 200 characters"),
-        ({"limit": -1}, 'has limit=-1; give "cpu", or 0 (keeps the kind off) to 100,000'),
+        ({"limit": -1}, 'has limit=-1; give "cpu", or 0 (keeps the task off) to 100,000'),
         ({"limit": 100_001}, "has limit=100001"),
         ({"lease_s": 0.9, "heartbeat_s": 0.1}, "has lease_s=0.9; give 1 to 86,400 seconds"),
         ({"lease_s": 86_401}, "has lease_s=86401"),
@@ -70,18 +70,18 @@ def test_boundary_values_are_accepted(settings: dict[str, Any]) -> None:
         ({"retry": Exponential(jitter=2)}, "give a jitter from 0 to 1"),
         ({"max_tries": 1001}, "has max_tries=1001"),
         ({"isolation": "fork"}, "has isolation='fork'"),
-        ({"retry": 30}, "has a retry without wait_s; give rota.Fixed or Exponential"),
+        ({"retry": "30"}, "has a retry without wait_s; give rota.Fixed or Exponential"),
     ],
 )
 def test_invalid_setting_is_reported_with_its_kind(settings: dict[str, Any], message: str) -> None:
     kind = Kind(**{"name": "work", **settings})
     with pytest.raises(SettingsError) as caught:
         kind.check()
-    assert str(caught.value).startswith(f"Kind {kind.name!r} ")
+    assert str(caught.value).startswith(f"Task {kind.name!r} ")
     assert message in str(caught.value)
 
 
 @pytest.mark.parametrize("name", ["a\0b", "a\ud800b"])
 def test_unstorable_name_is_rejected(name: str) -> None:
-    with pytest.raises(PayloadError, match="The name of a kind cannot be stored"):
+    with pytest.raises(PayloadError, match="The name of a task cannot be stored"):
         Kind(name).check()

@@ -118,7 +118,7 @@ def test_new_pass_is_not_due_at_once_unless_first_after_s_is_zero() -> None:
     ],
 )  # fmt: skip
 def test_invalid_schedule_is_reported_with_its_pass(schedule: Schedule, pattern: str) -> None:
-    with pytest.raises(SettingsError, match=f"The pass 'nightly' has .*{pattern}"):
+    with pytest.raises(SettingsError, match=f"The schedule 'nightly' has .*{pattern}"):
         periodic.check(schedule, name="nightly")
 
 

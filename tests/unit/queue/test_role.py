@@ -29,12 +29,12 @@ def test_roles_select_kinds(roles: Sequence[str], table: Mapping[str, Sequence[s
 
 
 def test_unknown_role_is_rejected_with_the_known_roles() -> None:
-    with pytest.raises(SettingsError, match=r"'bulids'\. Its roles: all, api, builds, default\.$"):
+    with pytest.raises(SettingsError, match=r"'bulids'\. Its queues: all, api, builds, default\.$"):
         kinds_of(["bulids"], kinds=KINDS, table={"api": ["mail"]})
 
 
 def test_unknown_kind_in_the_roles_table_is_always_rejected() -> None:
-    with pytest.raises(SettingsError, match=r"api names 'mial'.*Its kinds: build, import, mail, sweep"):
+    with pytest.raises(SettingsError, match=r"api names 'mial'.*Its tasks: build, import, mail, sweep"):
         kinds_of(["all"], kinds=KINDS, table={"api": ["mial"]})
 
 

@@ -44,16 +44,16 @@ async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:
         with pytest.raises(AssertionError, match=r"kind 'thumbnail', but no such job was added\. Nothing was added"):
             queue.assert_enqueued(thumbnail)
         await app.enqueue(thumbnail, Film("a.mp4"))
-        with pytest.raises(AssertionError, match=r"Kinds that were added: thumbnail\.") as caught:
+        with pytest.raises(AssertionError, match=r"Tasks that were enqueued: thumbnail\.") as caught:
             queue.assert_enqueued("other", tenant="acme")
         assert "kind 'other' with tenant='acme', but no such job was added" in str(caught.value)
         with pytest.raises(AssertionError) as caught:
             queue.assert_enqueued(thumbnail, count=2)
-        assert "Expected 2 jobs of kind 'thumbnail', but 1 was added. Jobs of this kind: 1\n  queued" in str(
+        assert "Expected 2 jobs of task 'thumbnail', but 1 was added. Jobs of this task: 1\n  queued" in str(
             caught.value
         )
         assert "{'path': 'a.mp4', 'width': 320}" in str(caught.value)
-        with pytest.raises(AssertionError, match=r"Expected no job of kind 'thumbnail'\."):
+        with pytest.raises(AssertionError, match=r"Expected no job of task 'thumbnail'\."):
             queue.assert_not_enqueued(thumbnail)
         for _ in range(20):
             await app.enqueue(thumbnail, Film("b.mp4"))

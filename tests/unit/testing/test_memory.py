@@ -307,7 +307,7 @@ async def test_a_job_that_requeues_itself_forever_fails_the_test() -> None:
 
     with in_memory(app) as queue:
         await app.enqueue(forever)
-        with pytest.raises(AssertionError, match="5 jobs ran, and one of kind 'forever' is still due"):
+        with pytest.raises(AssertionError, match="5 jobs ran, and one of task 'forever' is still due"):
             await queue.drain(runs_max=5)
         assert last(queue).state is rota.State.QUEUED
         assert len(queue.ran) == 5
@@ -467,7 +467,7 @@ async def test_run_one_runs_a_handler_without_the_queue() -> None:
         assert (await queue.run_one("double", {"n": 4}, stop_asked=True)).state is rota.State.CANCELLED
         ran = await queue.run_one("double", {"n": "four"})
         assert ran.state is rota.State.FAILED and "n" in str(ran.reason)
-        with pytest.raises(EnqueueError, match=r"no handler for the kind 'triple'\. Its kinds: double"):
+        with pytest.raises(EnqueueError, match=r"no task 'triple'\. Its tasks: double"):
             await queue.run_one("triple")
         with pytest.raises(KeyError):
             await queue.run_one("double", {}, reraise=True)

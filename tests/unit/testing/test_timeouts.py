@@ -112,7 +112,7 @@ async def test_a_session_ends_with_the_time_that_the_try_has_left(app):
 
 @pytest.mark.parametrize("timeout_s", [0, -1, "30", True, float("nan"), timedelta(0), timedelta(days=366)])
 def test_an_invalid_timeout_is_refused(app, timeout_s):
-    with pytest.raises(rota.SettingsError, match=r"Kind 'sleeps' has timeout_s=.*; give 0.001 to"):
+    with pytest.raises(rota.SettingsError, match=r"Task 'sleeps' has timeout_s=.*; give 0.001 to"):
         app.job(timeout_s=timeout_s)(sleeps)
     with pytest.raises(rota.EnqueueError, match="Invalid timeout_s="):
         app.new("other", timeout_s=timeout_s)
