@@ -60,7 +60,7 @@ class Static:
         ({"payload": {"user_id": int}}, "payload type that cannot be read"),
         ({"keep_s": -1}, "keep_s=-1"),
         ({"keep_failed_s": float("nan")}, "keep_failed_s=nan"),
-        ({"role": ["a"]}, "role=['a']"),
+        ({"role": ["a"]}, "the queue ['a']"),
     ],
 )
 def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):
@@ -93,7 +93,7 @@ def test_a_method_may_have_a_payload_type(app):
 @pytest.mark.parametrize(
     ("kind", "options", "message"),
     [
-        (["work"], {}, "handler of this app"),
+        (["work"], {}, "task of this app"),
         ("work", {"dedupe": rota.open_key(7)}, "must be a string, not int"),
         ("work", {"dedupe": rota.debounce_key("k", wait_s=None)}, "wait_s=None"),
         ("work", {"dedupe": rota.debounce_key("k", wait_s=-1)}, "wait_s=-1"),

@@ -41,12 +41,12 @@ async def test_jobs_are_matched_by_their_fields() -> None:
 
 async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:
     with in_memory(app) as queue:
-        with pytest.raises(AssertionError, match=r"kind 'thumbnail', but no such job was added\. Nothing was added"):
+        with pytest.raises(AssertionError, match=r"task 'thumbnail', but no such job was added\. Nothing was added"):
             queue.assert_enqueued(thumbnail)
         await app.enqueue(thumbnail, Film("a.mp4"))
         with pytest.raises(AssertionError, match=r"Tasks that were enqueued: thumbnail\.") as caught:
             queue.assert_enqueued("other", tenant="acme")
-        assert "kind 'other' with tenant='acme', but no such job was added" in str(caught.value)
+        assert "task 'other' with tenant='acme', but no such job was added" in str(caught.value)
         with pytest.raises(AssertionError) as caught:
             queue.assert_enqueued(thumbnail, count=2)
         assert "Expected 2 jobs of task 'thumbnail', but 1 was added. Jobs of this task: 1\n  queued" in str(

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 from asgiref.sync import async_to_sync
+from celery import Celery
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connection, transaction
 from django.test import override_settings
@@ -77,6 +78,11 @@ class Atomic(unittest.TestCase):
             note.enqueue()
         with self.adds(1), psycopg.connect(project_dsn()) as own, rolled_back():
             note.using(conn=own).enqueue()
+
+    def test_celerys_messages_follow_their_own_option(self):
+        celery = Celery(broker_transport="rota.contrib.celery:Transport")
+        with self.adds(1), rolled_back():
+            celery.send_task("any")
 
     def test_a_manual_transaction_is_joined(self):
         with self.adds(0):
