@@ -17,13 +17,13 @@ from rota.cli.each_database import covered
 from rota.cli.options import read_settings
 from rota.cli.reloader import Reloader
 from rota.cli.runtime import cancel_on_signals, interrupt_on_signals, on_signals, run
-from rota.cli.worker import setup_logging, supervise, worker_commands, worker_tree
+from rota.cli.worker import LIST_OPTION, setup_logging, supervise, worker_commands, worker_tree
 from rota.cli.worker_metrics import serve_metrics, stats_folder, stats_reader
 from rota.formats.dsn import secrets_in
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.postgres.upgrade import Options
-from rota.io.process.supervisor import ProcessTree
+from rota.io.process.supervisor import Command, ProcessTree
 from rota.io.terminal import out
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED
@@ -163,17 +163,18 @@ async def _run(
             return await _run_reloading(program, processes=processes, data_folder=data_folder, login=login)
         if program is not None:
             folder = stack.enter_context(stats_folder(app.settings))
-            settings = _for_workers(app.settings, app)
-            commands = worker_commands(program.name, count=processes, settings=settings, meters=folder)
+            commands = _commands(program, app.settings, count=processes, meters=folder)
             return await supervise(app, commands, meters=folder)
         if stays:
             await asyncio.Event().wait()  # until a signal cancels it
         return 0
 
 
-def _for_workers(settings: Settings, app: App) -> Settings:
-    """Returns the settings with the database that is running. Workers read named databases for themselves."""
-    return settings if settings.databases else replace(settings, dsn=app.target.dsn)
+def _commands(program: DevProgram, settings: Settings, *, count: int, meters: Path | None) -> list[Command]:
+    """Returns the workers' commands, with the database that is running. They read named databases for themselves."""
+    settings = settings if settings.databases else replace(settings, dsn=program.app.target.dsn)
+    first, *others = worker_commands(program.name, count=count, settings=settings, meters=meters)
+    return [replace(first, argv=[*first.argv, LIST_OPTION]), *others]
 
 
 async def _run_reloading(
@@ -184,7 +185,7 @@ async def _run_reloading(
     without_handlers = App(settings=replace(app.settings, limits={}, fleet_limits={}))
 
     def workers(settings: Settings) -> ProcessTree:
-        commands = worker_commands(program.name, count=processes, settings=_for_workers(settings, app), meters=meters)
+        commands = _commands(program, settings, count=processes, meters=meters)
         return worker_tree(commands, settings, lifespan_hooks=max(1, len(app._hooks.lifespan)))
 
     async def renew() -> ProcessTree:

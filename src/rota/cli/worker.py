@@ -8,6 +8,7 @@ import os
 import re
 import signal
 import sys
+import textwrap
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -58,6 +59,8 @@ RECYCLE_OPTIONS = {
     "max_memory_per_child_mib": "--max-memory-per-child",
 }
 """The option of each setting for recycling."""
+LIST_OPTION = "--list-tasks"
+"""Makes a supervised worker list the tasks, in place of a supervisor that may have imported older code."""
 
 
 def worker(  # noqa: PLR0917 - the options of a command
@@ -144,6 +147,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     ] = None,
     supervised: Annotated[bool, typer.Option("--supervised", hidden=True)] = False,
     recycled: Annotated[bool, typer.Option("--recycled", hidden=True)] = False,
+    lists_tasks: Annotated[bool, typer.Option(LIST_OPTION, hidden=True)] = False,
     meters: Annotated[Path | None, typer.Option("--meters", hidden=True)] = None,
     ready_to: Annotated[int | None, typer.Option(READY_OPTION, hidden=True)] = None,
     health_socket: Annotated[int | None, typer.Option(SOCKET_OPTION, hidden=True)] = None,
@@ -207,6 +211,8 @@ def worker(  # noqa: PLR0917 - the options of a command
         service.require_dsn(app.settings)
     if alone or not covered(app.settings):
         app.settings.require_dsn()
+    if lists_tasks or not (supervised or recycled):
+        _list_tasks(app)
     _import_late_modules()
     if alone or supervised:
         _run_worker(app, program, health, supervised=supervised, meters=meters, started_in=started_in)
@@ -251,6 +257,19 @@ def _start_failed(error: Exception, health: WorkerHealth) -> int:
 def _export_flags(**flags: str | None) -> None:
     """Puts options into the environment, for a program that reads its settings while it is imported."""
     os.environ.update({f"ROTA_{name.upper()}": value for name, value in flags.items() if value})
+
+
+def _list_tasks(app: App) -> None:
+    """Lists the worker's queues, their tasks and the schedules of those, on a terminal."""
+    served = app._served()
+    if served.queues is not None:
+        log.show(f"queues: {', '.join(served.queues)}")
+    # Every Celery app has built-in tasks, such as celery.chord.
+    names = sorted(name for name in app.taken().keys() - (served.guests or ()) if not name.startswith("celery."))
+    for line in textwrap.wrap(", ".join(names), break_long_words=False, break_on_hyphens=False):
+        log.show(f"tasks: {line}")
+    for name in sorted(app._passes.keys() & names):
+        log.show(f"schedule: {name} ({app._passes[name].schedule})")
 
 
 def _import_late_modules() -> None:

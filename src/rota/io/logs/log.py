@@ -28,7 +28,7 @@ from rota.settings import Settings
 
 __all__ = [
     "CHARS_MAX", "SILENT", "Events", "get_logger", "log_settings", "redact", "redact_whole", "redacted", "setup",
-    "setup_as", "setup_for_program",
+    "setup_as", "setup_for_program", "show",
 ]  # fmt: skip
 
 SILENT: Final = logging.Logger("rota.silent", level=logging.CRITICAL + 1)
@@ -54,6 +54,7 @@ class State:
         packages: The application's top-level packages. None in a process that runs no application.
         output: Rota's own output, in a process that runs no application.
         sink: Receives every event in place of `deliver`, in a child process that logs through its worker.
+        terminal: Writes a level and an event to the terminal, if an application's log has the short format.
     """
 
     log_format: str | None = None
@@ -61,6 +62,7 @@ class State:
     packages: tuple[str, ...] | None = None
     output: object = None
     sink: Sink | None = None
+    terminal: Callable[[str, Mapping[str, Any]], None] | None = None
 
 
 state: Final = State()
@@ -91,7 +93,16 @@ def setup_for_program(log_format: str, log_level: str, *, packages: Collection[s
     from rota.io.logs.output import Output, install_for_program  # noqa: PLC0415 - structlog is slow to import
 
     state.log_format, state.log_level, state.packages = log_format, log_level, tuple(packages)
-    install_for_program(Output(log_format, getattr(logging, log_level.upper())), packages)
+    short = log_format == "auto" and sys.stderr.isatty()
+    output = Output(log_format, getattr(logging, log_level.upper()), short=short)
+    state.terminal = output.write if short else None
+    install_for_program(output, packages)
+
+
+def show(text: str) -> None:
+    """Prints a line if there is a terminal. It bypasses `logging`, so that no file or error tracker gets it."""
+    if state.terminal is not None and _logger("rota.worker").isEnabledFor(logging.INFO):
+        state.terminal("info", {"event": text})
 
 
 def log_settings() -> tuple[str | None, str]:

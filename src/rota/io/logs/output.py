@@ -32,6 +32,7 @@ from rota.io.logs.records import (
     traceback_text,
 )
 from rota.io.logs.redaction import redacted
+from rota.io.logs.short_lines import short_line
 
 _LIBRARY_FOLDERS: Final = tuple(
     os.path.join(folder, "")
@@ -48,10 +49,12 @@ class Output:
     Args:
         log_format: `text`, `json` or `auto`.
         level: The lowest level of the structlog events that it writes.
+        short: Whether to shorten the lines for a reader at a terminal.
     """
 
-    def __init__(self, log_format: str, level: int) -> None:
+    def __init__(self, log_format: str, level: int, *, short: bool = False) -> None:
         self.level = level
+        self._short = short
         self._file = sys.stderr
         self._lock = threading.RLock()
         after_fork_in_child(self._unlock)
@@ -75,7 +78,9 @@ class Output:
         if exc_info := exc_info_of(line.pop("exc_info", None)):
             line["exception"] = traceback_text(exc_info)
         line = {str(key): redacted(value) for key, value in line.items()}
-        text = self._render(None, level, _printable(line) if self._text else line)
+        if self._text:
+            line = _printable(short_line(line, job_fields()) if self._short else line)
+        text = self._render(None, level, line)
         with self._lock, contextlib.suppress(OSError, ValueError):
             # One write, so that the lines of several processes do not mix.
             self._file.write(text + "\n")

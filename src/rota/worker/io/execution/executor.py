@@ -25,6 +25,7 @@ from rota.interfaces.sessions import Sessions
 from rota.io import sentry, tracing
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
+from rota.io.logs.log import state as log_state
 from rota.io.logs.records import enter_job
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres import served
@@ -56,6 +57,7 @@ from rota.worker.io.execution.job_logger import log_codec_failure, log_failure, 
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.memory_sampler import MemorySampler
+from rota.worker.io.execution.run_lines import show_end
 from rota.worker.io.execution.run_spans import begin_span, end_span
 from rota.worker.io.execution.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
@@ -149,6 +151,7 @@ class Executor:
         self._on_lost = lost
         self._memory = memory
         self._recorder = recorder
+        self._has_terminal = log_state.terminal is not None
         self._tracer: tracing.Tracer | None = None
         self.reports: dict[Lease, FailureReport] = {}
         target = store.database.target
@@ -465,13 +468,13 @@ class Executor:
         finally:
             self._spare_tasks -= 1
 
-    async def _run(self, run: JobRun, now: float) -> float:  # noqa: PLR0912, PLR0915 - inlined, as it runs for every job
+    async def _run(self, run: JobRun, began: float) -> float:  # noqa: PLR0912, PLR0915 - inlined, as it runs for every job
         """Runs one job and reports its completion. Returns the lease clock at the end of the run."""
         write: Write | None = None
         held, lease, kind = run.held, run.job.lease, run.handler.kind
         try:
             try:
-                write = await self._outcome(run, now)
+                write = await self._outcome(run, began)
             except Exception as error:
                 # The application's own types may raise while a payload is decoded or a result is encoded. That must not
                 # affect the other jobs in the backlog.
@@ -512,10 +515,14 @@ class Executor:
                     self._on_lost(lease, ended_at)
             else:
                 held.unstarted = True
-            if run.span is not None:
+            if run.span is not None or self._has_terminal:
                 # A handler that has committed its own success leaves nothing to write.
                 is_written = write is None and run.written is not None and run.loss is None
-                end_span(run.span, Finish(lease, _DONE) if is_written else write)
+                outcome = Finish(lease, _DONE) if is_written else write
+                if run.span is not None:
+                    end_span(run.span, outcome)
+                if self._has_terminal and run.started:
+                    show_end(run, outcome, took_s=now - began)
             if run.report is not None and type(write) is Finish and write.outcome is Outcome.FAILED:
                 run.report.variables = run.failure_variables or run.report.variables
                 self.reports[lease] = run.report
