@@ -84,7 +84,8 @@ def worker(  # noqa: PLR0917 - the options of a command
             "-c",
             min=1,
             max=100_000,
-            help="The jobs that each worker process runs at once. Default: 20 in threads and child processes.",
+            help="The most jobs that each worker process runs at once. By default, it runs up to 10 jobs of each task, "
+            "and its plain functions share 20 slots.",
             metavar="N",
         ),
     ] = None,
@@ -100,22 +101,21 @@ def worker(  # noqa: PLR0917 - the options of a command
     alone: Annotated[
         bool, typer.Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
     ] = False,
-    role: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--role",
-            help="Run only the tasks that have role=ROLE. Can be repeated. Default: ROTA_ROLE, or all tasks.",
-            metavar="ROLE",
-        ),
-    ] = None,
     queue: Annotated[
         list[str] | None,
         typer.Option(
             "--queue",
             "--queues",
             "-Q",
-            help="Run only the jobs of this queue: those sent to it, and those in it by default (role=NAME). "
-            "Can be repeated.",
+            help="Run only the jobs of this queue. Can be repeated. Default: all queues.",
+            metavar="NAME",
+        ),
+    ] = None,
+    role: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--role",
+            help="Like --queue, but only for the tasks that are declared in this queue. Default: ROTA_ROLE.",
             metavar="NAME",
         ),
     ] = None,
@@ -211,7 +211,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         service.require_dsn(app.settings)
     if alone or not covered(app.settings):
         app.settings.require_dsn()
-    if lists_tasks or not (supervised or recycled):
+    if log.state.terminal is not None and (lists_tasks or not (supervised or recycled)):
         _list_tasks(app)
     _import_late_modules()
     if alone or supervised:
@@ -260,7 +260,7 @@ def _export_flags(**flags: str | None) -> None:
 
 
 def _list_tasks(app: App) -> None:
-    """Lists the worker's queues, their tasks and the schedules of those, on a terminal."""
+    """Lists the worker's queues, tasks and schedules on the terminal."""
     served = app._served()
     if served.queues is not None:
         log.show(f"queues: {', '.join(served.queues)}")
@@ -268,8 +268,14 @@ def _list_tasks(app: App) -> None:
     names = sorted(name for name in app.taken().keys() - (served.guests or ()) if not name.startswith("celery."))
     for line in textwrap.wrap(", ".join(names), break_long_words=False, break_on_hyphens=False):
         log.show(f"tasks: {line}")
-    for name in sorted(app._passes.keys() & names):
-        log.show(f"schedule: {name} ({app._passes[name].schedule})")
+    schedules = [(name, app._passes[name].schedule) for name in names if name in app._passes]
+    if celery_app.is_loaded():
+        from rota.contrib.celery import beat, program  # noqa: PLC0415 - needs Celery
+
+        if beat.runs_in_workers(celery := program.node.app):
+            schedules += [(name, entry.get("schedule")) for name, entry in celery.conf.beat_schedule.items()]
+    for name, timing in schedules:
+        log.show(f"schedule: {name} ({timing})")
 
 
 def _import_late_modules() -> None:
@@ -402,8 +408,8 @@ async def _deliver_only_webhooks(app: App) -> None:
     """Lets an app without handlers run if there are webhook targets. Otherwise its handlers were probably left out."""
     if not await app.webhooks.targets(limit=1):
         raise SettingsError(
-            "This app has no handlers. Decorate a function with @app.job, "
-            f"or set ROTA_ROLE={WEBHOOK_ROLE} for a worker that only delivers webhooks."
+            "This app has no tasks. Decorate a function with @app.task, "
+            f"or pass --queue {WEBHOOK_ROLE} for a worker that only delivers webhooks."
         )
     app.override(role=(WEBHOOK_ROLE,))
 
