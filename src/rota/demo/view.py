@@ -16,7 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from rota.formats.durations import measured
-from rota.io.terminal import STATE_STYLES, plain
+from rota.io.terminal import plain, state
 from rota.queue.job import ENDED, JobRow, State
 
 BAR_WIDTH: Final = 16
@@ -75,14 +75,14 @@ class LiveView(LiveDisplay):
         jobs.add_column(
             "file", no_wrap=True, overflow="ellipsis", max_width=max(12, self.console.width - OTHER_COLUMNS_WIDTH)
         )
-        for name in ("kind", "state", "", "worker", "tries"):
+        for name in ("task", "state", "", "worker", "tries"):
             jobs.add_column(name, no_wrap=True, overflow="ellipsis", justify="right" if name == "tries" else "left")
         rows_max = max(3, self.console.height - 4)
         for row in sorted(rows, key=lambda row: (row.state in ENDED, row.state is State.QUEUED, row.id))[:rows_max]:
             jobs.add_row(
                 plain(self.files[str(row.id)]),
                 row.kind.replace("_", " "),
-                Text(row.state, style=STATE_STYLES[row.state]),
+                state(row.state),
                 _progress_cell(row),
                 worker_of(row, self.workers),
                 str(row.tries) if row.tries else "",
@@ -107,7 +107,7 @@ class PlainView(Display):
             self._seen[str(row.id)] = (row.state, row.tries)
             if row.state is State.QUEUED and not row.tries:
                 continue
-            parts = [row.state.value, row.kind, self.files[str(row.id)]]
+            parts = [state(row.state).plain, row.kind, self.files[str(row.id)]]
             if row.state is State.LEASED:
                 parts.append(f"on {worker_of(row, self.workers)}, try {row.tries}")
             elif row.state is State.DONE and row.started_at and row.finished_at:

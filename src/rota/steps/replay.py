@@ -58,7 +58,7 @@ def check_type(step: Step, called: StepType) -> None:
     """Raises `StepError` if a step was stored by another kind of call."""
     if step.type is not called:
         raise StepError(
-            f"Step {step.name!r} was stored by ctx.{step.type}, but the handler uses its name for ctx.{called}: "
+            f"Step {step.name!r} was stored by ctx.{step.type}, but the task uses its name for ctx.{called}: "
             + RUN_AGAIN
         )
 

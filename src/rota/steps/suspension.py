@@ -19,10 +19,10 @@ class Suspension(Struct, frozen=True):
 
 
 class Suspended(Suspending):
-    """Ends a run of a handler whose job must wait for a time, a signal, other jobs or the next try of a step.
+    """Ends a run of a task whose job must wait for a time, a signal, other jobs or the next try of a step.
 
     It is not an error, and `except Exception` does not catch it. `finally` blocks run and `with` blocks end, as for any
-    exception. The job is suspended even if the handler or a middleware catches it.
+    exception. The job is suspended even if the task or a middleware catches it.
     """
 
     def __init__(self, suspension: Suspension) -> None:

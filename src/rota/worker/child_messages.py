@@ -296,7 +296,7 @@ def last_frame(ended: RunEnded) -> bytes:
     try:
         data = frame(ended)
     except Exception as error:
-        return frame(_permanent_failure(ended, f"What the handler returned cannot be handed to its worker: {error}"))
+        return frame(_permanent_failure(ended, f"What the task returned cannot be handed to its worker: {error}"))
     if len(data) - HEADER.size > FRAME_BYTES_MAX:
         size = f"{len(data):,} bytes, including its follow-up jobs; at most {FRAME_BYTES_MAX:,} are allowed"
         return frame(_permanent_failure(ended, f"The job's outcome has {size} in a child process"))

@@ -89,44 +89,42 @@ def make_handler(function: Callable[..., Any], *, kind: Kind, registry: Registry
     name = kind.name
     is_async = _is_async(function)
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise SettingsError(f"The handler of kind {name!r} is a generator: return one result instead of using `yield`.")
+        raise SettingsError(f"Task {name!r} is a generator: return one result instead of using `yield`.")
     if kind.isolation == "async" and not is_async:
-        raise SettingsError(f"Kind {name!r} has isolation='async', but its handler is a plain function: make it async.")
+        raise SettingsError(f"Task {name!r} has isolation='async', but is a plain function: make it async.")
     if kind.isolation == "thread" and is_async:
-        raise SettingsError(
-            f"Kind {name!r} has isolation='thread', but its handler is async: make it a plain function."
-        )
+        raise SettingsError(f"Task {name!r} has isolation='thread', but is async: make it a plain function.")
     if kind.isolation == "process" and "<" in getattr(function, "__qualname__", "<"):
         raise SettingsError(
-            f"Kind {name!r} has isolation='process', but its handler is defined inside another function. "
+            f"Task {name!r} has isolation='process', but is defined inside another function. "
             "Move it to the top level of a module, so that a child process can import it."
         )
     if kind.timeout_s is not None and (reason := why_no_timeout(function, isolation=kind.isolation)) is not None:
-        raise SettingsError(f"Kind {name!r} cannot have timeout_s: {reason}")
+        raise SettingsError(f"Task {name!r} cannot have timeout_s: {reason}")
     try:
         parameters = list(signature_of(function).parameters.values())
     except (TypeError, ValueError) as error:
-        raise SettingsError(f"The handler of kind {name!r} is not a function: {error}.") from None
+        raise SettingsError(f"Task {name!r} is not a function: {error}.") from None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     required = [p for p in parameters if p.default is p.empty and p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)]
     # A function that takes *args is usually a decorator's wrapper around a handler.
     taken = 2 if any(p.kind is p.VAR_POSITIONAL for p in parameters) else min(len(positional), 2)
     if len(required) > taken or any(p.kind is p.KEYWORD_ONLY for p in required):
         raise SettingsError(
-            f"The handler of kind {name!r} takes ({', '.join(p.name for p in parameters)}); "
+            f"Task {name!r} takes ({', '.join(p.name for p in parameters)}); "
             "it may take (ctx, payload), (ctx) or nothing."
         )
     if positional and _is_data(_annotation_if_there(function, positional[0], kind=name), alone=len(positional) == 1):
         shown = inspect.formatannotation(positional[0].annotation)
         raise SettingsError(
-            f"The handler of kind {name!r} takes {positional[0].name}: {shown} first, where it is given its context: "
+            f"Task {name!r} takes {positional[0].name}: {shown} first, where it is given its context: "
             f"write (ctx, {positional[0].name}: {shown})."
         )
     payload_type = payload_type_of(function, kind=name, given=kind.payload_type)
     try:
         decode = payloads.decoder(payload_type)
     except (TypeError, NameError) as error:
-        raise SettingsError(f"The payload type of kind {name!r} cannot be read from JSON: {error}.") from None
+        raise SettingsError(f"The payload type of task {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
     # This is called for every job, so the usual signature gets no wrapper.
     call = function if taken == 2 else functools.partial(_call_with_less, function, taken)
@@ -155,8 +153,8 @@ def why_no_timeout(function: Callable[..., Any], *, isolation: Isolation) -> str
     else:
         return None
     return (
-        f"a plain function with a timeout runs in a child process, which cannot import a handler that {problem}. "
-        "Use a function at the top level of a module, or an async handler."
+        f"a plain function with a timeout runs in a child process, which cannot import a task that {problem}. "
+        "Use a function at the top level of a module, or an async task."
     )
 
 
@@ -215,6 +213,6 @@ def _annotation(function: Callable[..., Any], parameter: inspect.Parameter, *, k
         return annotations.resolve(parameter.annotation, function=function)
     except Exception as error:
         raise SettingsError(
-            f"The payload type {as_quoted(parameter.annotation)!r} of kind {kind!r} cannot be resolved at run time "
+            f"The payload type {as_quoted(parameter.annotation)!r} of task {kind!r} cannot be resolved at run time "
             f"({error}). Define or import it at the top of the module, or pass payload=… to @app.job."
         ) from error

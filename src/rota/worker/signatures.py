@@ -31,7 +31,7 @@ def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
         first = positional[0].name
         takes_whole = first in ("payload", "data", "job", "self") or any(map(_names_context, positional[1:]))
         return (
-            f"The handler of kind {kind!r} gets the job's context, not its payload, in `{first}`. {advice}"
+            f"Task {kind!r} gets the job's context, not its payload, in `{first}`. {advice}"
             + ("" if takes_whole else f' and read payload["{first}"]')
             + f". If `{first}` is meant to be the context, name it ctx or annotate it with rota.Context."
         )
@@ -43,7 +43,7 @@ def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
         if p.kind is p.VAR_KEYWORD or (p.kind is p.KEYWORD_ONLY and not has_settings):
             shown = f"**{p.name}" if p.kind is p.VAR_KEYWORD else p.name
             return (
-                f"The handler of kind {kind!r} gets nothing in `{shown}`: a payload is one argument, not keyword "
+                f"Task {kind!r} gets nothing in `{shown}`: a payload is one argument, not keyword "
                 f"arguments. {advice} and read the fields from payload."
             )
     return None

@@ -73,5 +73,5 @@ def refuse_timeout(job: ClaimedJob, handler: Handler) -> Finish | None:
     """Returns the completion that fails a job whose own timeout could not stop its handler, or None if it may run."""
     if job.timeout_s is None or (reason := why_no_timeout(handler.function, isolation=handler.kind.isolation)) is None:
         return None
-    error = f"A job of kind {job.kind!r} cannot have timeout_s: {reason}"
+    error = f"A job of task {job.kind!r} cannot have timeout_s: {reason}"
     return Finish(job.lease, Outcome.FAILED, error=error, failure=from_message("InvalidTimeout", error))

@@ -46,8 +46,12 @@ RENEW_SHARE: Final = 0.75
 STALLED: Final = "The job made no progress for the lease time ({lease_s:g} s); its worker stopped it"
 HUNG: Final = "The job made no progress for longer than task_stall_s ({quiet_s:g} s); its worker stopped it"
 NOT_COMMITTED: Final = "The transaction of ctx.finish_with was not committed"
-PERIODIC_PAYLOAD: Final = "Rota sets the payload of a periodic task, so rota.Again cannot replace it: enqueue a job"
+PERIODIC_PAYLOAD: Final = "Rota sets the payload of a schedule's jobs, so rota.Again cannot replace it: enqueue a job"
 UNWRITTEN: Final = "The job's heartbeat could not be written for the lease time; its worker stopped it"
+
+RETRY_CAUSE: Final = "The handler asked for a retry"
+FAIL_CAUSE: Final = "The handler failed the job"
+"""The causes of outcomes without a reason. They are never shown, and stored error groups are hashes of them."""
 
 INVALID_PAYLOAD: Final = "InvalidPayload"
 INVALID_RESULT: Final = "InvalidResult"
@@ -151,8 +155,8 @@ def _settle_outcome(
         return _refuse_another_run(job, type(outcome).__name__, getattr(outcome, "reason", None))
     match outcome:
         case outcomes.Retry(after_s, reason, queue):
-            reason = reason or "The handler asked for a retry"
-            failure = structs.replace(from_message("rota.Retry", reason), traceback=trace)
+            failure = structs.replace(from_message("rota.Retry", reason or RETRY_CAUSE), traceback=trace)
+            reason = reason or "The task asked for a retry"
             ended = failed_try(job, kind=kind, error=reason, failure=failure, random=random, after_s=after_s)
             return structs.replace(ended, queue=queue)
         case outcomes.Snooze(after_s, reason):
@@ -168,8 +172,8 @@ def _settle_outcome(
         case outcomes.GiveBack(reason, after_s):
             return Release(job.lease, wait_s=_clamp_wait(after_s), reason=_cut_optional(reason), keyed=keyed)
         case outcomes.Fail(reason):
-            reason = reason or "The handler failed the job"
-            return failed(job.lease, reason, structs.replace(from_message("rota.Fail", reason), traceback=trace))
+            failure = structs.replace(from_message("rota.Fail", reason or FAIL_CAUSE), traceback=trace)
+            return failed(job.lease, reason or "The task failed the job", failure)
         case outcomes.Cancelled(reason):
             return Finish(job.lease, Outcome.CANCELLED, error=_cut_optional(reason))
 
@@ -309,7 +313,7 @@ def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish
     if why.given_back:
         return give_back(job)
     failure = Failure("asyncio.exceptions.CancelledError", traceback=why.traceback)
-    return failed_try(job, kind=kind, error="The handler was cancelled by its own code", failure=failure, random=random)
+    return failed_try(job, kind=kind, error="The task was cancelled by its own code", failure=failure, random=random)
 
 
 def fenced_try(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Finish:
@@ -350,7 +354,7 @@ def as_started(job: ClaimedJob, *, kind: Kind) -> ClaimedJob:
 
 def _refuse_another_run(job: ClaimedJob, request: str, reason: str | None) -> Finish:
     """Fails an at-most-once job whose handler asks to run again. The store would too, but could not say why."""
-    error = f"{request} needs another run of the handler, which at_most_once forbids{f': {reason}' if reason else ''}"
+    error = f"{request} needs another run of the task, which at_most_once forbids{f': {reason}' if reason else ''}"
     return failed(job.lease, error, Failure(INTERRUPTED.error_class, request))
 
 

@@ -49,8 +49,8 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
         ("shop:hello", "shop:hello is not a rota.App but a function."),
         ("shop:app.job", "shop:app.job is not a rota.App but a method."),
         ("twice:app", "The kind 'a' has two handlers."),
-        ("shape:app", "The handler of kind 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
-        ("empty:app", "This app has no handlers"),
+        ("shape:app", "Task 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
+        ("empty:app", "This app has no tasks"),
     ]  # fmt: skip
     for (_, message), done in zip(cases, rota.each(*(("worker", name) for name, _ in cases)), strict=True):
         refused(done, message, status=2)

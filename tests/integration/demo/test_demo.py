@@ -57,8 +57,8 @@ class Demo:
     @property
     def rows(self) -> list[Row]:
         lines = self.done.out.splitlines()
-        head = next(number for number, line in enumerate(lines) if re.match(r"job +kind +file ", line))
-        names = ("job", "kind", "file", "state", "tries", "time", "worker", "result")
+        head = next(number for number, line in enumerate(lines) if re.match(r"job +task +file ", line))
+        names = ("job", "task", "file", "state", "tries", "time", "worker", "result")
         starts = {name: lines[head].index(name) for name in names}
         table = lines[head + 1 : lines.index("", head)]
 
@@ -67,7 +67,7 @@ class Demo:
 
         return [
             Row(
-                cell(line, "job", "kind"), cell(line, "kind", "file"), cell(line, "file", "state"),
+                cell(line, "job", "task"), cell(line, "task", "file"), cell(line, "file", "state"),
                 cell(line, "state", "tries"), int(cell(line, "tries", "time").split()[0]), cell(line, "result", None),
             )
             for line in table
@@ -143,7 +143,7 @@ def test_the_jobs_of_the_killed_worker_are_retried(first: Demo) -> None:
     for row in retried:
         kind = row.kind.replace(" ", "_")
         assert re.search(
-            rf"^leased  {kind}  {re.escape(row.file)}  on worker [12], try 2$", first.done.out, re.MULTILINE
+            rf"^running  {kind}  {re.escape(row.file)}  on worker [12], try 2$", first.done.out, re.MULTILINE
         )
 
 
@@ -189,7 +189,7 @@ def test_an_interrupted_demo_leaves_nothing_running_and_the_next_run_succeeds(fi
     # Two workers run two jobs of each kind at once, so the third of each kind is still queued.
     argv = [*ROTA, "demo", "--folder", "out", "--no-kill", CLIP, CLIP, CLIP]
     with running(argv, folder=work) as program:
-        program.says("leased  transcode")
+        program.says("running  transcode")
         assert mentioning(work), "processes are running"
         program.signal(signal.SIGTERM)
         assert program.status() == 130
@@ -208,7 +208,7 @@ def test_an_interrupted_demo_leaves_nothing_running_and_the_next_run_succeeds(fi
 @pytest.mark.soak
 def test_a_demo_that_is_killed_leaves_nothing_running_either(first: Demo, work: Path) -> None:
     with running([*ROTA, "demo", "--folder", "out", "--no-kill", CLIP], folder=work) as program:
-        program.says("leased  transcode")
+        program.says("running  transcode")
         program.signal(signal.SIGKILL)
         assert program.status() == -signal.SIGKILL
         nothing_runs(work, timeout_s=60)

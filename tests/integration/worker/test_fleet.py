@@ -365,7 +365,7 @@ async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(benc
     row = (await passes(bench.store))["daily"]
     assert (row.open_id, await open_runs(bench, "daily"), await open_runs(bench, "hourly")) == (None, 0, 1)
     cancelled = await bench.value("SELECT last_error FROM rota.ended_jobs WHERE kind = 'daily'")
-    assert cancelled == "The pass daily is no longer in the program's code"
+    assert cancelled == "The schedule daily is no longer in the program's code"
 
     due_at = row.due_at
     await server("c:1:old", daily="every 86400 s").refresh({}, now=True)

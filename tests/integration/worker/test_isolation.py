@@ -113,7 +113,7 @@ async def test_a_child_returns_a_result_and_is_reused(migrated_dsn: str) -> None
         ("fail plain", "failed", 1, "for good"),
         ("fail badly", "failed", 1, "for ? good"),
         ("fail at length", "failed", 1, "for good for good"),
-        ("fail by a wait without end", "failed", 1, "What the handler returned cannot be handed to its worker"),
+        ("fail by a wait without end", "failed", 1, "What the task returned cannot be handed to its worker"),
         ("fail garbling", "failed", 2, "The child process could not be understood and was killed: a frame of"),
         ("fail by too much", "failed", 1, "bytes, including its follow-up jobs; at most"),
         ("not-json", "failed", 1, "The result cannot be stored: $ is a object"),
@@ -219,7 +219,7 @@ def test_a_handler_that_no_child_can_import_is_refused() -> None:
     @app.job(isolation="process")
     def local(ctx: rota.Context) -> None: ...
 
-    with pytest.raises(rota.SettingsError, match="'local' has isolation='process', but its handler is defined inside"):
+    with pytest.raises(rota.SettingsError, match="'local' has isolation='process', but is defined inside"):
         _ = app.handlers
 
 

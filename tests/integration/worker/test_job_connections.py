@@ -124,7 +124,7 @@ async def test_a_full_pool_fails_the_waiting_try_and_does_not_block_the_worker(a
         await until(db, "SELECT count(*) FROM rota.jobs WHERE kind = 'hold' AND progress IS NOT NULL", 2)
         await until(db, "SELECT count(last_error) FROM rota.jobs WHERE kind = 'starve' AND state = 'queued'", 1)
         error = await db.fetchval("SELECT last_error FROM rota.jobs WHERE kind = 'starve'")
-        assert error.startswith("PoolTimeout: No database connection became free within 0.2 s: handlers")
+        assert error.startswith("PoolTimeout: No database connection became free within 0.2 s: jobs")
         monkeypatch.undo()
         done.set()
         await app.move(starved.id, delay_s=0)

@@ -20,7 +20,7 @@ EXPECTED = {
     "fail": ("failed", 1, None, "void"),
     "subclass": ("failed", 1, None, "card 7 declined"),
     "retry": ("queued", 1, 2, "closed"),
-    "bare retry": ("queued", 1, 1, "The handler asked for a retry"),
+    "bare retry": ("queued", 1, 1, "The task asked for a retry"),
     "retry with a cause": ("queued", 1, 1, "KeyError: 'no such card'"),
     "snooze": ("queued", 0, 3, "later"),
     "give back": ("queued", 0, 4, "no GPU"),

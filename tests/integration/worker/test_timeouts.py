@@ -257,7 +257,7 @@ async def test_a_job_from_another_program_fails_if_its_handler_needs_a_thread(be
     async with working(bench.app):
         row = await bench.ends(job_id)
     assert (row.state, row.tries) == (State.FAILED, 1)
-    assert row.last_error.startswith("A job of kind 'where' cannot have timeout_s: it has isolation='thread'")
+    assert row.last_error.startswith("A job of task 'where' cannot have timeout_s: it has isolation='thread'")
 
 
 async def test_every_way_to_enqueue_stores_the_timeout(bench):

@@ -76,9 +76,9 @@ def test_each_change_is_one_line_however_long() -> None:
     view.print_message("A sentence that is longer than the forty columns of this console.")
     view.close()
     assert out.getvalue().splitlines() == [
-        "leased  transcode  clip.mp4  on worker 1, try 1",
+        "running  transcode  clip.mp4  on worker 1, try 1",
         "queued  transcode  clip.mp4  the lease ran out",
-        "leased  transcode  clip.mp4  on worker 2, try 2",
+        "running  transcode  clip.mp4  on worker 2, try 2",
         "done  transcode  clip.mp4  2.5 s",
         "failed  transcode  clip.mp4  no sound in the file, and much more to say about that",
         "A sentence that is longer than the forty columns of this console.",
@@ -88,7 +88,7 @@ def test_each_change_is_one_line_however_long() -> None:
 def test_a_file_name_cannot_inject_markup_or_escapes() -> None:
     view, out = plain_view("[red]a[/b]\x1b[31m\n:smile:.mp4")
     view.show([running()])
-    assert out.getvalue() == "leased  transcode  [red]a[/b]\\x1b[31m :smile:.mp4  on worker 1, try 1\n"
+    assert out.getvalue() == "running  transcode  [red]a[/b]\\x1b[31m :smile:.mp4  on worker 1, try 1\n"
 
 
 # --- on a terminal ---
@@ -109,7 +109,7 @@ def test_the_table_fits_the_terminal_and_counts_finished_jobs() -> None:
     assert len(lines) <= console.height
     assert all(cell_len(line) <= 80 for line in lines)
     assert "\x1b[31m" not in screen
-    assert "leased" in lines[1], "running jobs come first"
+    assert "running" in lines[1], "running jobs come first"
     assert "[red]x" in lines[1]
     assert lines[-1].rstrip().endswith("10 of 30 jobs")
 

@@ -135,7 +135,7 @@ def test_invalid_exception_classes_are_refused_at_the_declaration(app, options, 
 @pytest.mark.parametrize(
     ("raised", "cause", "reason"),
     [
-        (rota.Fail, None, "The handler failed the job"),
+        (rota.Fail, None, "The task failed the job"),
         (rota.Fail, ValueError("void"), "ValueError: void"),
         (rota.Fail(ValueError("void")), None, "ValueError: void"),
         (rota.Fail(TimeoutError()), None, "TimeoutError"),

@@ -121,7 +121,7 @@ async def test_a_password_function_gets_its_arguments(load):
 
 def test_a_payload_type_that_is_needed_is_named(load):
     program = load("@app.job\ndef work(ctx, payload: HINT): pass")
-    with pytest.raises(rota.SettingsError, match="payload type 'Missing' of kind 'work' cannot be resolved"):
+    with pytest.raises(rota.SettingsError, match="payload type 'Missing' of task 'work' cannot be resolved"):
         _ = program.app.handlers
 
 

@@ -96,7 +96,7 @@ async def test_a_periodic_task_cannot_replace_its_payload(app):
 
     with in_memory(app, passes=True) as queue:
         ran, *_ = await queue.drain(for_s=61)
-        with pytest.raises(rota.JobFailed, match="periodic task"):
+        with pytest.raises(rota.JobFailed, match="a schedule's jobs"):
             await app.result(ran.job.id)
 
 

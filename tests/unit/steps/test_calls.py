@@ -210,7 +210,7 @@ async def test_the_limits_of_a_job_include_its_earlier_runs(app, monkeypatch, li
     ("deployed", "problem"),
     [
         (lambda ctx: ctx.step("it", int, type=Size), "The stored result of step 'it' does not fit its type"),
-        (lambda ctx: ctx.wait("it"), "Step 'it' was stored by ctx.step, but the handler uses its name for ctx.wait"),
+        (lambda ctx: ctx.wait("it"), "Step 'it' was stored by ctx.step, but the task uses its name for ctx.wait"),
         (lambda ctx: ctx.join("none", [UUID(int=7)]), "that it did not join in an earlier run"),
     ],
 )

@@ -77,7 +77,7 @@ def test_a_decorator_without_wraps_passes_both_arguments() -> None:
 )
 def test_a_function_with_more_required_parameters_is_refused(function: Callable[..., Any], shown: str) -> None:
     assert refusal(function) == (
-        f"The handler of kind 'resize' takes {shown}; it may take (ctx, payload), (ctx) or nothing."
+        f"Task 'resize' takes {shown}; it may take (ctx, payload), (ctx) or nothing."
     )
 
 
@@ -130,7 +130,7 @@ def test_context_and_unspecific_annotations_are_accepted_for_the_first_parameter
 
 
 def test_a_non_callable_is_refused() -> None:
-    assert refusal(5).startswith("The handler of kind 'resize' is not a function: ")
+    assert refusal(5).startswith("Task 'resize' is not a function: ")
 
 
 def test_generators_are_refused() -> None:
@@ -142,7 +142,7 @@ def test_generators_are_refused() -> None:
 
     for function in (generator, async_generator):
         assert refusal(function) == (
-            "The handler of kind 'resize' is a generator: return one result instead of using `yield`."
+            "Task 'resize' is a generator: return one result instead of using `yield`."
         )
 
 
@@ -184,17 +184,17 @@ def test_the_default_isolation_follows_from_the_function() -> None:
 
 def test_an_isolation_that_does_not_fit_the_function_is_refused() -> None:
     assert refusal(in_a_thread, isolation="async") == (
-        "Kind 'resize' has isolation='async', but its handler is a plain function: make it async."
+        "Task 'resize' has isolation='async', but is a plain function: make it async."
     )
     assert refusal(on_the_loop, isolation="thread") == (
-        "Kind 'resize' has isolation='thread', but its handler is async: make it a plain function."
+        "Task 'resize' has isolation='thread', but is async: make it a plain function."
     )
     assert refusal(in_a_thread, isolation="fiber").endswith("give async, thread or process.")
 
 
 def test_a_child_process_needs_a_handler_that_it_can_import() -> None:
     for function in (lambda ctx: None, functools.partial(in_a_thread)):
-        assert "its handler is defined inside another function" in refusal(function, isolation="process")
+        assert "is defined inside another function" in refusal(function, isolation="process")
 
 
 # Payload types
@@ -368,7 +368,7 @@ def test_a_payload_error_names_the_path_of_the_bad_value() -> None:
 def test_a_type_that_cannot_be_decoded_from_json_is_refused() -> None:
     def resize(ctx: Any, payload: list[complex | Callable[[], None]]) -> None: ...
 
-    assert refusal(resize).startswith("The payload type of kind 'resize' cannot be read from JSON: ")
+    assert refusal(resize).startswith("The payload type of task 'resize' cannot be read from JSON: ")
 
 
 # Kind settings

@@ -48,7 +48,8 @@ from rota.worker.transitions import (
 START = datetime(2026, 1, 1, tzinfo=UTC)
 KIND = Kind("work", retry=Fixed(30.0))
 LEASE = Lease(JobId(UUID(int=1)), 4)
-ASKED = "The handler asked for a retry"
+ASKED = "The task asked for a retry"
+RELEASED_GROUP = Failure("rota.Retry", "The handler asked for a retry")
 BUSY = Failure("rota.Retry", "busy")
 NAN, INF = float("nan"), float("inf")
 
@@ -173,9 +174,9 @@ class Report:
         ),
         (Cancelled("not wanted"), Finish(LEASE, Outcome.CANCELLED, error="not wanted")),
         (Cancelled(), Finish(LEASE, Outcome.CANCELLED)),
-        (Retry(), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=30.0, failure=Failure("rota.Retry", ASKED))),
+        (Retry(), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=30.0, failure=RELEASED_GROUP)),
         (Retry(5.0, "busy"), Finish(LEASE, Outcome.RETRY, error="busy", wait_s=5.0, failure=BUSY)),
-        (Retry(0), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=0.0, failure=Failure("rota.Retry", ASKED))),
+        (Retry(0), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=0.0, failure=RELEASED_GROUP)),
         (Snooze(60.0), Release(LEASE, wait_s=60.0, how=TryEnd.SNOOZED)),
         (Snooze(60.0, "later"), Release(LEASE, wait_s=60.0, reason="later", how=TryEnd.SNOOZED)),
         (Yield(), Release(LEASE, how=TryEnd.YIELDED)),
@@ -288,7 +289,7 @@ def again(error: str, how: TryEnd | None = TryEnd.STOPPED) -> Finish:
         (Stop(given_back=True, loss=Loss.STALLED), again(STALLED.format(lease_s=300))),
         (Stop(given_back=True, started=False), Release(LEASE)),
         (Stop(given_back=True, started=False, loss=Loss.STALLED), Release(LEASE)),
-        (Stop(), again("The handler was cancelled by its own code", None)),
+        (Stop(), again("The task was cancelled by its own code", None)),
     ],
 )
 def test_each_reason_to_stop_maps_to_its_completion(why: Stop, write: Finish | Release | None) -> None:

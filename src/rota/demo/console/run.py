@@ -81,7 +81,7 @@ async def run(*, stopping: asyncio.Event, port: int | None, duration_s: float | 
         terminal.write(
             "Four shops are taking orders, with two workers, an exec server, a gateway and two runners.\n"
             f"\nOpen the console: {link}\n\n"
-            "For a workflow with steps, open a job of the kind process_return.\n"
+            "For a workflow with steps, open a job of the task process_return.\n"
             f"For other rota commands: export ROTA_DSN='{database.dsn}'\n"
             "Ctrl-C stops everything and removes the data.\n"
         )

@@ -66,7 +66,7 @@ async def run(file: Path | None, *, folder: Path, console: Console, ffmpeg: str 
             scenario.print(f"Enqueued a pipeline for {printable_path(file.name)}, and starting {len(WORKERS)} workers.")
             await scenario.play(own, kill=kill)
             video = own / await app.result(job, timeout_s=10)
-    scenario.print(f"\nThe pipeline's handler ran {scenario.runs} times, each time from its first line.")
+    scenario.print(f"\nThe pipeline's task ran {scenario.runs} times, each time from its first line.")
     scenario.print(f"The workers logged each call of a step in {scenario.calls.path}:\n")
     ran_once = check_steps(scenario.steps, scenario.names, scenario.calls.read())
     is_complete = await check_video(video, source, tools)

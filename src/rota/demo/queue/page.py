@@ -226,7 +226,7 @@ def _jobs(jobs: Sequence[JobLine], results: DemoPage) -> str:
         return ""
     rows = "".join(_job(job, results) for job in jobs)
     return (
-        '<section><h3>Jobs</h3><table><thead><tr><th>Kind</th><th class="line">When</th><th class="number">Time</th>'
+        '<section><h3>Jobs</h3><table><thead><tr><th>Task</th><th class="line">When</th><th class="number">Time</th>'
         f'<th class="number">Tries</th><th>Worker</th></tr></thead><tbody>{rows}</tbody></table></section>'
     )
 

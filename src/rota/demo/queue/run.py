@@ -271,7 +271,7 @@ def _report(
     # The jobs were enqueued together, so truncated ids would all look the same.
     ids = console.width >= IDS_WIDTH
     print_table(
-        (*(("job",) if ids else ()), "kind", "file", "state", "tries", "time", "worker", "result"),
+        (*(("job",) if ids else ()), "task", "file", "state", "tries", "time", "worker", "result"),
         [
             (
                 *((str(row.id)[:SHORT_ID],) if ids else ()),

@@ -227,8 +227,8 @@ class _Scenario:
                 self._fleet.dead.add(name)
                 self._killed = Killed(name, job_of(call), plan.label)
                 self._view.print_message(
-                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That job is retried on another server, and "
-                    "waiting calls keep waiting at the other servers."
+                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That job is retried on another exec "
+                    "server, and waiting calls keep waiting at the others."
                 )
                 return
 

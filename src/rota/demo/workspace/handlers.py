@@ -17,7 +17,7 @@ MISTAKE: Final = 'fps: "30"'
 CORRECTION: Final = "fps: 30"
 EXPECTED: Final = Media(duration_s=8, video=True, audio="aac", width=1280, height=720, format="mp4")
 SCRIPT: Final = {
-    "lines": ["Written by a handler.", "Checked in a container.", "Rendered on a runner."],
+    "lines": ["Written by a task.", "Checked in a container.", "Rendered on a runner."],
     "melody": [0, 4, 7, 12, -3, 4, 9, 12, -7, 0, 5, 9, -5, 2, 7, 11, 14, 11, 7, 11, 12],
 }
 
@@ -33,7 +33,7 @@ def make_app(settings: Settings, on_step: Callable[[Workspace, str], None]) -> A
         async with ctx.workspace() as ws:
             await ws.write("src/script.json", json.dumps(SCRIPT))
             await ws.write(COMPOSITION, source.replace(CORRECTION, MISTAKE))
-            on_step(ws, f"The handler has opened a workspace, and written {COMPOSITION} and its script.")
+            on_step(ws, f"The task has opened a workspace, and written {COMPOSITION} and its script.")
 
             checked = await ws.exec("npm run typecheck")
             if checked.exit_code != 0:
@@ -42,7 +42,7 @@ def make_app(settings: Settings, on_step: Callable[[Workspace, str], None]) -> A
                 draft = (await ws.read(COMPOSITION)).decode()
                 await ws.write(COMPOSITION, draft.replace(MISTAKE, CORRECTION))
                 await ws.exec("npm run typecheck", check=True)
-                on_step(ws, f"The handler has changed {MISTAKE} to {CORRECTION}, and the type check passes.")
+                on_step(ws, f"The task has changed {MISTAKE} to {CORRECTION}, and the type check passes.")
 
             on_step(ws, "Rendering 240 frames with sound …")
             video = await ws.render("Film", [f"--props={json.dumps(props)}"], to="films/film.mp4", expect=EXPECTED)

@@ -136,7 +136,7 @@ class _Scenario:
         for recovery in result["recoveries"]:
             self._print(
                 f"Recovery: the workspace was rebuilt on {runner} in {measured(recovery['duration_s'])}, with "
-                f"{recovery['files']} files from the journal. The {recovery['op']} was retried, and the handler saw "
+                f"{recovery['files']} files from the journal. The {recovery['op']} was retried, and the task saw "
                 "no error."
             )
         video = self._deployment.folder / "film.mp4"

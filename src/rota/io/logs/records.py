@@ -32,7 +32,7 @@ class EventMessage(str):
 class JobLogFilter(logging.Filter):
     """A `logging` filter that adds `job_id`, `kind` and `epoch` to each record.
 
-    Add it to a log handler to use them in a format such as `%(job_id)s %(message)s`. `kind` is the job type, and
+    Add it to a log handler to use them in a format such as `%(job_id)s %(message)s`. `kind` is the task's name, and
     `epoch` is the number of the job's lease. Outside a job the values are `-`. Attributes that a record already has are
     kept.
     """

@@ -12,7 +12,7 @@ Run = Callable[[Callable[[], Awaitable[Any]]], Any]
 
 
 class BlockingConnection:
-    """The connection that `with ctx.connection()` provides to a synchronous handler.
+    """The connection that `with ctx.connection()` provides to a plain function.
 
     Its methods are asyncpg's, without `await`: parameters are `$1`, `$2` and so on, rows are `asyncpg.Record`, and
     errors are asyncpg's. Outside `transaction()`, each statement commits on its own. If the job must stop while a

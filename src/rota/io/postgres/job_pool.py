@@ -97,8 +97,8 @@ class JobPool:
             return await self._lender.lend(WAIT_S)
         except AllInUse:
             raise PoolTimeout(
-                f"No database connection became free within {WAIT_S:g} s: handlers are using all {self._size} of the "
-                "job pool. Hold connections for less time, lower the kinds' limits, or raise job_pool_size."
+                f"No database connection became free within {WAIT_S:g} s: jobs are using all {self._size} of the "
+                "job pool. Hold connections for less time, lower the tasks' limits, or raise job_pool_size."
             ) from None
         except TimeoutError:
             raise DatabaseAway(

@@ -54,7 +54,7 @@ def _gateways(health: RunnerHealth) -> Iterator[Check]:
     if not health.gateways:
         level = Level.PROBLEM if health.waiting or health.held else Level.NOTE
         counts = [
-            f"{count:,} {state}" for count, state in ((health.waiting, "queued"), (health.held, "leased")) if count
+            f"{count:,} {state}" for count, state in ((health.waiting, "queued"), (health.held, "running")) if count
         ]
         message = "no gateway is running" + (f"; runner jobs: {' and '.join(counts)}" if counts else "")
         yield Check("gateways", level, message, "Start one: rota gateway")
@@ -125,7 +125,7 @@ def _jobs(health: RunnerHealth) -> Iterator[Check]:
             "Gateways end these every 10 s. If this persists, none is running or can reach the database: see the logs.",
         )  # fmt: skip
     else:
-        yield Check("runner jobs", Level.OK, f"{health.waiting:,} queued, {health.held:,} leased")
+        yield Check("runner jobs", Level.OK, f"{health.waiting:,} queued, {health.held:,} running")
     for org_id, jobs in sorted(health.disabled.items()):
         yield Check(
             "organisations", Level.NOTE, f"{org_id} is disabled, and {jobs:,} of its jobs wait",

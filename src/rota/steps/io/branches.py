@@ -413,13 +413,13 @@ class Branches:
         if self._stopped:
             raise LeaseLost(f"Job {self._services.job.id} had to stop before all of its steps had run.")
         for name in forgotten:
-            raise StepError(f"Step {name!r} was never awaited, so it did not run. Add `await` in an async handler.")
+            raise StepError(f"Step {name!r} was never awaited, so it did not run. Add `await` in an async task.")
         return instead_of_success(returned, self.cancelled)
 
 
 def _too_late(call: Call) -> BaseException:
     if call.blocking:
-        return LeaseLost(f"Step {call.name!r} cannot continue, because the handler of its job has ended.")
+        return LeaseLost(f"Step {call.name!r} cannot continue, because this run of its job has ended.")
     return asyncio.CancelledError()
 
 

@@ -22,7 +22,7 @@ def check_branches(branches: Mapping[str, Any]) -> None:
         branch.close()
     problem = f"got a {type(branches[invalid[0]]).__name__} as {invalid[0]}" if invalid else "got nothing to wait for"
     raise StepError(
-        f"ctx.first {problem}. In an async handler, pass calls without await: paid=ctx.wait('paid'). "
+        f"ctx.first {problem}. In an async task, pass calls without await: paid=ctx.wait('paid'). "
         "In a plain function, pass lambdas: paid=lambda: ctx.wait('paid')."
     )
 

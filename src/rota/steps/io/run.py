@@ -127,7 +127,7 @@ class StepRun:
         self.branches.check_not_suspended()
         if (step := self.current) is not None:
             raise StepError(
-                f"ctx.{call} is called inside step {step.name!r}, which a later run skips. Call it from the handler."
+                f"ctx.{call} is called inside step {step.name!r}, which a later run skips. Call it from the task."
             )
 
     def claim(self, name: Any) -> str:
@@ -140,7 +140,7 @@ class StepRun:
         if CURRENT_STEP.get() is not None and (outer := self.current) is not None:
             raise StepError(
                 f"Step {text!r} is called inside step {outer.name!r}, which a later run skips. "
-                "Call it from the handler, or from a function that is not a step."
+                "Call it from the task, or from a function that is not a step."
             )
         if self._names.setdefault(text, token) is not token:
             raise StepError(

@@ -90,6 +90,6 @@ def check_roles(settings: Settings, declared: Collection[str]) -> None:
     for role in settings.role_concurrency:
         if role not in known:
             raise SettingsError(
-                f"[role_concurrency] names {role!r}, a role that no kind of this program has. "
-                f"Its roles: {', '.join(sorted(known))}."
+                f"[role_concurrency] names {role!r}, a queue that no task of this program has. "
+                f"Its queues: {', '.join(sorted(known))}."
             )

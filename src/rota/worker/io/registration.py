@@ -161,7 +161,8 @@ class Registration:
         if mark.removed:
             log.info("pass removed: no live server has it in its code", name=mark.name)
         if mark.cancels is not None:
-            await self._store.cancel([mark.cancels], reason=f"The pass {mark.name} is no longer in the program's code")
+            reason = f"The schedule {mark.name} is no longer in the program's code"
+            await self._store.cancel([mark.cancels], reason=reason)
 
     async def _log_orphans(self) -> None:
         orphans = {orphan.kind: orphan for orphan in await self._store.orphan_kinds()}

@@ -162,12 +162,12 @@ class Worker:
     `run()`, and call `stop()` for a graceful shutdown. `stop()` may be called before `run()`, and more than once.
 
     Args:
-        handlers: The handlers to run, by kind (job type).
+        handlers: The tasks to run, by name.
         target: The database to connect to.
         options: Intervals, timeouts and the pool size.
         random: The source of jitter.
-        commands: Returns the exec client behind `ctx.exec`. Without it, handlers cannot use exec servers.
-        sessions: Returns the client behind `ctx.session`. Without it, handlers cannot use runners.
+        commands: Returns the exec client behind `ctx.exec`. Without it, tasks cannot use exec servers.
+        sessions: Returns the client behind `ctx.session`. Without it, tasks cannot use runners.
         built_in: The webhook deliveries. Without it, the worker runs none.
         journals: Deletes the journals of workspaces when their jobs have ended.
 
@@ -328,14 +328,14 @@ class Worker:
         return sessions if self._journals is None else self._journals.sessions(sessions, self._database)
 
     def replay_steps(self) -> None:
-        """For tests: makes each handler start again from its first line after every step. Call it before `run`."""
+        """For tests: makes each task start again from its first line after every step. Call it before `run`."""
         self._executor.replay_steps()
 
     def stop(self, *, now: bool = False) -> None:
         """Starts a graceful shutdown, and returns immediately. Call it from the event loop's thread.
 
         The worker stops claiming and waits up to `stop_grace_s` for its running jobs. Jobs that are still running then
-        are stopped and given back (requeued) without counting a try.
+        are stopped and requeued without counting a try.
 
         Args:
             now: Skips the wait. A second call has the same effect.
@@ -440,7 +440,7 @@ class Worker:
     async def run(self, *, wait_for_database: bool = False) -> None:
         """Runs jobs until `stop` is called, and returns when the shutdown is complete.
 
-        Cancelling the task that awaits this method has the effect of `stop(now=True)`.
+        Cancelling the asyncio task that awaits this method has the effect of `stop(now=True)`.
 
         Args:
             wait_for_database: At startup, waits until the database is available and migrated, instead of raising.
@@ -635,15 +635,15 @@ class Worker:
 
     @property
     def running(self) -> Mapping[str, int]:
-        """The number of jobs that are running in this worker, by kind."""
+        """The number of jobs that are running in this worker, by task."""
         return self._slots.running
 
     def allow(self, kind: str, allowance: Callable[[], int]) -> None:
-        """Adds a dynamic concurrency limit for a kind, on top of its `limit`.
+        """Adds a dynamic concurrency limit for a task, on top of its `limit`.
 
         Args:
-            kind: The name of the kind.
-            allowance: Returns how many jobs of the kind may run in this worker. It is called before each claim, so its
+            kind: The name of the task.
+            allowance: Returns how many jobs of the task may run in this worker. It is called before each claim, so its
                 value may change at any time. Call `look_again` when it grows.
         """
         self._slots.allowances[kind] = allowance

@@ -175,7 +175,7 @@ def test_the_doctor_reports_missing_gateways_overdue_leases_and_organisations() 
     (idle, *_) = examine_runners(RunnerHealth(devices=1))
     assert (idle.level, idle.words) == (Level.NOTE, "no gateway is running")
     (busy, *_) = examine_runners(RunnerHealth(waiting=3, held=1))
-    assert busy.words == "no gateway is running; runner jobs: 3 queued and 1 leased"
+    assert busy.words == "no gateway is running; runner jobs: 3 queued and 1 running"
     found = RunnerHealth(
         gateways=facts_with(POOL_RUNNER).gateways,
         asked=True,

@@ -143,7 +143,7 @@ class LocalGateway(GatewayClient):
         if (found := find_credential(msgspec.to_builtins(parsed), own=self._secrets, urls=urls)) is not None:
             raise GatewayRefused(
                 f"{found.where or 'The request'} holds {found.what}, which must not reach a session "
-                "(credential_not_allowed). Do the work that needs the credential in the handler.",
+                "(credential_not_allowed). Do the work that needs the credential in the task.",
                 code="credential_not_allowed",
             )
         return parsed

@@ -137,7 +137,7 @@ def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded
         return RunEnded(port_in_use=port, last=True)
     if isinstance(error, HooksFailed):
         return not_started(str(error))
-    prefix = f"The handler of kind {request.job.kind!r} cannot be loaded in a child process: "
+    prefix = f"Task {request.job.kind!r} cannot be loaded in a child process: "
     report = _new_report(request, host)
     return _reported(request, host, _failed(request, host, error, prefix), report, error)
 

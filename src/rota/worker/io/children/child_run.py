@@ -144,6 +144,6 @@ def _path(module: str, name: str) -> HandlerPath:
     if not os.path.exists(path := getattr(main, "__file__", "")):
         raise SettingsError(
             "This job runs in a child process, because of timeout_s or isolation='process'. A child process cannot "
-            "import a handler from a notebook, `python -c` or standard input: move it to a module."
+            "import a task from a notebook, `python -c` or standard input: move it to a module."
         )
     return HandlerPath("__main__", name, path)

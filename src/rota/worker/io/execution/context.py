@@ -47,13 +47,13 @@ from rota.worker.io.hooks.sending import sending
 
 NOT_IN_A_CHILD: Final = (
     "ctx.exec needs the worker's exec client, and a child process has none: use ctx.run_sync in a plain function, "
-    "or `await ctx.run(…)` in an async handler. A plain function with timeout_s runs in a child process."
+    "or `await ctx.run(…)` in an async task. A plain function with timeout_s runs in a child process."
 )
 NO_SESSIONS_IN_A_CHILD: Final = (
     "ctx.session is not available in a child process, and neither is ctx.workspace: "
-    "use an async handler without isolation='process'."
+    "use an async task without isolation='process'."
 )
-ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions. In an async handler, use `await ctx.run(…)`."
+ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions. In an async task, use `await ctx.run(…)`."
 EMIT_AFTER_FINISH: Final = "ctx.emit is called after ctx.finish_with, which has ended the job and its stream."
 
 FOLLOW_UPS_MAX: Final = 10_000
@@ -77,14 +77,15 @@ _CREATING: Final = threading.Lock()
 
 
 class Context(StepCalls):
-    """The first argument of a handler, usually named `ctx`.
+    """The context of a running job, usually named `ctx`. `rota.current()` returns it.
 
-    It describes the running job, and lets the handler report progress, log, run steps and commands, and enqueue jobs.
-    The worker creates one for each try (attempt). It can be used from async and from synchronous handlers.
+    It describes the job, and lets the task report progress, log, run steps and commands, and enqueue jobs.
+    The worker creates one for each try (attempt). It works in async and in plain functions, and is the first argument
+    of an `@app.job` function.
 
     Attributes:
-        job: The claimed job, with `id`, `kind`, `tenant`, `priority`, `tries`, `max_tries` and more.
-        payload: The decoded payload, which is also the handler's second argument.
+        job: The claimed job, with `id`, `kind` (its task), `tenant`, `priority`, `tries`, `max_tries` and more.
+        payload: The decoded payload, which is also the second argument of an `@app.job` function.
     """
 
     __slots__ = ("_command_log", "_owners", "payload")
@@ -114,7 +115,7 @@ class Context(StepCalls):
     def should_stop(self) -> bool:
         """Whether the job must stop, because it has timed out, lost its lease or was cancelled, or on a shutdown.
 
-        An async handler is cancelled automatically. A handler in a thread or child process should check this regularly
+        An async task is cancelled automatically. A task in a thread or child process should check this regularly
         and return soon after it becomes true. From then on, a plain return value is not stored as the job's result.
         """
         return self._host.should_stop() or step_should_stop()
@@ -129,7 +130,7 @@ class Context(StepCalls):
         return self._host.yield_asked
 
     def yield_if_waiting(self) -> OptionalAwait:
-        """Ends the handler with `rota.Yield()` if `should_yield` is true. Awaiting the return value is optional."""
+        """Ends the task with `rota.Yield()` if `should_yield` is true. Awaiting the return value is optional."""
         if self._host.yield_asked:
             raise Yielded
         return _DONE
@@ -162,7 +163,7 @@ class Context(StepCalls):
         whatever happens to this one, use `app.enqueue`.
 
         Args:
-            kind: A handler, the name of a kind (job type), or a job from a task's `new`.
+            kind: A task, its name, or a job from a task's `new`.
             payload: The new job's input. It must be serializable as JSON.
             child: Makes the new job a child of this one, so that `app.cancel(…, children=True)` cancels it too.
             priority: Jobs with a higher priority run first.
@@ -170,13 +171,13 @@ class Context(StepCalls):
             dedupe: A deduplication (uniqueness) key, as for `app.enqueue`.
             run_after: The earliest time at which the new job may start.
             delay_s: How many seconds the new job waits before it may start.
-            max_tries: Overrides the kind's maximum number of tries (attempts).
-            timeout_s: Overrides the kind's time limit for each try.
+            max_tries: Overrides the task's maximum number of tries (attempts).
+            timeout_s: Overrides the task's time limit for each try.
             parent: Makes the new job a child of another job.
             after: Jobs that must have ended before the new job starts. If one does not exist, this job fails.
             if_failed: What happens to the new job if one of them does not succeed: `"cancel"` or `"run"`.
             metadata: JSON values for the new job's `ctx.metadata`. It does not inherit this job's.
-            queue: The queue whose workers run the job, instead of those of the kind's role.
+            queue: The queue whose workers run the job, instead of the task's own queue.
             expires: The deadline for the job's first start, as a time or a duration.
             order_key: Jobs with this key run one at a time, in order.
             key_limit: Limits the concurrency or the rate of all jobs with its key.
@@ -235,7 +236,7 @@ class Context(StepCalls):
             job = NewJob(self.job.kind, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)
             with enqueueing(middleware, [with_payload(job, text)], handler.registry) as current:
                 if current.jobs[0].kind != job.kind:
-                    raise EnqueueError("An enqueue middleware cannot change the kind of a job that runs again.")
+                    raise EnqueueError("An enqueue middleware cannot change the task of a job that runs again.")
                 text = payload_of(current.jobs[0])
         # A payload that the handler cannot read would replace the job's state for good.
         handler.decode(text)
@@ -250,7 +251,7 @@ class Context(StepCalls):
     def batch_results(self) -> BatchResults:
         """In the follow-up of a batch, reads the state and the result or error of the batch's jobs.
 
-        In an async handler, `await ctx.batch_results()` returns a list, and `async for` reads a page at a time. In a
+        In an async task, `await ctx.batch_results()` returns a list, and `async for` reads a page at a time. In a
         plain function, use `for` or `list(ctx.batch_results())`. Each page briefly takes a connection of the job pool.
 
         Returns:
@@ -266,11 +267,11 @@ class Context(StepCalls):
     def connection(self) -> BorrowedConnection:
         """Lends a database connection from the worker's job pool: `async with ctx.connection() as conn`.
 
-        `conn` is an asyncpg connection. In a synchronous handler, `with ctx.connection() as conn` provides a
+        `conn` is an asyncpg connection. In a plain function, `with ctx.connection() as conn` provides a
         `BlockingConnection`, which has the same query methods. `app.enqueue` and `ctx.finish_with` accept both.
 
         A statement may run for 30 seconds and wait 5 seconds for a lock, and a transaction may be idle for 60 seconds.
-        The connection is reset at the end of the block. If the server is at its connection limit, the job waits.
+        The connection is reset at the end of the block. If PostgreSQL is at its connection limit, the job waits.
         See docs/guide/delivery-guarantees.md.
 
         Returns:
@@ -286,11 +287,11 @@ class Context(StepCalls):
         """Writes this job's success in your own transaction, so that it commits together with your data.
 
         `async with ctx.finish_with(conn): …` writes the success at the end of the block. `await ctx.finish_with(conn)`
-        writes it immediately, and you commit. In a synchronous handler, use `with ctx.finish_with(conn): …` or
+        writes it immediately, and you commit. In a plain function, use `with ctx.finish_with(conn): …` or
         `ctx.finish_with(conn).write()`.
 
         Jobs from `ctx.enqueue` are added in the same transaction. After the commit the worker writes nothing more, and
-        ignores the handler's return value. Commit soon, because the lease is not renewed after the write.
+        ignores the task's return value. Commit soon, because the lease is not renewed after the write.
 
         Args:
             conn: A connection of a type that `app.enqueue` accepts, to the database that has Rota's schema.
@@ -311,7 +312,7 @@ class Context(StepCalls):
 
     @property
     def log(self) -> JobLogger:
-        """A structured logger that adds the job's ID, kind and lease epoch: `ctx.log.info("stored", bytes=7)`.
+        """A structured logger that adds the job's ID, task and lease epoch: `ctx.log.info("stored", bytes=7)`.
 
         Records go to the application's logs. The first thousand records of a run at level `info` or above are also
         stored with the job, and `rota jobs show ID --logs` displays them. With steps, a replay does not repeat the
@@ -322,7 +323,7 @@ class Context(StepCalls):
     def progress(self, fraction: float | None = None, text: str | None = None, **facts: Any) -> OptionalAwait:
         """Reports progress, which keeps the job's lease alive (a heartbeat).
 
-        Call it after each piece of work; it is very cheap. A job that reports no progress for its kind's `lease_s` is
+        Call it after each piece of work; it is very cheap. A job that reports no progress for its task's `lease_s` is
         stopped as stalled.
 
         Args:
@@ -385,7 +386,7 @@ class Context(StepCalls):
     def exec(
         self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
     ) -> AbstractAsyncContextManager[Run]:
-        """Runs a declared command on an exec server, and streams its output. For async handlers.
+        """Runs a declared command on an exec server, and streams its output. For async tasks.
 
         The command's output and progress keep the job's lease alive, and so does the bounded wait for a slot. If the
         job is stopped, so is the command. The errors below are raised inside the `async with` block.
@@ -402,13 +403,13 @@ class Context(StepCalls):
             and `run.receipt`.
 
         Raises:
-            NoSlot: No slot became free within `wait_s`. If the handler does not catch this, the job is requeued for a
+            NoSlot: No slot became free within `wait_s`. If the task does not catch this, the job is requeued for a
                 minute and no try is counted.
             ExecFailed: The command failed.
             ExecLost: The connection to the exec server was lost.
-            ExecRefused: The call is invalid. If the handler does not catch this, the job fails without a retry.
+            ExecRefused: The call is invalid. If the task does not catch this, the job fails without a retry.
             ExecStopped: The exec server is shutting down or full. Like `NoSlot`, this requeues the job.
-            SettingsError: No exec server is configured, or the handler runs in a child process.
+            SettingsError: No exec server is configured, or the task runs in a child process.
         """
         return self._host.commands().exec(self._call(service, args, stdin, options))
 
@@ -433,17 +434,17 @@ class Context(StepCalls):
     def run_sync(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
     ) -> Completed:
-        """The blocking form of `run`, for handlers in threads and child processes.
+        """The blocking form of `run`, for tasks in threads and child processes.
 
         It takes the same arguments and raises the same errors. In a child process, the worker makes the call on the
-        handler's behalf, so an input other than a `Path` is copied to the worker and is limited to 32 MiB.
+        task's behalf, so an input other than a `Path` is copied to the worker and is limited to 32 MiB.
 
         Returns:
             The command's `output` and `receipt`.
 
         Raises:
             LeaseLost: The job must stop.
-            SettingsError: The handler is async.
+            SettingsError: The task is async.
         """
         return self._host.run_call(self._call(service, args, input, options))
 
@@ -457,7 +458,7 @@ class Context(StepCalls):
         tenant: str | None = None,
         **options: Unpack[SessionOptions],
     ) -> AbstractAsyncContextManager[Session]:
-        """Opens a session on a runner: `async with ctx.session("video.compile") as s`. For async handlers.
+        """Opens a session on a runner: `async with ctx.session("video.compile") as s`. For async tasks.
 
         The session belongs to this try, and ends when the try ends for any reason. A job has one open session at a
         time; a second one waits for the first to end. Waiting, ops (the steps of a session) and their progress keep the
@@ -475,13 +476,13 @@ class Context(StepCalls):
             A context manager that provides the session, with methods such as `stage`.
 
         Raises:
-            NoRunner: No runner took the session within `wait_s`. If the handler does not catch this, the job is
+            NoRunner: No runner took the session within `wait_s`. If the task does not catch this, the job is
                 requeued for a minute and no try is counted.
             ComputeNotAllowed: The tenant's policy does not allow the session.
             GatewayAbsent: No gateway is configured, or its internal API is disabled.
             GatewayAway: The gateway is unavailable.
             SessionLost: The session ended before it could be used.
-            SettingsError: The handler runs in a child process, or a setting is invalid.
+            SettingsError: The task runs in a child process, or a setting is invalid.
         """
         request = self._session_request(job_type, target, tenant, options)
         return self._host.sessions().session(request)
@@ -498,10 +499,10 @@ class Context(StepCalls):
     ) -> AbstractAsyncContextManager[Workspace]:
         """Opens the job's workspace, a project in a container on a runner: `async with ctx.workspace() as ws`.
 
-        Changes by the handler and its commands are journaled until the job ends. They are restored if the runner is
-        lost, and in later blocks. A later run finds the handler's own changes, and those of the commands of finished
+        Changes by the task and its commands are journaled until the job ends. They are restored if the runner is
+        lost, and in later blocks. A later run finds the task's own changes, and those of the commands of finished
         steps. A workspace counts as the job's one open session, and entering the block raises the errors of `session`.
-        For async handlers.
+        For async tasks.
 
         Args:
             project: The project that stores the journal. It defaults to that of `prefix`, or else to the tenant.

@@ -19,7 +19,7 @@ CURRENT: Final[ContextVar["Context | None"]] = ContextVar("rota_context", defaul
 
 
 def current() -> "Context":
-    """Returns the context of the running job, in a task, in a handler, and in any function that they call.
+    """Returns the context of the running job, in a task and in any function that it calls.
 
     A task that is called directly, outside any job, gets a placeholder: `progress` does nothing, `should_stop` is
     false, `log` writes to the application's logs, and `job` describes a first and only try with an ID of zeros.

@@ -227,7 +227,7 @@ class Host(ABC):
 
     def step_services(self, job: ClaimedJob) -> StepServices:
         """Returns what the run's steps need, such as a `hosted_steps.LocalSteps`. The first step call uses this."""
-        raise RotaError(f"Kind {job.kind!r} uses steps, which need a job. Enqueue it, or run it with rota.testing.")
+        raise RotaError(f"Task {job.kind!r} uses steps, which need a job. Enqueue it, or run it with rota.testing.")
 
     def awaits_steps(self) -> bool:
         """Returns whether the caller of a step gets a coroutine. Otherwise the call blocks."""

@@ -420,7 +420,7 @@ class JobRun(Host):
             coroutine = self.steps.branches.end(end.value, None)
         except GeneratorExit as error:
             if error is not thrown:
-                raise RuntimeError("The handler raised GeneratorExit") from error
+                raise RuntimeError("The task raised GeneratorExit") from error
             raise
         except BaseException as error:
             if self.steps is None or ending:
@@ -493,7 +493,7 @@ class JobRun(Host):
         except (StopIteration, GeneratorExit) as error:
             # A future cannot hold StopIteration, so asyncio would wait forever. GeneratorExit would look as if the
             # awaiting coroutine were being closed.
-            raise RuntimeError(f"The handler raised {type(error).__name__}") from error
+            raise RuntimeError(f"The task raised {type(error).__name__}") from error
         finally:
             self._services.end_if_forked()
             state.remove(entry)

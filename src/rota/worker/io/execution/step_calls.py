@@ -69,25 +69,25 @@ class StepCalls:
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
-        When the handler runs again, after a crash, a retry or a wait, the step returns the stored result and does not
+        When the task runs again, after a crash, a retry or a wait, the step returns the stored result and does not
         call the function. Every run gets the result as decoded from JSON, by the function's return annotation. The
         function can still run twice, if the process dies before the result is stored: pass `ctx.current_step.key` to
         other services as an idempotency key. Each step counts as progress, which keeps the job's lease alive.
 
         If the function raises, the job is suspended for the backoff, and the step is tried again. That counts as a try
         of the step and not of the job. `rota.Fail` and `rota.Retry` in the function apply to the step, and
-        `rota.Snooze` suspends the job as a sleep does, unless the handler catches it by name.
+        `rota.Snooze` suspends the job as a sleep does, unless the task catches it by name.
 
-        In a plain handler, this call and `sleep`, `wait`, `spawn` and `join` block, and take no `await`. See
+        In a plain function, this call and `sleep`, `wait`, `spawn` and `join` block, and take no `await`. See
         docs/guide/steps.md.
 
         Args:
             name: Identifies the step within its job, in 1 to 200 characters. A run may use each name once.
-            function: A coroutine function or a plain function. For an async handler, a plain one runs in a thread,
-                where it must report progress and check `should_stop` like a plain handler if it runs for long.
+            function: A coroutine function or a plain function. For an async task, a plain one runs in a thread,
+                where it must report progress and check `should_stop` if it runs for long.
             *args: Its arguments. For keyword arguments, use `functools.partial`.
             max_tries: How often the step is tried. It defaults to the job's `max_tries`.
-            retry: The backoff between its tries. It defaults to the kind's `retry`.
+            retry: The backoff between its tries. It defaults to the task's `retry`.
             timeout_s: Fails a try that takes longer, with a `TimeoutError`. A coroutine is cancelled. A plain function
                 runs in a thread and sees `should_stop`, and the try fails once it has returned.
             conn: A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a
@@ -105,7 +105,7 @@ class StepCalls:
             The function's result, which may have up to 1 MiB of JSON.
 
         Raises:
-            StepFailed: The step's last try has failed. If the handler does not catch this, the job fails.
+            StepFailed: The step's last try has failed. If the task does not catch this, the job fails.
             StepError: The name is in use, an argument is invalid, or the result cannot be stored or does not fit its
                 type. The job fails without a retry.
             LeaseLost: The job must stop.
@@ -125,10 +125,10 @@ class StepCalls:
         """Suspends the job for a time: `await ctx.sleep("cool-off", 3600)`.
 
         A suspended job holds no slot, counts no try and survives restarts. The run ends with `rota.Suspended`, so
-        `finally` blocks run and `with` blocks end. Later, the handler runs again from its first line, and its finished
+        `finally` blocks run and `with` blocks end. Later, the task runs again from its first line, and its finished
         steps return their stored results.
 
-        In `asyncio.gather` or a `TaskGroup`, the job is suspended once the handler has nothing else to do, and is
+        In `asyncio.gather` or a `TaskGroup`, the job is suspended once its code has nothing else to do, and is
         resumed when the first of its waiting calls can continue.
 
         Args:
@@ -229,7 +229,7 @@ class StepCalls:
 
         Args:
             name: The step's name.
-            kind: A handler, the name of a kind (job type), or a job from a task's `new`.
+            kind: A task, its name, or a job from a task's `new`.
             payload: The child's input.
             **options: The options of `enqueue`, except `parent`. The priority and the tenant default to this job's.
 
@@ -252,10 +252,10 @@ class StepCalls:
         Args:
             name: The step's name.
             jobs: Results of `spawn` or of an enqueue, or the ids of any jobs. Every run must pass the same.
-            check: Raises the first error instead of returning it. If the handler does not catch it, the job fails.
+            check: Raises the first error instead of returning it. If the task does not catch it, the job fails.
             timeout_s: How long to wait, counted from the first run that gets here. The jobs keep running afterwards.
-            type: The type of each result. The default is the return type of a task, or of a handler that was passed to
-                `spawn`, if the result fits it. Other results are plain JSON values.
+            type: The type of each result. The default is the return type of an `@app.task`, or of an `@app.job` that
+                was passed to `spawn`, if the result fits it. Other results are plain JSON values.
 
         Returns:
             The results, in the order of `jobs`. A `JobFailed` or `JobCancelled` takes the place of a job that did not
@@ -281,7 +281,7 @@ class StepCalls:
         runs again. Child jobs keep running.
 
         Args:
-            **branches: Step calls without `await`, or coroutines that make several. In a plain handler, pass functions
+            **branches: Step calls without `await`, or coroutines that make several. In a plain function, pass functions
                 that return a call, such as `lambda: ctx.wait("paid")`.
 
         Returns:
@@ -304,7 +304,7 @@ class StepCalls:
             other. Every later call and run gets the same, until `rota.Again`.
 
         Raises:
-            StepError: Another kind of call uses the name.
+            StepError: Another type of call uses the name.
         """
         run = self._host.steps or self._start_steps()
         marker, name = run.claim_marker(name)
@@ -352,7 +352,7 @@ class StepCalls:
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
         raises: Exceptions = (), read_only: bool = False, **unknown: Any,
     ) -> Any:  # fmt: skip
-        """`step` for a plain handler, with the return type that a type checker needs there."""
+        """`step` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
         return self.step(
             name,
@@ -369,7 +369,7 @@ class StepCalls:
         )
 
     def sleep_sync(self, name: str, duration: Duration | datetime) -> None:
-        """`sleep` for a plain handler, with the return type that a type checker needs there."""
+        """`sleep` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "sleep")
         _ = self.sleep(name, duration)
 
@@ -384,7 +384,7 @@ class StepCalls:
         self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
     ) -> Any: ...
     def wait_sync(self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None) -> Any:
-        """`wait` for a plain handler, with the return type that a type checker needs there."""
+        """`wait` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "wait")
         return self.wait(name, timeout_s=timeout_s, type=type, default=default)
 
@@ -405,31 +405,31 @@ class StepCalls:
     def receive_sync(
         self, name: str, topic: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
     ) -> Any:
-        """`receive` for a plain handler, with the return type that a type checker needs there."""
+        """`receive` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "receive")
         return self.receive(name, topic, timeout_s=timeout_s, type=type, default=default)
 
     def spawn_sync(
         self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
     ) -> Enqueued:
-        """`spawn` for a plain handler, with the return type that a type checker needs there."""
+        """`spawn` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "spawn")
         return cast(Enqueued, self.spawn(name, kind, payload, **options))
 
     def join_sync(
         self, name: str, jobs: Jobs, *, check: bool = False, timeout_s: Duration | None = None, type: Any = None
     ) -> list[Any]:
-        """`join` for a plain handler, with the return type that a type checker needs there."""
+        """`join` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "join")
         return cast(list[Any], self.join(name, jobs, check=check, timeout_s=timeout_s, type=type))
 
     def first_sync(self, /, **branches: Callable[[], Any]) -> tuple[str, Any]:
-        """`first` for a plain handler, with the return type that a type checker needs there."""
+        """`first` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(next(iter(branches), ""), "first")
         return cast(tuple[str, Any], self.first(**branches))
 
     def patched_sync(self, name: str) -> bool:
-        """`patched` for a plain handler, with the return type that a type checker needs there."""
+        """`patched` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "patched")
         return cast(bool, self.patched(name))
 

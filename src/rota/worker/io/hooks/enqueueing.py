@@ -35,19 +35,19 @@ class PendingJob:
     Changes are validated like the arguments of `App.enqueue`, which documents the options.
 
     Attributes:
-        kind: The name of the job's kind (job type).
+        kind: The name of the job's task.
         payload: The job's input, as JSON values.
         priority: Jobs with a higher priority run first.
         tenant: The tenant that the job belongs to.
         dedupe: The job's uniqueness key.
         run_after: The earliest time at which the job may run.
         delay_s: The same as a delay.
-        max_tries: The number of tries (attempts), or None for the kind's.
-        timeout_s: The time limit of each try, or None for the kind's.
+        max_tries: The number of tries (attempts), or None for the task's.
+        timeout_s: The time limit of each try, or None for the task's.
         metadata: JSON values to store with the job, such as a request ID. Its runs find them in `ctx.metadata`.
         after: The IDs of the jobs that must have ended before this one starts.
         if_failed: What happens if one of them does not succeed: `"cancel"` or `"run"`.
-        queue: The queue whose workers run the job, instead of those of the kind's role.
+        queue: The queue whose workers run the job, instead of the task's own queue.
         expires: The deadline for the job's first start, as a time or a duration.
         order_key: Jobs with this key run one at a time, in order.
         key_limit: Limits the concurrency or the rate of all jobs with its key.
@@ -140,7 +140,7 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     same_payload = pending.kind == job.kind and repr(pending.payload) == repr(json.loads(job.payload))
     try:
         if not isinstance(pending.kind, str):
-            raise EnqueueError(f"Invalid kind={pending.kind!r}: use the kind's name.")
+            raise EnqueueError(f"Invalid kind={pending.kind!r}: use the task's name.")
         payload_type = None if same_payload else registry.payload_type(pending.kind)
         changed = build_job(
             KindRules(pending.kind, lambda: payload_type), None if same_payload else pending.payload,
@@ -148,7 +148,7 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
             **{name: getattr(pending, name) for name in _OPTIONS},
         )  # fmt: skip
     except EnqueueError as error:
-        error.add_note(f"An enqueue middleware made this change to a job of kind {job.kind!r}.")
+        error.add_note(f"An enqueue middleware made this change to a job of task {job.kind!r}.")
         raise
     # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
     text = noted(job.payload if same_payload else changed.payload, job._payload_notes or changed._payload_notes)

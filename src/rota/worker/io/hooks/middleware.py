@@ -99,8 +99,8 @@ async def call_with_middleware(
 
 def _did_not_yield(hook: Hook) -> NotNow:
     message = (
-        f"The {hook} ({hook.place}) returned without yielding, so the handler did not run. "
-        "To skip the handler, raise an outcome such as rota.Fail or rota.Snooze."
+        f"The {hook} ({hook.place}) returned without yielding, so the task did not run. "
+        "To skip the task, raise an outcome such as rota.Fail or rota.Snooze."
     )
     log.error("a hook failed", hook=str(hook), error=message)
     return NotNow(message, after_s=BROKEN_HOOK_WAIT_S)

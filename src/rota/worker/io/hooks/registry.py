@@ -21,7 +21,7 @@ Function = TypeVar("Function", bound=Callable[..., Any])
 
 _PARAMETERS: Final = {"middleware": ("ctx",), "enqueue_middleware": ("job",), "lifespan": ()}
 _YIELDS_TO: Final = {
-    "middleware": "the handler runs",
+    "middleware": "the task runs",
     "enqueue_middleware": "the job is enqueued",
     "lifespan": "the setup is complete",
 }
@@ -80,10 +80,10 @@ class HookDecorators:
     @overload
     def middleware(self) -> Callable[[Function], Function]: ...
     def middleware(self, function: Any = None) -> Any:
-        """Registers a generator function that runs around every run of every handler. Use it as a decorator.
+        """Registers a generator function that runs around every run of every task. Use it as a decorator.
 
-        The function takes the job's context and yields once, in the thread or process of the handler. `yield` returns
-        the handler's result or raises its exception. The middleware that is registered first is the outermost. It may
+        The function takes the job's context and yields once, in the thread or process of the task. `yield` returns
+        the task's result or raises its exception. The middleware that is registered first is the outermost. It may
         be async. See docs/guide/hooks.md.
 
         Raises:
@@ -114,7 +114,7 @@ class HookDecorators:
         """Registers a generator function that runs once in each worker and child process. Use it as a decorator.
 
         The code before `yield` runs before the first job, and the rest after the last. The function may yield a
-        mapping, whose entries handlers find in `ctx.state`. It may be async.
+        mapping, whose entries tasks find in `ctx.state`. It may be async.
 
         Raises:
             SettingsError: The function is not a generator function, or it has a parameter.
