@@ -25,6 +25,7 @@ from rota.io.logs.records import (
     FallbackHandler,
     exc_info_of,
     handlers_of,
+    has_level,
     has_program_handler,
     is_program_handler,
     job_fields,
@@ -122,7 +123,7 @@ class OutputHandler(FallbackHandler):
             logger = logging.getLogger(record.name)
             library = _is_library(record.pathname, self._packages)
             # Below WARNING, libraries log URLs, headers and bodies, which may hold secrets.
-            if library and record.levelno < logging.WARNING and not _has_level(logger):
+            if library and record.levelno < logging.WARNING and not has_level(logger):
                 return
             if any(_is_responsible(handler, record) for handler in handlers_of(logger)):
                 return
@@ -168,11 +169,6 @@ def _is_library(path: str, packages: frozenset[str]) -> bool:
     """Returns whether a source file is part of Python or of an installed package other than the given ones."""
     folder = max((one for one in _LIBRARY_FOLDERS if path.startswith(one)), key=len, default=None)
     return folder is not None and path[len(folder) :].partition(os.sep)[0].removesuffix(".py") not in packages
-
-
-def _has_level(logger: logging.Logger) -> bool:
-    """Returns whether a level was set on this logger, or on one between it and the root."""
-    return logger.parent is not None and (logger.level != logging.NOTSET or _has_level(logger.parent))
 
 
 def install_for_command(output: Output) -> None:

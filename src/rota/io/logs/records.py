@@ -91,6 +91,11 @@ def has_program_handler(logger: logging.Logger) -> bool:
     return any(map(is_program_handler, handlers_of(logger)))
 
 
+def has_level(logger: logging.Logger) -> bool:
+    """Returns whether a level was set on this logger, or on one between it and the root."""
+    return logger.parent is not None and (logger.level != logging.NOTSET or has_level(logger.parent))
+
+
 def all_loggers() -> list[logging.Logger]:
     """Returns the root logger and every named one."""
     named = list(logging.root.manager.loggerDict.values())

@@ -15,13 +15,7 @@ TEXTS: Final = {
     "try failed around its handler": "try failed while decoding the arguments or encoding the result",
     "error of a suspended handler ignored": "error of a suspended task ignored",
 }
-FIELDS: Final = {
-    "kind": "task",
-    "kinds": "tasks",
-    "holder": "worker",
-    "is_pass": "is_schedule",
-    "given_back": "requeued",
-}
+FIELDS: Final = {"kind": "task", "holder": "worker", "is_pass": "is_schedule", "given_back": "requeued"}
 
 
 def job_label(kind: str, job_id: object) -> str:
@@ -42,7 +36,7 @@ def short_line(full: Mapping[str, Any], job: Mapping[str, Any]) -> dict[str, Any
         line = {key: value for key, value in line.items() if key not in job or value != job[key]}
         line["event"] = f"{job_label(job['kind'], job['job_id'])} {line.get('event', '')}"
     if is_from_rota:
-        return {FIELDS.get(key, key): value for key, value in line.items() if key != "logger_name"}
+        return {FIELDS.get(key, key): value for key, value in line.items() if key not in ("logger_name", "kinds")}
     return line
 
 

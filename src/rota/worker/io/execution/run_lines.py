@@ -4,6 +4,7 @@ import logging
 
 from rota.formats.durations import measured
 from rota.io.logs import log
+from rota.io.logs.records import has_level, has_program_handler
 from rota.io.logs.short_lines import job_label
 from rota.queue.history import TryEnd
 from rota.queue.job import Finish, Outcome
@@ -33,5 +34,7 @@ def show_end(run: JobRun, write: Write | None, *, took_s: float) -> None:
 
 
 def _celery_logs(run: JobRun) -> bool:
-    """Returns whether Celery logs the successes and retries of this task itself, as with `--loglevel info`."""
-    return hasattr(run.handler.function, PREFORK) and logging.getLogger("celery.app.trace").isEnabledFor(logging.INFO)
+    """Returns whether Celery logs the successes and retries of this task itself."""
+    logger = logging.getLogger("celery.app.trace")
+    is_written = logger.isEnabledFor(logging.INFO) and (has_program_handler(logger) or has_level(logger))
+    return is_written and hasattr(run.handler.function, PREFORK)
