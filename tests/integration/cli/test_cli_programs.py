@@ -48,7 +48,7 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
         ("shop:other", "shop:other is not a rota.App. Did you mean shop:app?"),
         ("shop:hello", "shop:hello is not a rota.App but a function."),
         ("shop:app.job", "shop:app.job is not a rota.App but a method."),
-        ("twice:app", "The kind 'a' has two handlers."),
+        ("twice:app", "Two tasks have the name 'a'."),
         ("shape:app", "Task 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
         ("empty:app", "This app has no tasks"),
     ]  # fmt: skip

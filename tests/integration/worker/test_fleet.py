@@ -218,7 +218,7 @@ async def test_an_unknown_role_prevents_the_start(migrated_dsn: str) -> None:
         declare_recording(bench, "work")
         with pytest.raises(SettingsError, match="'builds'"):
             bench.app.worker()
-    with pytest.raises(SettingsError, match="has role='all'"):
+    with pytest.raises(SettingsError, match="has the queue 'all'"):
         declare_recording(bench, "more", role="all")
         bench.app.handlers  # noqa: B018
 
@@ -399,7 +399,7 @@ def test_periodic_task_options_are_validated() -> None:
         app.every(hours=1, first_after_s=-1, name="early")(lambda: None)
     with pytest.raises(SettingsError, match="'bad' has the cron line 'at noon'"):
         app.cron("at  noon", name="bad")(lambda: None)
-    with pytest.raises(SettingsError, match="The kind 'twice' has two handlers"):
+    with pytest.raises(SettingsError, match="Two tasks have the name 'twice'"):
         app.cron("0 3 * * *", name="twice")(app.every(hours=1, name="twice")(lambda: None))
 
 

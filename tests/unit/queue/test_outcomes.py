@@ -128,7 +128,7 @@ def test_exception_classes_decide_about_a_retry(app, options, error, state):
     ],
 )
 def test_invalid_exception_classes_are_refused_at_the_declaration(app, options, message):
-    with pytest.raises(rota.SettingsError, match=f"Kind 'work' {message}"):
+    with pytest.raises(rota.SettingsError, match=f"Task 'work' {message}"):
         app.job("work", **options)(lambda: None)
 
 

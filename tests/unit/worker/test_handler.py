@@ -76,9 +76,7 @@ def test_a_decorator_without_wraps_passes_both_arguments() -> None:
     ],
 )
 def test_a_function_with_more_required_parameters_is_refused(function: Callable[..., Any], shown: str) -> None:
-    assert refusal(function) == (
-        f"Task 'resize' takes {shown}; it may take (ctx, payload), (ctx) or nothing."
-    )
+    assert refusal(function) == (f"Task 'resize' takes {shown}; it may take (ctx, payload), (ctx) or nothing.")
 
 
 class Model(pydantic.BaseModel):
@@ -141,9 +139,7 @@ def test_generators_are_refused() -> None:
         yield ctx
 
     for function in (generator, async_generator):
-        assert refusal(function) == (
-            "Task 'resize' is a generator: return one result instead of using `yield`."
-        )
+        assert refusal(function) == "Task 'resize' is a generator: return one result instead of using `yield`."
 
 
 def test_methods_partials_and_objects_can_be_handlers() -> None:
@@ -381,8 +377,8 @@ def test_a_type_that_cannot_be_decoded_from_json_is_refused() -> None:
         ({"lease_s": 0.5, "heartbeat_s": 0.1}, "has lease_s=0.5"),
         ({"lease_s": 10.0, "heartbeat_s": 6.0}, "has heartbeat_s=6.0 with lease_s=10.0"),
         ({"max_tries": 0}, "has max_tries=0"),
-        ({"retry": 30}, "has a retry without wait_s"),
+        ({"retry": "30"}, "has a retry without wait_s"),
     ],
 )
 def test_invalid_kind_settings_are_refused(options: dict[str, Any], message: str) -> None:
-    assert refusal(on_the_loop, **options).startswith(f"Kind 'resize' {message}")
+    assert refusal(on_the_loop, **options).startswith(f"Task 'resize' {message}")
