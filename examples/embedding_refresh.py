@@ -36,9 +36,10 @@ async def embed(texts: list[str]) -> list[list[float]]:
     return [[text.lower().count(vowel) for vowel in "aeiou"] for text in texts]
 
 
-@app.job(limit=20)
-async def refresh_embeddings(ctx: rota.Context) -> rota.Again:
+@app.task(limit=20)
+async def refresh_embeddings() -> rota.Again:
     """Embeds one page of the tenant's changed items."""
+    ctx = rota.current()
     async with ctx.connection() as conn:
         items = await conn.fetch(
             "SELECT id, body, version FROM search.items WHERE tenant = $1 AND embedded_version < version "
@@ -57,8 +58,10 @@ async def refresh_embeddings(ctx: rota.Context) -> rota.Again:
 
 
 @app.every(minutes=1, first_after_s=0)
-async def start_refreshes(ctx: rota.Context) -> None:
+@app.task
+async def start_refreshes() -> None:
     """Adds the job of each tenant that has none: a new tenant, or one whose job has failed."""
+    ctx = rota.current()
     async with ctx.connection() as conn:
         for (name,) in await conn.fetch("SELECT name FROM search.tenants"):
             ctx.enqueue(refresh_embeddings, tenant=name, dedupe=rota.open_key(f"refresh_embeddings:{name}"))
@@ -73,7 +76,7 @@ async def main() -> None:
             "INSERT INTO search.items (tenant, body) SELECT name, 'Item ' || n "
             "FROM search.tenants, generate_series(1, 250) AS n WHERE NOT EXISTS (TABLE search.items)"
         )
-        await app.enqueue(start_refreshes)
+        await start_refreshes.aenqueue()
         await drain(app)  # runs a worker until no job is due
         vectors = await conn.fetchval("SELECT count(vector) FROM search.items")
         jobs = await conn.fetchval("SELECT count(*) FROM rota.jobs WHERE kind = 'refresh_embeddings'")

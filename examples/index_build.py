@@ -2,11 +2,10 @@
 
 Each summary is stored as soon as it exists, so a build that yielded or crashed makes only the missing ones. When the
 job fails for good, `on_failure` ends its run as failed and opens the repository's circuit breaker. That also happens
-if the worker was killed, which no `except` in the handler could report.
+if the worker was killed, which no `except` in the task could report.
 """
 
 import asyncio
-from dataclasses import dataclass
 
 import asyncpg
 
@@ -31,11 +30,6 @@ CREATE TABLE IF NOT EXISTS code_index.runs (
 app = rota.App()
 
 
-@dataclass
-class Build:
-    repository: str
-
-
 async def summarize(path: str, source: str) -> str:
     """Replace this with a call to your model. This one takes the first line."""
     if not source:
@@ -52,15 +46,16 @@ async def start_build(conn: asyncpg.Connection, repository: str, *, priority: in
         if breaker_open and priority < REQUESTED:
             return None
         key = rota.open_key(f"build_index:{repository}")
-        job = await app.enqueue(build_index, Build(repository), priority=priority, dedupe=key, conn=conn)
+        job = await build_index.using(priority=priority, dedupe=key, conn=conn).aenqueue(repository)
         if job.created:
             await conn.execute("INSERT INTO code_index.runs (job_id, repository) VALUES ($1, $2)", job.id, repository)
         return job
 
 
-@app.job
-async def build_failed(ctx: rota.Context, failure: rota.JobFailure) -> None:
+@app.task
+async def build_failed(failure: rota.JobFailure) -> None:
     """Ends the run as failed and opens the breaker, so that automatic builds do not fail over and over."""
+    ctx = rota.current()
     async with ctx.connection() as conn, conn.transaction():
         repository = await conn.fetchval(
             "UPDATE code_index.runs SET status = 'failed', reason = $2 WHERE job_id = $1 AND status = 'open' "
@@ -71,13 +66,14 @@ async def build_failed(ctx: rota.Context, failure: rota.JobFailure) -> None:
 
 
 # The model takes all CPUs, so a worker runs one build at a time.
-@app.job(limit=1, retry=rota.Fixed(1), on_failure=build_failed)
-async def build_index(ctx: rota.Context, build: Build) -> None:
+@app.task(limit=1, lease_s=300, retry=rota.Fixed(1), on_failure=build_failed)
+async def build_index(repository: str) -> None:
     """Summarizes the files that have no summary yet."""
+    ctx = rota.current()
     async with ctx.connection() as conn:
         files = await conn.fetch(
             "SELECT path, source FROM code_index.files WHERE repository = $1 AND summary IS NULL ORDER BY path",
-            build.repository,
+            repository,
         )
     for number, (path, source) in enumerate(files):
         ctx.yield_if_waiting()  # frees the slot for a build with a higher priority, and counts no try
@@ -85,12 +81,12 @@ async def build_index(ctx: rota.Context, build: Build) -> None:
         async with ctx.connection() as conn:
             await conn.execute(
                 "UPDATE code_index.files SET summary = $3 WHERE repository = $1 AND path = $2",
-                build.repository, path, summary,
+                repository, path, summary,
             )  # fmt: skip
         ctx.progress((number + 1) / len(files), path)  # keeps the lease
     async with ctx.connection() as conn, ctx.finish_with(conn):
         await conn.execute("UPDATE code_index.runs SET status = 'done', reason = NULL WHERE job_id = $1", ctx.id)
-        await conn.execute("UPDATE code_index.repositories SET breaker_open = false WHERE name = $1", build.repository)
+        await conn.execute("UPDATE code_index.repositories SET breaker_open = false WHERE name = $1", repository)
 
 
 async def main() -> None:

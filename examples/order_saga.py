@@ -1,6 +1,6 @@
 """Fulfils an order in several services, and undoes what it has done if the order fails, is not paid or is cancelled.
 
-The handler registers each undo before its step, because a step that fails may still have taken effect, for instance
+The task registers each undo before its step, because a step that fails may still have taken effect, for instance
 when only the reply was lost. An undo must therefore do nothing if there is nothing to undo.
 """
 
@@ -24,9 +24,10 @@ async def call(service: str, order: int) -> None:
     print(f"Order {order}: {service}")
 
 
-@app.job(compensate=True, max_tries=5, retry=rota.Exponential())
-async def fulfil(ctx: rota.Context, order: int) -> str:
+@app.task(compensate=True, max_tries=5, retry=rota.Exponential())
+async def fulfil(order: int) -> str:
     """The payment provider's webhook sends the signal `paid` once the customer has authorized the payment."""
+    ctx = rota.current()
     undos: list[Callable[[], Awaitable[None]]] = []
     try:
         undos.append(lambda: ctx.step("release", call, "release", order))
@@ -52,7 +53,7 @@ async def main() -> None:
     async with app:
         # Order 1 is shipped, 2 has a wrong address, 3 is cancelled after the charge, and 4 is never paid.
         for order in (1, 2, 3, 4):
-            job = await app.enqueue(fulfil, order)
+            job = await fulfil.aenqueue(order)
             if order != 4:
                 await app.signal(job, "paid")
             await drain(app)  # runs a worker until no job is due

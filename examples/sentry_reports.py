@@ -1,4 +1,4 @@
-"""Report each failed try to Sentry, tagged with the job's ID, its kind and the number of the try.
+"""Report each failed try to Sentry, tagged with the job's ID, its task and the number of the try.
 
 A plain `sentry_sdk.init()` is enough to report the jobs that fail for good. Rota also logs the exception of each try,
 and the logging integration below turns those records into events.
@@ -20,24 +20,24 @@ app = rota.App()
 RETRY = rota.Fixed(0.1)
 
 
-@app.job(max_tries=2, retry=RETRY)
+@app.task(max_tries=2, retry=RETRY)
 async def fetch_prices() -> None:
     """Fails on the event loop."""
     raise ConnectionError("The price service is down")
 
 
-@app.job(max_tries=2, retry=RETRY)
+@app.task(max_tries=2, retry=RETRY)
 def send_invoice() -> None:
     """Fails in a thread."""
     raise ValueError("The customer has no address")
 
 
-@app.job(max_tries=2, retry=RETRY, isolation="process")
+@app.task(max_tries=2, retry=RETRY, isolation="process")
 def render_report() -> None:
     """Fails in a child process."""
     raise OSError("The font is missing")
 
 
 if __name__ == "__main__":
-    for handler in (fetch_prices, send_invoice, render_report):
-        print(handler.__name__, app.sync.enqueue(handler).id)
+    for task in (fetch_prices, send_invoice, render_report):
+        print(task.name, task.enqueue().id)

@@ -14,7 +14,7 @@ from rota.testing import drain
 TABLES = """
 CREATE SCHEMA IF NOT EXISTS write_back;
 CREATE TABLE IF NOT EXISTS write_back.pull_requests (number integer PRIMARY KEY, repository text NOT NULL);
-CREATE TABLE IF NOT EXISTS write_back.tasks (
+CREATE TABLE IF NOT EXISTS write_back.tickets (
     pull_request integer REFERENCES write_back.pull_requests, title text, status text NOT NULL,
     PRIMARY KEY (pull_request, title)
 );
@@ -29,29 +29,30 @@ async def post_comment(number: int, text: str) -> None:
 
 
 async def set_status(conn: asyncpg.Connection, number: int, title: str, status: str) -> None:
-    """Changes a task, as a request handler would. It does not wait for the code host."""
+    """Changes a ticket, as a web request would. It does not wait for the code host."""
     async with conn.transaction():
         repository = await conn.fetchval(
             "SELECT repository FROM write_back.pull_requests WHERE number = $1 FOR UPDATE", number
         )
         await conn.execute(
-            "INSERT INTO write_back.tasks VALUES ($1, $2, $3) "
+            "INSERT INTO write_back.tickets VALUES ($1, $2, $3) "
             "ON CONFLICT (pull_request, title) DO UPDATE SET status = excluded.status",
             number, title, status,
         )  # fmt: skip
         key = rota.queued_key(f"write_back:{number}")
-        await app.enqueue(write_back, number, tenant=repository, dedupe=key, conn=conn)
+        await write_back.using(tenant=repository, dedupe=key, conn=conn).aenqueue(number)
 
 
 # One job at a time for each repository, on all workers, so that an old comment cannot overwrite a newer one.
-@app.job(tenant_limit=1, max_tries=5)
-async def write_back(ctx: rota.Context, number: int) -> None:
-    """Posts the current state of the tasks. The payload names the pull request, and not the change."""
+@app.task(tenant_limit=1, max_tries=5)
+async def write_back(number: int) -> None:
+    """Posts the current state of the tickets. The payload names the pull request, and not the change."""
+    ctx = rota.current()
     async with ctx.connection() as conn:
         # A change that found this job in the queue added no other, and may not have committed yet. Wait for it.
         await conn.execute("SELECT FROM write_back.pull_requests WHERE number = $1 FOR SHARE", number)
-        tasks = await conn.fetch("SELECT * FROM write_back.tasks WHERE pull_request = $1 ORDER BY title", number)
-    await post_comment(number, ", ".join(f"{task['title']} is {task['status']}" for task in tasks))
+        tickets = await conn.fetch("SELECT * FROM write_back.tickets WHERE pull_request = $1 ORDER BY title", number)
+    await post_comment(number, ", ".join(f"{ticket['title']} is {ticket['status']}" for ticket in tickets))
 
 
 async def main() -> None:

@@ -61,6 +61,6 @@ async def invoice_status(job_id: UUID) -> InvoiceStatus:
     except rota.JobNotFound:
         raise HTTPException(404) from None
     # The ID comes from the client, so it must not reveal the results of other tasks.
-    if status.kind != create_invoice.name:
+    if status.task != create_invoice.name:
         raise HTTPException(404)
     return InvoiceStatus(state=status.state, invoice=status.result)

@@ -217,22 +217,22 @@ async def test_a_build_whose_worker_is_killed_ends_as_failed_and_opens_the_break
 
 
 @pytest.mark.soak
-async def test_each_role_runs_only_its_own_kinds(db, migrated_dsn, tmp_path):
+async def test_each_worker_runs_only_its_own_queue(db, migrated_dsn, tmp_path):
     def start(name, *argv):
         return running(argv, folder=tmp_path, environ={"ROTA_DSN": migrated_dsn, "ROTA_POLL_S": "0.1"}, name=name)
 
-    def server(role):
-        return start(role, *ROTA, "worker", EXAMPLES / "roles.py", "--alone", "--role", role)
+    def worker(queue):
+        return start(queue, *ROTA, "worker", EXAMPLES / "queues.py", "--alone", "--queue", queue)
 
-    with server("api") as api, start("client", sys.executable, EXAMPLES / "roles.py") as client:
+    with worker("light") as light, start("client", sys.executable, EXAMPLES / "queues.py") as client:
         client.says("Waiting")
-        await db.execute("""SELECT rota.enqueue('send_email', '{"subject": "Hello"}')""")
-        api.says("email sent")
+        await db.execute("""SELECT rota.enqueue('send_email', '{"to": "ann@example.com", "subject": "Hello"}')""")
+        light.says("email sent")
         assert await db.fetchval("SELECT state FROM rota.jobs WHERE kind = 'export_orders'") == "queued"
-        with server("worker") as worker:
+        with worker("heavy") as heavy:
             assert re.search(r"The export has [\d,]+ bytes", client.says("bytes"))
             await until(db, "SELECT count(*) FROM rota.jobs WHERE state = 'done'", 4)
     rows = await db.fetch("SELECT kind, leased_by FROM rota.jobs WHERE state = 'done'")
     assert {(kind, int(holder.split(":")[1])) for kind, holder in rows} == {
-        ("export_orders", worker.pid), ("send_email", api.pid), ("check_database_size", api.pid),
+        ("export_orders", heavy.pid), ("send_email", light.pid), ("check_database_size", light.pid),
     }  # fmt: skip

@@ -30,7 +30,7 @@ def saga():
 
 
 async def ordered(saga, *, paid=True):
-    job = await saga.app.enqueue(saga.fulfil, 1)
+    job = await saga.fulfil.aenqueue(1)
     await saga.queue.drain(for_s=60)
     if paid:
         await saga.app.signal(job, "paid")
