@@ -2,7 +2,7 @@
 
 A Python block whose first line is `# name.py` is saved under that name and run. A text block directly after it is its
 expected output. "Getting started" is instead followed step by step, including its shell blocks. Checks that need no
-database are in `tests/tidy/test_pages.py`.
+database are in `tests/tidy/test_pages.py`, and `test_guide_tasks.py` runs the tasks that a page only declares.
 """
 
 import re
@@ -28,16 +28,18 @@ those components cover them."""
 STANDALONE: Final = [page for page in GUIDES if page != GETTING_STARTED and page.stem not in NOT_STANDALONE]
 
 
-def test_getting_started_runs_a_retried_job_and_a_periodic_task(tmp_path: Path, dsn: str) -> None:
+def test_getting_started_runs_only_the_committed_job_and_the_schedule(tmp_path: Path, dsn: str) -> None:
+    blocks = blocks_of(GETTING_STARTED)
     with open_reader(tmp_path, dsn) as reader:
-        reader.follow(blocks_of(GETTING_STARTED))
-        assert re.search(r"send_welcome +done +3/5 .*took", reader.output)
-        assert re.search(r"clean_up +done +1/3 .*took", reader.output)
-        assert re.search(r"clean_up +every 10 s", reader.output)
-        error = reader.query_value("SELECT last_error FROM rota.jobs WHERE kind = 'send_welcome'")
-        assert f"`{error}`" in GETTING_STARTED.read_text()
-    assert reader.logs().count("try failed") == 2
-    assert "cleaning up" in reader.logs()
+        reader.follow(blocks)
+        reader.settle()
+        (printed,) = (block.text for block in blocks if block.language == "text")
+        assert printed in reader.output
+        assert re.findall(r"send_welcome .*?(\w+) +(\d/.)", reader.output) == [("done", "1/3")]
+        assert reader.query_value("SELECT array_agg(address) FROM signups") == ["ada@example.com"]
+    assert re.findall(r"Welcome, (\S+)!", reader.logs()) == ["ada@example.com"]
+    assert "Cleaning up" in reader.logs()
+    assert "Traceback" not in reader.logs()
 
 
 @pytest.mark.parametrize("page", STANDALONE, ids=name_of)
