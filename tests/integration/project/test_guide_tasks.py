@@ -56,8 +56,10 @@ def test_retries_back_off_until_the_job_fails(load, failing_url):
     with in_memory(page.app) as queue:
         page.deliver.enqueue(failing_url, "")
         *retried, last = queue.sync.drain(for_s=3600)
+    for run in (*retried, last):
+        run.error.close()  # an HTTPError holds its connection
     assert [run.wait_s for run in retried] == pytest.approx([10, 20, 40], rel=0.1)
-    assert last.state == "failed" and "501" in last.error
+    assert last.state == "failed" and "501" in str(last.error)
 
 
 def test_the_last_failure_runs_the_alert(load, capsys):
@@ -83,15 +85,15 @@ def test_the_timeout_of_a_job_stops_a_hung_program(load, tmp_path, monkeypatch):
     with in_memory(page.app) as queue:
         page.build_report.using(timeout_s=0.2).enqueue("annual.md")
         (run,) = queue.sync.drain()
-    assert (run.state, run.error) == ("queued", "The job exceeded its timeout of 0.2 s")
+    assert (run.state, str(run.error)) == ("queued", "The job exceeded its timeout of 0.2 s")
 
 
 def test_schedules_run_at_their_times(load, capsys):
     page = load("periodic-tasks", "schedules")
     with in_memory(page.app, schedules=True) as queue:
         # The clock starts at noon UTC in winter, so it is 03:00 in Berlin after 14 hours.
-        assert [run.kind for run in queue.sync.drain(for_s=14 * 3600 - 1)] == ["clean_up"] * 2
-        assert [run.kind for run in queue.sync.drain(for_s=2)] == ["report"]
+        assert [run.job.kind for run in queue.sync.drain(for_s=14 * 3600 - 1)] == ["clean_up"] * 2
+        assert [run.job.kind for run in queue.sync.drain(for_s=2)] == ["report"]
     assert "the report for 2030-01-02" in capsys.readouterr().out
 
 
@@ -132,4 +134,4 @@ async def test_a_job_finishes_in_the_transaction_of_its_write(load, migrated_dsn
         job = await page.credit.aenqueue(100)
         await drain(page.app)
         assert await page.app.result(job, timeout_s=30) == "booked"
-    assert psql(migrated_dsn, "SELECT amount FROM ledger") == ["100"]
+    assert psql(migrated_dsn, "SELECT amount FROM ledger") == "100"

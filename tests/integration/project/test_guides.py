@@ -11,6 +11,7 @@ from typing import Final
 
 import pytest
 
+from tests.integration.programs import until
 from tests.integration.project.reader import open_reader
 from tests.pages import GUIDES, ROOT, blocks_of, name_of
 
@@ -31,7 +32,10 @@ STANDALONE: Final = [page for page in GUIDES if page != GETTING_STARTED and page
 def test_getting_started_runs_only_the_committed_job_and_the_schedule(tmp_path: Path, dsn: str) -> None:
     blocks = blocks_of(GETTING_STARTED)
     with open_reader(tmp_path, dsn) as reader:
-        reader.follow(blocks)
+        *before, run_schedule = blocks
+        reader.follow(before)
+        until(lambda: reader.query_value("SELECT count(*) FROM rota.passes"), "the worker has stored the schedule")
+        reader.follow([run_schedule])
         reader.settle()
         (printed,) = (block.text for block in blocks if block.language == "text")
         assert printed in reader.output
