@@ -68,7 +68,8 @@ def test_the_navigation_of_the_site_has_exactly_the_pages() -> None:
 
 def test_paths_named_in_pages_and_source_exist() -> None:
     """Pages name modules relative to a package, so any file whose path ends that way counts."""
-    existing = [f"/{name_of(path)}" for path in files("src/**/*.py", "src/**/*.sql", "tests/**/*.py", "tools/**/*.py")]
+    sources = files("src/**/*.py", "src/**/*.sql", "tests/**/*.py", "tools/**/*.py", "bench/**/*.py")
+    existing = [f"/{name_of(path)}" for path in sources]
     offenders = [
         f"{name_of(page)}: {path}"
         for page in files("docs/[A-Z]*.md", "docs/adr/*.md", "docs/protocol/*.md")
