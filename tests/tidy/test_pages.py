@@ -54,7 +54,7 @@ def test_the_reference_has_a_row_for_each_option(heading, function):
 def test_the_readme_starts_with_the_commands_to_install_run_and_test():
     first, *_ = blocks_of(ROOT / "README.md")
     commands = [line.partition("#")[0].strip() for line in first.text.splitlines()]
-    assert commands == ["pip install .", "./dev demo", "./dev demo console", "./dev test"]
+    assert commands == ["pip install .", "./dev demo", "./dev test"]
     usage = subprocess.run([ROOT / "dev", "help"], capture_output=True, text=True, check=True).stdout
     assert re.search(r"^  demo .*^  test ", usage, flags=re.MULTILINE | re.DOTALL)
 

@@ -12,16 +12,14 @@ from tests.postgres_servers import Psql
 PAGES_WITH_SQL = [page for page in PAGES if any(block.language == "sql" for block in blocks_of(page))]
 
 
-def test_the_example_runs_both_jobs_and_schedules_the_periodic_task(tmp_path: Path, dsn: str) -> None:
+def test_the_example_saves_the_order_runs_its_job_and_adds_the_schedule(tmp_path: Path, dsn: str) -> None:
     blocks = blocks_of(ROOT / "README.md", heading="## Example")
     with open_reader(tmp_path, dsn) as reader:
         commands = reader.follow(blocks)
         assert commands[1:] == ["rota migrate up", "python shop.py", "rota worker shop:app", "rota jobs list"]
         assert re.search(r"send_receipt +done +1/5", reader.output)
-        results = reader.query_value(
-            "SELECT array_agg(result #>> '{}' ORDER BY id) FROM rota.jobs WHERE kind = 'send_receipt'"
-        )
-        assert results == ["Sent the receipt for order 42", "Sent the receipt for order 43"]
+        assert "Sent the receipt for order 42" in reader.logs()
+        assert reader.query_value("SELECT array_agg(id) FROM orders") == [42]
         assert reader.query_value("SELECT to_char(due_at AT TIME ZONE 'UTC', 'HH24:MI') FROM rota.passes") == "03:00"
 
 
