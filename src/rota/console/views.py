@@ -69,7 +69,7 @@ MENU: Final = (
     MenuItem("Queues", "/queues", "queues"),
     MenuItem("Keys", "/keys", "keys"),
     MenuItem("Errors", "/errors", "errors"),
-    MenuItem("Periodic", "/periodic", "periodic"),
+    MenuItem("Schedules", "/periodic", "periodic"),
     MenuItem("Slots", "/slots", "slots"),
     MenuItem("Runners", "/runners", "runners"),
     MenuItem("Webhooks", "/webhooks", "webhooks"),

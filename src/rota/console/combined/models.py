@@ -43,7 +43,7 @@ class DatabaseFailure(Failure):
 
 
 class CombinedOverview(Struct, frozen=True):
-    """The jobs of all databases by kind and state. The numbers lack the databases that are named in `unavailable`."""
+    """The jobs of all databases by task and state. The numbers lack the databases that are named in `unavailable`."""
 
     total: StateCounts
     kinds: list[KindCounts]
@@ -60,7 +60,7 @@ class DatabaseAdminFailure(AdminFailure):
 
 
 class CombinedAdminJobs(TypedDict):
-    """The jobs by kind and state, and the 20 that failed last. They lack the databases named in `unavailable`."""
+    """The jobs by task and state, and the 20 that failed last. They lack the databases named in `unavailable`."""
 
     jobs: list[AdminCount]
     failed: list[DatabaseAdminFailure]

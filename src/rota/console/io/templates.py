@@ -15,6 +15,7 @@ from rota.console import formats, viewer_time
 from rota.console.problems import Problem
 from rota.formats.durations import duration
 from rota.formats.text import visible
+from rota.formats.vocabulary import label
 from rota.queue.monitor.waits import describe_waits
 from rota.runners.monitor.containers import short_digest
 from rota.version import __version__
@@ -68,6 +69,7 @@ def _environment() -> jinja2.Environment:
     environment.filters.update(
         ago=_ago, duration=duration, json=formats.pretty_json, number=formats.number, seconds=formats.seconds,
         short_digest=short_digest, time=formats.time, clock=formats.clock, visible=visible, waits=describe_waits,
+        label=label,
     )  # fmt: skip
     return environment
 

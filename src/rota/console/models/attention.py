@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from rota.console.formats import path_with_query
 from rota.console.models.overview import KindCounts
+from rota.formats import vocabulary
 from rota.formats.durations import duration
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.queue.monitor.overview import Failure
@@ -27,12 +28,13 @@ class Link(NamedTuple):
     path: str
 
 
-_ALL_KINDS: Final = Link("Kinds", "/?all_kinds=true#kinds")
+_ALL_KINDS: Final = Link("Tasks", "/?all_kinds=true#kinds")
 _CHECK_LINKS: Final = {
     "servers": Link("Workers", "/?all_workers=true#workers"),
     "leases": Link("Running jobs", "/jobs?state=running"),
     "keys": Link("Keys", "/keys"),
     "queues": Link("Workers", "/?all_workers=true#workers"),
+    "schedules": Link("Schedules", "/periodic/schedules"),
     "waiting": Link("Suspended jobs", "/jobs?state=suspended"),
     **dict.fromkeys(("gateways", "runners", "organisations", "workspaces"), Link("Runners", "/runners")),
 }
@@ -85,7 +87,7 @@ def _checks(checks: Sequence[Check]) -> Iterator[Finding]:
     for check in checks:
         if has_findings([check]) and check.about not in _REPLACED_CHECKS:
             links = [_CHECK_LINKS[check.about]] if check.about in _CHECK_LINKS else []
-            yield Finding(check.level, check.about, check.words, links, check.advice)
+            yield Finding(check.level, vocabulary.label(check.about), check.words, links, check.advice)
 
 
 def _without_worker(kinds: Sequence[KindCounts], orphans: Sequence[OrphanKind]) -> Iterator[Finding]:
@@ -95,13 +97,13 @@ def _without_worker(kinds: Sequence[KindCounts], orphans: Sequence[OrphanKind]) 
         words += f"; the oldest has waited {duration(row.jobs.oldest_waiting_s or 0)}"
         link = _link("Due jobs", "/jobs", kind=row.kind, state="queued", due=True)
         yield Finding(Level.PROBLEM, "no worker", words, [link])
-    yield from _more(len(due), Level.PROBLEM, "no worker", "kind", _ALL_KINDS)
+    yield from _more(len(due), Level.PROBLEM, "no worker", "task", _ALL_KINDS)
     listed = {row.kind for row in due}
     tasks = [one.kind for one in orphans if one.is_pass and one.kind not in listed]
     for name in tasks[:FINDINGS_SHOWN]:
-        link = _link("Periodic task", "/periodic/task", name=name)
-        yield Finding(Level.WARNING, "no worker", f"no live worker runs the periodic task {name}", [link])
-    yield from _more(len(tasks), Level.WARNING, "no worker", "periodic task", Link("Periodic", "/periodic"))
+        link = _link("Schedule", "/periodic/task", name=name)
+        yield Finding(Level.WARNING, "no worker", f"no live worker runs the schedule {name}", [link])
+    yield from _more(len(tasks), Level.WARNING, "no worker", "schedule", Link("Schedules", "/periodic"))
 
 
 def _failing(kinds: Sequence[KindCounts], failures: RecentFailures) -> Iterator[Finding]:
@@ -120,7 +122,7 @@ def _failing(kinds: Sequence[KindCounts], failures: RecentFailures) -> Iterator[
         label, words = "failing" if failed else "retrying", f"{kind} has {' and '.join(parts)}"
         yield Finding(Level.WARNING, label, words, links, error=failures.errors.get(kind))
     label = "failing" if any(kind in failures.jobs for kind, _ in affected[FINDINGS_SHOWN:]) else "retrying"
-    yield from _more(len(affected), Level.WARNING, label, "kind", _ALL_KINDS)
+    yield from _more(len(affected), Level.WARNING, label, "task", _ALL_KINDS)
 
 
 def _targets(troubled: TroubledTargets) -> Iterator[Finding]:

@@ -51,7 +51,7 @@ PayloadCondition = Annotated[str, Meta(max_length=1000, description="A condition
 
 HIDDEN: Final = "(hidden)"
 _LABELS: Final = {
-    "kind": "Kind",
+    "kind": "Task",
     "queue": "Queue",
     "state": "State",
     "due": "Due",
@@ -71,7 +71,7 @@ _LABELS: Final = {
 class JobFilterParams(Params, frozen=True, kw_only=True):
     """Selects the jobs that match every given field."""
 
-    kind: Annotated[tuple[ExactName, ...], Meta(max_length=50)] = ()
+    kind: Annotated[tuple[ExactName, ...], Meta(max_length=50, description="The names of tasks.")] = ()
     queue: Annotated[tuple[ExactName, ...], Meta(max_length=50)] = ()
     state: Annotated[tuple[StateName, ...], Meta(max_length=10, description=_ABOUT_STATES)] = ()
     due: Annotated[bool, Meta(description="Only queued jobs that are due, or only those that are not.")] | None = None

@@ -115,7 +115,7 @@ class JobInFull(JobFields, frozen=True, kw_only=True):
 
 
 class JobLogLine(Struct, frozen=True):
-    """A log record of a job's handler. `epoch` identifies the run."""
+    """A log record of a job's task. `epoch` identifies the run."""
 
     epoch: int
     logged_at: datetime

@@ -41,7 +41,7 @@ class StateCounts(Struct, frozen=True):
 
 
 class KindCounts(Struct, frozen=True):
-    """The jobs of one kind. `no_worker` means that jobs are waiting and no live worker runs the kind."""
+    """The jobs of one task. `no_worker` means that jobs are waiting and no live worker runs the task."""
 
     kind: str
     jobs: StateCounts
@@ -49,7 +49,7 @@ class KindCounts(Struct, frozen=True):
 
 
 class QueueOverview(Struct, frozen=True):
-    """The jobs by kind and state, and the latest failures. In a long queue, queued jobs were counted at `as_of`."""
+    """The jobs by task and state, and the latest failures. In a long queue, queued jobs were counted at `as_of`."""
 
     total: StateCounts
     kinds: list[KindCounts]
@@ -58,7 +58,7 @@ class QueueOverview(Struct, frozen=True):
 
 
 class WorkerKind(Struct, frozen=True):
-    """A kind that a worker runs, with its running jobs and the most that the worker can run at once."""
+    """A task that a worker runs, with its running jobs and the most that the worker can run at once."""
 
     kind: str
     running: int
@@ -69,8 +69,9 @@ class WorkerKind(Struct, frozen=True):
 class WorkerInfo(Struct, frozen=True):
     """A worker process, as of its last report at `seen_at`. `state` is `live`, `stopping` or `unresponsive`.
 
-    It can run `capacity` jobs at once. The kinds with `shares_concurrency` have `concurrency` slots together.
+    It can run `capacity` jobs at once. The tasks with `shares_concurrency` have `concurrency` slots together.
     `running` can exceed `capacity`, because a job that waits for another job's result frees its slot.
+    `role` names its queues.
     """
 
     name: str
@@ -107,7 +108,7 @@ class HealthReport(Struct, frozen=True):
 
 
 class AdminCount(TypedDict):
-    """The number of jobs of one kind in one state. `as_of` is present if the number is a few seconds old.
+    """The number of jobs of one task in one state. `as_of` is present if the number is a few seconds old.
 
     `retrying`, `suspended` and `waiting_for_key` are parts of the number of queued jobs, and are left out if 0.
     """
@@ -133,7 +134,7 @@ class AdminFailure(TypedDict):
 
 
 class AdminJobs(TypedDict):
-    """The jobs by kind and state, and the 20 that failed last, newest first."""
+    """The jobs by task and state, and the 20 that failed last, newest first."""
 
     jobs: list[AdminCount]
     failed: list[AdminFailure]

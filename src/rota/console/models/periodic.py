@@ -25,7 +25,7 @@ class PeriodicRun(Struct, frozen=True):
 
 
 class PeriodicTask(Struct, frozen=True):
-    """A periodic task. `job_id` is its queued or running job, and `runs` are the latest that ended, newest first."""
+    """A schedule in the code. `job_id` is its queued or running job. `runs` are its latest runs, newest first."""
 
     name: str
     schedule: str
@@ -40,7 +40,7 @@ class PeriodicTask(Struct, frozen=True):
 
 
 class PeriodicTaskList(Struct, frozen=True):
-    """The periodic tasks, by name."""
+    """The schedules in the code, by name."""
 
     tasks: list[PeriodicTask]
 

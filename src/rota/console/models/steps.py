@@ -29,7 +29,7 @@ class JobStep(Struct, frozen=True, kw_only=True):
     `too_large`; it has its own URL. `due_at` is when a sleep ends, a wait times out or the next try starts.
     `child_id` is the job that a spawn added. A join has `jobs` jobs, of which `jobs_open` have not ended. A receive
     takes the messages named `topic`. For a wait or a receive, `tries` and `error` are about its rejected values.
-    `abandoned` is set if the handler has cancelled the call.
+    `abandoned` is set if the task has cancelled the call.
     """
 
     number: int | None

@@ -27,11 +27,11 @@ _WITHOUT_DETAILS: Final = frozenset(
 """The blockers whose words concern only the job and its tenant."""
 _WAITING: Final = Blocker("waiting", "It is due, and starts when its turn comes and a slot is free.")
 _REWORDED: Final = {
-    "paused": Blocker("paused", "It does not start until a pause of its kind, its queue, its tenant or all jobs ends."),
+    "paused": Blocker("paused", "It does not start until a pause of its task, its queue, its tenant or all jobs ends."),
     "organisation_disabled": Blocker("organisation_disabled", "Its organisation is disabled for runners."),
-    "no_taker": Blocker("no_taker", "No live worker runs this kind."),
-    "no_exec_server": Blocker("no_exec_server", "Its kind needs an exec server, and none is connected."),
-    "no_service": Blocker("no_service", "No connected exec server offers the services that its kind needs."),
+    "no_taker": Blocker("no_taker", "No live worker runs this task."),
+    "no_exec_server": Blocker("no_exec_server", "Its task needs an exec server, and none is connected."),
+    "no_service": Blocker("no_service", "No connected exec server offers the services that its task needs."),
     "webhook_backoff": Blocker("webhook_backoff", "Its webhook target is backing off."),
     "webhook_rate": Blocker("webhook_rate", "Its webhook target has a rate limit."),
     "order_key": Blocker("order_key", "It waits for the earlier jobs of its order key."),

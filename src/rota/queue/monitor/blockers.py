@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from rota.formats.durations import duration
+from rota.formats.vocabulary import label
 from rota.queue.job import JobRow
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
 from rota.queue.monitor.waits import awaited_key, due_at
@@ -62,7 +63,7 @@ def blockers_of(facts: Facts) -> Iterator[Blocker]:
         return
     if all(worker.draining for worker in facts.takers):
         yield Blocker(
-            "draining", f"Every worker that runs kind {job.kind} is shutting down.",
+            "draining", f"Every worker that runs task {job.kind} is shutting down.",
             opens="Start another worker, or wait until they have restarted.",
         )  # fmt: skip
     else:
@@ -117,7 +118,7 @@ def future_time(job: JobRow, when: datetime) -> str:
 
 def paused(pause: PauseFacts) -> Blocker:
     """Returns the blocker for a pause."""
-    subject = "Everything was" if pause.scope == "all" else f"{pause.scope.capitalize()} {pause.name} was"
+    subject = "Everything was" if pause.scope == "all" else f"{label(pause.scope).capitalize()} {pause.name} was"
     note = "" if pause.note is None else f": {pause.note}"
     until = "" if pause.opens_in_s is None else f", for another {duration(pause.opens_in_s)}"
     name = shlex.quote(pause.name)
@@ -134,26 +135,26 @@ def _no_worker(facts: Facts) -> Blocker:
         return Blocker("no_server", "No worker is running.", opens="rota worker module:app")
     if (queue := facts.job.queue) is not None:
         return Blocker(
-            "no_queue", f"No live worker runs kind {kind} in its queue {queue}.", opens=f"rota worker --queue {queue}"
+            "no_queue", f"No live worker runs task {kind} in its queue {queue}.", opens=f"rota worker --queue {queue}"
         )
     closest = difflib.get_close_matches(kind, facts.kinds, n=1)
     suggestion = f" Did you mean {closest[0]}?" if closest else ""
     roles = ", ".join(sorted(set(facts.roles)))
     return Blocker(
-        "no_taker", f"No live worker runs kind {kind}.{suggestion}",
-        (f"Live workers: {len(facts.roles)}, with role {roles}",),
-        "Start a worker that has a handler for this kind and a role that includes it "
-        f"({limit_variable(kind)}=0 turns the kind off).",
+        "no_taker", f"No live worker runs task {kind}.{suggestion}",
+        (f"Live workers: {len(facts.roles)}, for the queues: {roles}",),
+        "Start a worker that has this task and serves its queue "
+        f"({limit_variable(kind)}=0 turns the task off).",
     )  # fmt: skip
 
 
 def _workers_full(facts: Facts) -> Blocker:
     kind = facts.job.kind
     return Blocker(
-        "server_limit", f"Kind {kind} is at its concurrency limit on every worker that runs it:",
+        "server_limit", f"Task {kind} is at its concurrency limit on every worker that runs it:",
         [_worker_line(worker) for worker in facts.takers],
         _reset_advice(facts.job) if facts.fleet.override.worker
-        else f"Raise {limit_variable(kind)}, or add a worker for the kind{_move_command(facts, ', or run: ')}",
+        else f"Raise {limit_variable(kind)}, or add a worker for the task{_move_command(facts, ', or run: ')}",
     )  # fmt: skip
 
 
@@ -166,8 +167,8 @@ def _concurrency_used_up(facts: Facts, workers: Sequence[WorkerFacts]) -> Blocke
         details.append(f"{worker.holder}   {slots:,} of {slots:,}{beyond}: {largest_kinds(used)}")
     move = _move_command(facts, ", or run: ", above=[facts.job.priority, *(rival.top for rival in facts.rivals)])
     return Blocker(
-        "concurrency", "Every worker that could start it has used up its concurrency, which its kinds share:", details,
-        f"Raise the workers' --concurrency (the setting concurrency or role_concurrency), or add a worker{move}",
+        "concurrency", "Every worker that could start it has used up its concurrency, which its tasks share:", details,
+        f"Raise the workers' --concurrency, or add a worker{move}",
     )  # fmt: skip
 
 
@@ -176,7 +177,7 @@ def largest_kinds(counts: Mapping[str, int]) -> str:
     ranked = sorted(counts, key=lambda kind: (-counts[kind], kind))
     rest = sum(counts[kind] for kind in ranked[KINDS_NAMED:])
     named = ", ".join(f"{kind} ({counts[kind]:,})" for kind in ranked[:KINDS_NAMED])
-    return f"{named}, other kinds ({rest:,})" if rest else named
+    return f"{named}, other tasks ({rest:,})" if rest else named
 
 
 def _move_command(facts: Facts, prefix: str = "", *, above: Sequence[int] = ()) -> str:
@@ -213,7 +214,7 @@ def _shared_resource_blockers(facts: Facts, takers: Sequence[WorkerFacts]) -> It
     if not any(worker.facts.exec is not None and worker.facts.exec.connected for worker in takers):
         yield Blocker(
             "no_exec_server",
-            f"Kind {job.kind} needs exec servers, and none of its workers is connected to one.",
+            f"Task {job.kind} needs exec servers, and none of its workers is connected to one.",
             [f"{worker.holder}   not connected" for worker in takers],
             "Start an exec server at one of the workers' exec_addresses. The workers log why they cannot connect.",
         )  # fmt: skip
@@ -221,13 +222,13 @@ def _shared_resource_blockers(facts: Facts, takers: Sequence[WorkerFacts]) -> It
         services = ", ".join(sorted({service for _, share in shares for service in share.services}))
         yield Blocker(
             "no_service",
-            f"No connected exec server offers the services that kind {job.kind} needs: {services}.",
+            f"No connected exec server offers the services that task {job.kind} needs: {services}.",
             opens="Declare them in an exec server's exec.toml. rota slots lists the services on offer.",
         )  # fmt: skip
     elif not any(worker.shared(share) < share.share for worker, share in shares):
         yield Blocker(
             "exec_share",
-            f"Every worker that runs kind {job.kind} has claimed its share of the exec servers' slots:",
+            f"Every worker that runs task {job.kind} has claimed its share of the exec servers' slots:",
             [f"{worker.holder}   {worker.shared(share)} of {share.share}" for worker, share in shares],
             f"Add slots or an exec server (rota slots shows what uses them){_move_command(facts, ', or run: ')}",
         )  # fmt: skip
@@ -240,12 +241,12 @@ def _cpus_taken(job: JobRow, takers: Sequence[WorkerFacts]) -> Blocker:
         reserved_text = f", {reserved} reserved for urgent jobs" if reserved else ""
         details.append(f"{worker.holder}   {worker.cpus_taken} of {worker.facts.cpus} in use{reserved_text}")
         details += [
-            f"  {running.job_id} of kind {running.kind} running for {duration(running.runs_s)}, "
+            f"  {running.job_id} of task {running.kind} running for {duration(running.runs_s)}, "
             f"last progress {duration(running.progress_s)} ago"
             for running in worker.cpu_jobs
         ]
     return Blocker(
-        "cpus", f"Kind {job.kind} has limit=\"cpu\", and none of its workers has a free CPU slot:", details,
+        "cpus", f"Task {job.kind} has limit=\"cpu\", and none of its workers has a free CPU slot:", details,
         "Wait for a free slot, or add workers or CPUs.",
     )  # fmt: skip
 
@@ -259,35 +260,35 @@ def _fleet_blockers(facts: Facts) -> Iterator[Blocker]:
     if fleet.limit is not None and fleet.running >= fleet.limit:
         yield Blocker(
             "fleet_limit",
-            f"Kind {job.kind} is at its limit across all workers: {fleet.running} of {fleet.limit} running.",
+            f"Task {job.kind} is at its limit across all workers: {fleet.running} of {fleet.limit} running.",
             [_worker_line(worker) for worker in facts.takers if worker.running],
             _reset_advice(job) if fleet.override.fleet
-            else f"Raise {limit_variable(job.kind, table='fleet_limits')}, or the kind's fleet_limit in the code.",
+            else f"Raise {limit_variable(job.kind, table='fleet_limits')}, or the task's fleet_limit in the code.",
         )  # fmt: skip
     if fleet.tenant_limit is not None and job.tenant is not None and fleet.tenant_running >= fleet.tenant_limit:
         yield Blocker(
             "tenant_limit",
-            f"Tenant {job.tenant} is at its limit in kind {job.kind}: "
+            f"Tenant {job.tenant} is at its limit in task {job.kind}: "
             f"{fleet.tenant_running} of {fleet.tenant_limit} running.",
             [
                 f"{running.job_id} running for {duration(running.runs_s)} on {running.holder}, "
                 f"last progress {duration(running.progress_s)} ago"
                 for running in fleet.tenant_jobs
             ],
-            "Raise the kind's tenant_limit in the code.",
+            "Raise the task's tenant_limit in the code.",
         )  # fmt: skip
     if fleet.rate_count is not None and fleet.started >= fleet.rate_count:
         opens = "" if fleet.rate_opens_in_s is None else f"; the next may start in {duration(fleet.rate_opens_in_s)}"
         yield Blocker(
             "rate",
-            f"Kind {job.kind} is at its rate limit of {fleet.rate_count} jobs per {duration(fleet.rate_s)}: "
+            f"Task {job.kind} is at its rate limit of {fleet.rate_count} jobs per {duration(fleet.rate_s)}: "
             f"{fleet.started} started in that time{opens}.",
-            opens=_reset_advice(job) if fleet.override.rate else "Raise the kind's rate in the code.",
+            opens=_reset_advice(job) if fleet.override.rate else "Raise the task's rate in the code.",
         )  # fmt: skip
     if fleet.tenants_waiting and facts.ahead:
         yield Blocker(
             "turn",
-            f"Tenants take turns in kind {job.kind}: {fleet.tenants_waiting} others have due jobs, and each starts "
+            f"Tenants take turns in task {job.kind}: {fleet.tenants_waiting} others have due jobs, and each starts "
             "one before this tenant starts its second.",
         )  # fmt: skip
 

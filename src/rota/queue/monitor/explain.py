@@ -61,7 +61,7 @@ def explain(facts: Facts) -> Explanation:
         return explanation
     compensating = Blocker(
         "compensating", f"It was cancelled {duration(seconds_ago(job, job.compensation_asked_at))} ago, and ends once "
-        "its handler has compensated.", opens=f"To end it without compensation: rota jobs cancel {job.id} --force",
+        "its task has compensated.", opens=f"To end it without compensation: rota jobs cancel {job.id} --force",
     )  # fmt: skip
     return replace(explanation, gates=[*explanation.gates, compensating])
 
@@ -123,14 +123,14 @@ def _position(facts: Facts, blockers: Sequence[Blocker]) -> tuple[str | None, tu
 
 def _position_among_kinds(facts: Facts) -> tuple[str, tuple[float, float] | None]:
     if not facts.rivals:
-        words, starts_in_s = _position_in_kind(facts) if facts.ahead else ("It is the next of its kind.", None)
-        return f"{words} Kinds with jobs of the same priority share the free slots.", starts_in_s
+        words, starts_in_s = _position_in_kind(facts) if facts.ahead else ("It is the next job of its task.", None)
+        return f"{words} Tasks with jobs of the same priority share the free slots.", starts_in_s
     # The throughput of its own kind does not show how long these will take.
     counts = {rival.kind: rival.jobs for rival in facts.rivals}
     total = sum(counts.values())
     at_least = "at least " if max(counts.values()) >= RIVALS_MAX or facts.ahead >= AHEAD_MAX else ""
-    own = f"{facts.ahead:,} of its kind, and " if facts.ahead else ""
-    others = f"{total:,} {'job' if total == 1 else 'jobs'} of higher priority in other kinds"
+    own = f"{facts.ahead:,} of its task, and " if facts.ahead else ""
+    others = f"{total:,} {'job' if total == 1 else 'jobs'} of higher priority in other tasks"
     return f"Ahead of it: {at_least}{own}{others}: {largest_kinds(counts)}.", None
 
 
@@ -142,7 +142,7 @@ def _position_in_kind(facts: Facts) -> tuple[str, tuple[float, float] | None]:
     noun = "job" if facts.ahead == 1 else "jobs"
     words = f"Ahead of it: {facts.ahead:,}{more} {noun}{higher}."
     if not facts.ended or facts.ended_s <= 0:
-        return f"{words} No job of its kind ended in the last hour, so its start cannot be estimated.", None
+        return f"{words} No job of its task ended in the last hour, so its start cannot be estimated.", None
     middle_s = facts.ahead * facts.ended_s / facts.ended
     low_s, high_s = middle_s * (1 - SPREAD), middle_s * (1 + SPREAD)
     return f"{words} At the last hour's throughput it starts in {span(low_s, high_s)}.", (low_s, high_s)
@@ -175,7 +175,7 @@ def _running(facts: Facts) -> Blocker:
     if lease_left_s < 0:
         return Blocker(
             "overdue", f"Its lease, held by {job.leased_by}, expired {duration(-lease_left_s)} ago, and no worker "
-            "has requeued it.", details, "Start a worker: every worker recovers expired leases of all kinds.",
+            "has requeued it.", details, "Start a worker: every worker recovers expired leases of all tasks.",
         )  # fmt: skip
     details.append(
         f"The lease lasts until {job.lease_until:%H:%M:%S} UTC. Unless it is renewed, the job stops within "
@@ -194,13 +194,13 @@ def _expired_on_last_try(facts: Facts, expired_s: float, details: Sequence[str])
     job = facts.job
     words = (
         f"Its lease, held by {job.leased_by}, expired {duration(expired_s)} ago on its last try. "
-        f"Only a worker that runs kind {job.kind} can mark it as failed"
+        f"Only a worker that runs task {job.kind} can mark it as failed"
     )
     # A worker that was killed still counts as live for a while.
     if any(not worker.draining and worker.holder != job.leased_by for worker in facts.takers):
         return Blocker("overdue", f"{words}.", details, "Such a worker is live. If this persists, check its log.")
     return Blocker(
-        "overdue", f"{words}, and no other live worker runs that kind.", details,
+        "overdue", f"{words}, and no other live worker runs that task.", details,
         f"Start a worker that runs {job.kind}, or cancel the job: rota jobs cancel {job.id}",
     )  # fmt: skip
 

@@ -146,7 +146,7 @@ class SearchFilter:
             raise SettingsError(f"A search compares at most {PAYLOAD_MATCHES_MAX} payload fields.")
         texts = [("tenant", self.tenant), ("fingerprint", self.fingerprint), ("worker", self.worker)]
         texts += [("queue", queue) for queue in self.queues]
-        for name, text in (*texts, *(("kind", kind) for kind in self.kinds)):
+        for name, text in (*texts, *(("task", kind) for kind in self.kinds)):
             check_text(name, text)
 
     def plain(self) -> dict[str, Any]:

@@ -113,7 +113,7 @@ def _activity(facts: Facts, awaited: AwaitedJob) -> str:
         words = f"due in {duration(seconds_ago(job, awaited.run_after))}"
     else:
         words = f"due for {duration(seconds_ago(job, awaited.run_after))}"
-    return words if awaited.kind in facts.kinds else f"{words}, and no live worker runs its kind"
+    return words if awaited.kind in facts.kinds else f"{words}, and no live worker runs its task"
 
 
 def cycle_blocker(job: JobRow, cycle: Cycle) -> Blocker:

@@ -109,7 +109,7 @@ def _first(checks: list[Check]) -> list[Check]:
 
 
 def _are(count: int, kind: str | None = None) -> str:
-    of_kind = "" if kind is None else f" of kind {kind}"
+    of_kind = "" if kind is None else f" of task {kind}"
     return f"1 job{of_kind} is" if count == 1 else f"{count:,} jobs{of_kind} are"
 
 
@@ -137,7 +137,7 @@ def _unserved(health: WaitHealth) -> Iterator[Check]:
         yield Check(
             ABOUT, Level.WARNING,
             f"{_are(one.jobs, one.kind)} holding up other jobs, such as {one.waiter_id}, and no live worker runs "
-            "that kind",
+            "that task",
             f"Start a worker for {one.kind}, or check the name in the spawn or enqueue call.",
         )  # fmt: skip
 

@@ -31,7 +31,7 @@ async def list_databases(call: Call, params: Params) -> DatabaseList:
 
 @section.operation("GET", "/overview", role=Role.VIEWER)
 async def get_overview(call: Call, params: Params) -> CombinedOverview:
-    """Count the running, waiting, scheduled and ended jobs of each kind, over all available databases."""
+    """Count the running, waiting, scheduled and ended jobs of each task, over all available databases."""
     found = await _overview(call, params)
     if not any(one.available for one in found.databases):
         raise Problem(503, NONE_AVAILABLE)
@@ -40,7 +40,7 @@ async def get_overview(call: Call, params: Params) -> CombinedOverview:
 
 @section.operation("GET", "/admin/jobs", role=Role.ADMIN)
 async def admin_jobs(call: Call, params: Params) -> CombinedAdminJobs:
-    """Count the jobs of all available databases by kind and state, and list the 20 that failed last."""
+    """Count the jobs of all available databases by task and state, and list the 20 that failed last."""
     answers = await ask_all(call, overview.counts_and_failures)
     answers.require_any()
     return combined_admin_jobs(answers.results, list(answers.errors))

@@ -25,7 +25,7 @@ section = Section("Errors")
 class ErrorQuery(Params, frozen=True, kw_only=True):
     """Selects error groups.
 
-    `q` is found in the fingerprint, kind, class or error. `within` is the most seconds since a group was last seen.
+    `q` is found in the fingerprint, task, class or error. `within` is the most seconds since a group was last seen.
     `failed` leaves out the groups in which no job has failed for good.
     """
 

@@ -1,4 +1,4 @@
-"""The concurrency limits and the rate of a kind, as an operator overrides them. They concern all tenants."""
+"""The concurrency limits and the rate of a task, as an operator overrides them. They concern all tenants."""
 
 from typing import Annotated
 
@@ -22,13 +22,13 @@ section = Section("Limits")
 
 
 class KindRef(Params, frozen=True):
-    """Names a kind."""
+    """Names a task."""
 
     kind: ExactName
 
 
 class NewLimits(KindRef, frozen=True):
-    """New limits of a kind.
+    """New limits of a task.
 
     At most `worker_limit` jobs run at once on each worker and `fleet_limit` on all, and at most `rate_count` start in
     any `rate_s` seconds (by default 1).
@@ -43,7 +43,7 @@ class NewLimits(KindRef, frozen=True):
         if self.rate_count is None and self.rate_s is not None:
             raise Problem(400, "Give the number of jobs that may start in this time.", field="rate_count")
         if not self.limits:
-            raise Problem(400, "Give a limit or a rate, or reset the kind's limits.", field="fleet_limit")
+            raise Problem(400, "Give a limit or a rate, or reset the task's limits.", field="fleet_limit")
 
     @property
     def limits(self) -> Override:
@@ -58,14 +58,14 @@ class LimitList(Struct, frozen=True):
 
 
 class LimitsSet(Struct, frozen=True):
-    """`unknown_kind` warns that no worker or recent job has the kind. `ignored_by` is always empty."""
+    """`unknown_kind` warns that no worker or recent job has the task. `ignored_by` is always empty."""
 
     unknown_kind: bool
     ignored_by: list[str]
 
 
 class LimitsReset(Struct, frozen=True):
-    """`was_set` is false if the kind already had the code's limits."""
+    """`was_set` is false if the task already had the code's limits."""
 
     was_set: bool
 
@@ -78,7 +78,7 @@ async def list_limits(call: Call, params: Params) -> LimitList:
 
 @section.operation("PUT", "/limits", role=Role.OPERATOR, deployment=True)
 async def set_limits(call: Call, params: NewLimits) -> LimitsSet:
-    """Set the concurrency limits and the rate of a kind, until they are reset.
+    """Set the concurrency limits and the rate of a task, until they are reset.
 
     Workers apply them within about a second, and running jobs continue. A limit that is left out has the code's value.
     """
@@ -93,23 +93,23 @@ async def set_limits(call: Call, params: NewLimits) -> LimitsSet:
 
 @section.form(set_limits)
 def _set(params: NewLimits, result: LimitsSet) -> Redirect:
-    return Redirect(message=f"Jobs of the kind {params.kind} are limited to {describe(params.limits)}.")
+    return Redirect(message=f"Jobs of the task {params.kind} are limited to {describe(params.limits)}.")
 
 
 @section.operation("DELETE", "/limits", role=Role.OPERATOR, deployment=True)
 async def reset_limits(call: Call, params: KindRef) -> LimitsReset:
-    """Return a kind to the limits of the code."""
+    """Return a task to the limits of the code."""
     return LimitsReset(await reset_override(call.database, params.kind))
 
 
 @section.form(reset_limits)
 def _reset(params: KindRef, result: LimitsReset) -> Redirect:
-    return Redirect(message=f"The kind {params.kind} has the limits of the code.")
+    return Redirect(message=f"The task {params.kind} has the limits of the code.")
 
 
 @section.page("/limits", role=Role.OPERATOR, deployment=True)
 async def limits_page(call: Call, params: KindRef) -> Page:
-    """Shows the limits of a kind, and the form that changes them."""
+    """Shows the limits of a task, and the form that changes them."""
     kind = params.kind
     workers = workers_of(kind, await Store(call.database).servers())
     values = {

@@ -47,21 +47,21 @@ CHARTS_CACHE_S: Final = 4.0
 HEALTH_CACHE_S: Final = 15.0
 """The checks run a dozen queries and contact every gateway."""
 FAILURES_EXAMINED: Final = 500
-"""The most failed jobs that are read to find the kinds that are failing."""
+"""The most failed jobs that are read to find the tasks that are failing."""
 
 section = Section("Overview")
 log = get_logger("rota.console")
 
 
 class SeriesParams(Params, frozen=True):
-    """The period, and optionally one kind."""
+    """The period, and optionally one task."""
 
     span: Span = Span.HOUR
     kind: ExactName | None = None
 
 
 class OverviewParams(Params, frozen=True):
-    """What the charts show, the search and the order of the kinds, and whether the lists are shown in full."""
+    """What the charts show, the search and the order of the tasks, and whether the lists are shown in full."""
 
     period: Period | None = None
     kind: ExactName | None = None
@@ -87,7 +87,7 @@ class OverviewParams(Params, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Troubles:
-    """What needs attention in one database. `failing` has the kinds with recently failed jobs."""
+    """What needs attention in one database. `failing` has the tasks with recently failed jobs."""
 
     findings: list[attention.Finding]
     failing: Collection[str]
@@ -96,7 +96,7 @@ class Troubles:
 
 @section.operation("GET", "/admin/jobs", role=Role.ADMIN)
 async def admin_jobs(call: Call, params: Params) -> AdminJobs:
-    """Count the jobs by kind and state, and list the 20 that failed last.
+    """Count the jobs by task and state, and list the 20 that failed last.
 
     The result is that of `rota admin jobs --json`. A tenant's admin gets the tenant's and the deployment's jobs.
     """
@@ -110,7 +110,7 @@ async def counts_and_failures(call: Call) -> Overview:
 
 @section.operation("GET", "/overview", role=Role.VIEWER)
 async def get_overview(call: Call, params: Params) -> QueueOverview:
-    """Count the running, waiting, scheduled and ended jobs of each kind."""
+    """Count the running, waiting, scheduled and ended jobs of each task."""
     return (await _counts_and_orphans(call))[0]
 
 
@@ -134,7 +134,7 @@ async def get_series(call: Call, params: SeriesParams) -> Series:
 
 @section.operation("GET", "/workers", role=Role.VIEWER, deployment=True)
 async def list_workers(call: Call, params: Params) -> WorkerList:
-    """List the workers and the kinds that each runs. A worker reports every 15 seconds."""
+    """List the workers and the tasks that each runs. A worker reports every 15 seconds."""
 
     async def load() -> WorkerList:
         return WorkerList([worker_info(row) for row in await Store(call.database).servers()])

@@ -17,6 +17,7 @@ from rota.console.models.job_actions import check_queue
 from rota.console.parameters import ExactName, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import Page, Redirect
+from rota.formats.vocabulary import label
 from rota.queue.io.store import Store
 from rota.queue.io.tenant_pauses import is_own_pause, pause_own, resume_own
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -28,23 +29,23 @@ section = Section("Pauses")
 
 
 class PauseTarget(Params, frozen=True):
-    """The jobs of one kind, queue or tenant, or all jobs. `name` is the kind, the queue or the tenant."""
+    """The jobs of one task, queue or tenant, or all jobs. `name` is the task, the queue or the tenant."""
 
     scope: PauseScope
     name: ExactName | None = None
 
     def __post_init__(self) -> None:
         if self.scope is PauseScope.ALL and self.name is not None:
-            raise invalid("name", "leave it empty for all jobs, or set the scope to kind, queue or tenant")
+            raise invalid("name", "leave it empty for all jobs, or choose another scope")
         if self.scope is not PauseScope.ALL and self.name is None:
-            raise Problem(400, f"Give the name of the {self.scope}.", field="name")
+            raise Problem(400, f"Give the name of the {label(self.scope)}.", field="name")
         if self.scope is PauseScope.QUEUE:
             check_queue("name", self.name)
 
     @property
     def subject(self) -> str:
         """Names the jobs, at the start of a sentence."""
-        return "All jobs" if self.name is None else f"Jobs of the {self.scope} {self.name}"
+        return "All jobs" if self.name is None else f"Jobs of the {label(self.scope)} {self.name}"
 
 
 class NewPause(PauseTarget, frozen=True):
@@ -55,7 +56,7 @@ class NewPause(PauseTarget, frozen=True):
 
 
 class PauseFormParams(Params, frozen=True):
-    """The kind or the queue that the form starts with."""
+    """The task or the queue that the form starts with."""
 
     kind: ExactName | None = None
     queue: ExactName | None = None
@@ -85,7 +86,7 @@ class PauseList(Struct, frozen=True):
 
 
 class PauseStarted(Struct, frozen=True):
-    """`unknown_kind` warns that no worker, periodic task or recent job has the paused kind."""
+    """`unknown_kind` warns that no worker, schedule or recent job has the paused task."""
 
     unknown_kind: bool = False
 
@@ -115,10 +116,10 @@ async def list_pauses(call: Call, params: Params) -> PauseList:
 
 @section.operation("POST", "/pauses", role=Role.OPERATOR)
 async def pause(call: Call, params: NewPause) -> PauseStarted:
-    """Pause a kind, a periodic task, a queue, a tenant or all jobs.
+    """Pause a task, a schedule in the code, a queue, a tenant or all jobs.
 
     Workers stop claiming these jobs within about a second, and running jobs continue. Pausing again replaces the note
-    and the end time. The name of a periodic task is its kind. A tenant's user can pause only that tenant.
+    and the end time. Tasks and schedules have the scope `kind`. A tenant's user can pause only that tenant.
     """
     _require_own(call.user, params)
     user, note = call.user, params.note or None
@@ -137,7 +138,7 @@ async def pause(call: Call, params: NewPause) -> PauseStarted:
 
 @section.form(pause)
 def _paused(params: NewPause, result: PauseStarted) -> Redirect:
-    warning = " No worker or recent job has this kind, so check its spelling." if result.unknown_kind else ""
+    warning = " No worker or recent job has this task, so check its spelling." if result.unknown_kind else ""
     return Redirect(message=f"{params.subject} are paused. Running jobs continue.{warning}")
 
 

@@ -19,20 +19,20 @@ from rota.queue.periodic import PassRow
 RUNS_IN_LIST: Final = 10
 RUNS_IN_HISTORY: Final = 50
 ENDED: Final = (State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED)
-NOT_FOUND: Final = "No periodic task has this name."
+NOT_FOUND: Final = "No schedule in the code has this name."
 
-section = Section("Periodic tasks")
+section = Section("Schedules in the code")
 
 
 class PeriodicTaskRef(Params, frozen=True):
-    """The name of a periodic task, which is also the kind of its jobs."""
+    """The name of a schedule in the code, which is also the name of its task."""
 
     name: Name
 
 
 @section.operation("GET", "/periodic", role=Role.VIEWER)
 async def list_periodic_tasks(call: Call, params: Params) -> PeriodicTaskList:
-    """List the periodic tasks, each with its next run and its last 10 runs."""
+    """List the schedules in the code, each with its next run and its last 10 runs."""
 
     async def load() -> PeriodicTaskList:
         return PeriodicTaskList(await _describe(call, await _passes(call), runs=RUNS_IN_LIST))
@@ -42,7 +42,7 @@ async def list_periodic_tasks(call: Call, params: Params) -> PeriodicTaskList:
 
 @section.operation("GET", "/periodic/task", role=Role.VIEWER)
 async def get_periodic_task(call: Call, params: PeriodicTaskRef) -> PeriodicTask:
-    """Get a periodic task with its last 50 runs."""
+    """Get a schedule in the code, with its last 50 runs."""
 
     async def load() -> PeriodicTask:
         return (await _describe(call, [await _pass(call, params.name)], runs=RUNS_IN_HISTORY))[0]
@@ -52,7 +52,7 @@ async def get_periodic_task(call: Call, params: PeriodicTaskRef) -> PeriodicTask
 
 @section.operation("POST", "/periodic/run", role=Role.OPERATOR, deployment=True)
 async def run_periodic_task(call: Call, params: PeriodicTaskRef) -> ManualRun:
-    """Run a periodic task now, in addition to its scheduled runs."""
+    """Run a schedule in the code now, in addition to its regular runs."""
     row = await _pass(call, params.name)
     if (run := await Store(call.database).run_pass(row.name)) is None:
         raise Problem(404, NOT_FOUND, field="name")

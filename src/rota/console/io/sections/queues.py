@@ -15,7 +15,7 @@ section = Section("Queues")
 async def list_queues(call: Call, params: Params) -> QueueList:
     """List the queues with their depth, longest wait, rate and workers.
 
-    A job is in the queue that it names, or else in that of its task's role. A tenant's user gets the figures of the
+    A job is in the queue that it names, or else in the queue of its task. A tenant's user gets the figures of the
     jobs that it can see.
     """
     # A standby cannot read the table of workers.

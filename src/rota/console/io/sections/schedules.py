@@ -91,7 +91,7 @@ async def get_schedule(call: Call, params: ScheduleRef) -> StoredSchedule:
 async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     """Create or replace a stored schedule.
 
-    The kind and the payload are checked as for a new job. If the kind stays the same, so do the values behind masks,
+    The task and the payload are checked as for a new job. If the task stays the same, so do the values behind masks,
     an omitted payload and omitted metadata, and for a tenant's user the keys. A paused schedule stays paused.
     """
     tenant = _tenant(call, params.tenant)

@@ -24,7 +24,7 @@ section = Section("Slots")
 async def get_slots(call: Call, params: Params) -> SlotStatus:
     """List the exec servers, the running commands, and the waiting calls with their positions and estimated waits.
 
-    A tenant's user gets that tenant's and the deployment's calls, without servers and positions.
+    A tenant's user gets that tenant's and the deployment's calls, without exec servers and positions.
     """
     if not call.app.settings.exec_addresses:
         return SlotStatus(configured=False, complete=True, servers=[], running=[], waiting=[])

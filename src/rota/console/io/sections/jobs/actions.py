@@ -50,7 +50,7 @@ class RetryParams(JobRef, frozen=True, kw_only=True):
 
 
 class CancelParams(JobRef, frozen=True, kw_only=True):
-    """Names a job. `force` skips or interrupts the compensation of a job whose handler has `compensate=True`."""
+    """Names a job. `force` skips or interrupts the compensation of a job whose task has `compensate=True`."""
 
     force: bool = False
 

@@ -34,7 +34,7 @@ section = Section("Jobs")
 
 @with_fields(JOB_FIELDS)
 class ManualJob(Params, frozen=True, kw_only=True):
-    """A job to enqueue. Masks stand for the hidden values of `hidden_from`, a job of its kind and tenant.
+    """A job to enqueue. Masks stand for the hidden values of `hidden_from`, a job of its task and tenant.
 
     The new job also gets the queue, the order key and the key limit of that job, unless it has its own.
     """
@@ -56,7 +56,7 @@ class EnqueuedJob(Struct, frozen=True):
 
 
 class EnqueuePageParams(Params, frozen=True, kw_only=True):
-    """Fills in the form with a kind, or with the fields of the job `copy`."""
+    """Fills in the form with a task, or with the fields of the job `copy`."""
 
     kind: ExactName | None = None
     copy: UUID | None = None
@@ -66,9 +66,9 @@ class EnqueuePageParams(Params, frozen=True, kw_only=True):
 async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     """Enqueue a job.
 
-    If the console's app has a handler for the kind, the payload must fit its type. The job of a tenant's user belongs
-    to that tenant, and such a user cannot set keys or metadata. Periodic tasks and Rota's own kinds, which begin with
-    `rota.`, are refused.
+    `kind` is the name of the task. If the console's app has that task, the payload must fit its parameters. The job of
+    a tenant's user belongs to that tenant, and such a user cannot set keys or metadata. Schedules in the code are
+    refused, and so are Rota's own tasks, whose names begin with `rota.`.
     """
     tenant = params.tenant or call.user.tenant
     if not call.user.owns(tenant):

@@ -98,7 +98,7 @@ async def list_runner_jobs(call: Call, params: JobRef) -> RunnerJobList:
 
 @section.operation("GET", "/jobs/{id}/log", role=Role.VIEWER, payloads=True)
 async def get_job_log(call: Call, params: JobLogParams) -> JobLogLines:
-    """Get the log records of a job's handler."""
+    """Get the log records of a job's task."""
     details = await find_job(call, params.id)
     require_contents(details)
     return await _log(call, details.job, params.limit)
