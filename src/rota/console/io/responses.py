@@ -38,7 +38,8 @@ _TOKEN: Final = re.compile(r"[\w-]{43}", re.ASCII)
 
 def json_response(value: Any, *, status: int = 200) -> Response:
     """Returns a value as JSON."""
-    return Response(msgspec.json.encode(value), status_code=status, media_type="application/json")
+    # msgspec leaves subclasses of str, such as `Advice`, to the hook. It raises TypeError for any other type.
+    return Response(msgspec.json.encode(value, enc_hook=str.__str__), status_code=status, media_type="application/json")
 
 
 def wants_json(visit: Visit) -> bool:

@@ -13,6 +13,7 @@ from typing import Final
 from rota.formats.durations import duration
 from rota.formats.vocabulary import label
 from rota.queue.job import JobRow
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
 from rota.queue.monitor.waits import awaited_key, due_at
 from rota.queue.validation import PRIORITY_MAX
@@ -72,16 +73,18 @@ def blockers_of(facts: Facts) -> Iterator[Blocker]:
 
 
 def _target_blockers(target: TargetFacts) -> Iterator[Blocker]:
+    page = Remedy("target", id=target.id)
     if target.probe_in_s is not None:
         when = f"in {duration(target.probe_in_s)}" if target.probe_in_s > 0 else "due"
+        repair = "Repair the receiver."
         yield Blocker(
             "webhook_backoff", f"Its webhook target is backing off; the next probe is {when}.",
-            opens=f"Repair the receiver. To resume at once, run: rota webhooks enable {target.id}",
+            opens=Advice(f"{repair} To resume at once, run: rota webhooks enable {target.id}", page, note=repair),
         )  # fmt: skip
     if target.rate_per_second is not None:
         yield Blocker(
             "webhook_rate", f"Its webhook target gets at most {target.rate_per_second:g} requests a second.",
-            opens=f"rota webhooks change {target.id} --rate N",
+            opens=Advice(f"rota webhooks change {target.id} --rate N", page),
         )  # fmt: skip
 
 
@@ -125,7 +128,7 @@ def paused(pause: PauseFacts) -> Blocker:
     option = {"all": "--all", "kind": name}.get(pause.scope, f"--{pause.scope} {name}")
     return Blocker(
         "paused", f"{subject} paused by {pause.paused_by} {duration(pause.paused_ago_s)} ago{until}{note}.",
-        opens=f"rota resume {option}",
+        opens=Advice(f"rota resume {option}", Remedy("resume", scope=pause.scope, name=pause.name or None)),
     )  # fmt: skip
 
 
@@ -150,11 +153,12 @@ def _no_worker(facts: Facts) -> Blocker:
 
 def _workers_full(facts: Facts) -> Blocker:
     kind = facts.job.kind
+    limits = Remedy("limits", kind=kind)
     return Blocker(
         "server_limit", f"Task {kind} is at its concurrency limit on every worker that runs it:",
         [_worker_line(worker) for worker in facts.takers],
         _reset_advice(facts.job) if facts.fleet.override.worker
-        else f"Raise {limit_variable(kind)}, or add a worker for the task{_move_command(facts, ', or run: ')}",
+        else _or_move(f"Raise {limit_variable(kind)}, or add a worker for the task", facts, limits),
     )  # fmt: skip
 
 
@@ -165,10 +169,10 @@ def _concurrency_used_up(facts: Facts, workers: Sequence[WorkerFacts]) -> Blocke
         more = sum(used.values()) - slots
         beyond = f", and {more:,} prefetched, waiting for a result, in reserve or just ended" if more else ""
         details.append(f"{worker.holder}   {slots:,} of {slots:,}{beyond}: {largest_kinds(used)}")
-    move = _move_command(facts, ", or run: ", above=[facts.job.priority, *(rival.top for rival in facts.rivals)])
+    above = [facts.job.priority, *(rival.top for rival in facts.rivals)]
     return Blocker(
         "concurrency", "Every worker that could start it has used up its concurrency, which its tasks share:", details,
-        f"Raise the workers' --concurrency, or add a worker{move}",
+        _or_move("Raise the workers' --concurrency, or add a worker", facts, above=above),
     )  # fmt: skip
 
 
@@ -180,10 +184,16 @@ def largest_kinds(counts: Mapping[str, int]) -> str:
     return f"{named}, other tasks ({rest:,})" if rest else named
 
 
-def _move_command(facts: Facts, prefix: str = "", *, above: Sequence[int] = ()) -> str:
+def _or_move(words: str, facts: Facts, *remedies: Remedy, above: Sequence[int] = ()) -> Advice:
+    """Adds the command that raises the job's priority. The console has no such action, and shows only the words."""
+    move = _move_command(facts, above=above)
+    return Advice(f"{words}, or run: {move}" if move else words, *remedies, note=f"{words}.")
+
+
+def _move_command(facts: Facts, *, above: Sequence[int] = ()) -> str:
     """Returns the command that moves the job ahead of its kind and of the priorities `above`, or "" if none does."""
     top = max((priority for priority in (facts.ahead_top, *above) if priority is not None), default=PRIORITY_MAX)
-    return "" if top >= PRIORITY_MAX else f"{prefix}rota jobs move {facts.job.id} --priority {top + 1}"
+    return "" if top >= PRIORITY_MAX else f"rota jobs move {facts.job.id} --priority {top + 1}"
 
 
 def _worker_line(worker: WorkerFacts) -> str:
@@ -230,7 +240,7 @@ def _shared_resource_blockers(facts: Facts, takers: Sequence[WorkerFacts]) -> It
             "exec_share",
             f"Every worker that runs task {job.kind} has claimed its share of the exec servers' slots:",
             [f"{worker.holder}   {worker.shared(share)} of {share.share}" for worker, share in shares],
-            f"Add slots or an exec server (rota slots shows what uses them){_move_command(facts, ', or run: ')}",
+            _or_move("Add slots or an exec server (rota slots shows what uses them)", facts),
         )  # fmt: skip
 
 
@@ -252,7 +262,9 @@ def _cpus_taken(job: JobRow, takers: Sequence[WorkerFacts]) -> Blocker:
 
 
 def _reset_advice(job: JobRow) -> str:
-    return f"An operator has set it. To return to the code's value: rota limit {shlex.quote(job.kind)} --reset"
+    note = "An operator has set it."
+    text = f"{note} To return to the code's value: rota limit {shlex.quote(job.kind)} --reset"
+    return Advice(text, Remedy("reset_limits", kind=job.kind), note=note)
 
 
 def _fleet_blockers(facts: Facts) -> Iterator[Blocker]:

@@ -9,6 +9,7 @@ from rota.formats.durations import duration
 from rota.model.ids import JobId
 from rota.queue.conditions import describe_limit
 from rota.queue.job import ENDED, JobRow, State
+from rota.queue.monitor.advice import Advice, Remedy, see_job
 from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
 from rota.queue.monitor.facts import Facts, KeyUse
 from rota.queue.monitor.health import Check, Level
@@ -56,7 +57,7 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
     elif job.key_stage == "order":
         yield Blocker(
             "order_key", f"It waits for the earlier jobs of its order key {job.order_key}.",
-            [describe_use(use, job.now) for use in uses[:1]], f"rota jobs why {uses[0].id}" if uses else None,
+            [describe_use(use, job.now) for use in uses[:1]], see_job(uses[0].id) if uses else None,
         )  # fmt: skip
     elif job.key_stage == "limit":
         details = [describe_use(use, job.now) for use in uses] or ["No other job holds the key."]
@@ -72,9 +73,9 @@ def _limit_advice(job: JobRow, uses: Sequence[KeyUse]) -> str | None:
     if "backoff" in first:
         return f"To end the hold early, call app.hold_key({job.limit_key!r}, for_s=0)."
     if other := first.get("queued") or first.get("ahead"):
-        return f"rota jobs why {other}"
+        return see_job(other)
     option = "--rate N/TIME" if "rate" in first else "--concurrency N"
-    return f"To raise it: {limit_command(job.limit_key or '', option)}"
+    return Advice(f"To raise it: {limit_command(job.limit_key or '', option)}", Remedy("key_limit", key=job.limit_key))
 
 
 def deadline_of(job: JobRow) -> Blocker | None:
@@ -116,9 +117,12 @@ def describe_skip(job: JobRow, *, skipped: bool) -> str:
 
 
 def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
+    show, retry, skip = Remedy("job", id=job_id), Remedy("retry", id=job_id), Remedy("skip", id=job_id)
     if not may_retry:
-        return f"It cannot run again while another job has its unique key. Skip it with rota jobs skip {job_id}"
-    return f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs skip {job_id}"
+        note = "It cannot run again while another job has its unique key."
+        return Advice(f"{note} Skip it with rota jobs skip {job_id}", show, skip, note=note)
+    text = f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs skip {job_id}"
+    return Advice(text, show, retry, skip)
 
 
 def describe_use(use: KeyUse, now: datetime) -> str:

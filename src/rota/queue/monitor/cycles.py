@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 
 from rota.model.ids import JobId
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.keys import limit_command
 
 SHOWN_MAX: Final = 5
@@ -124,12 +125,12 @@ class _StuckJobs:
 
     def _cycle(self, ids: list[JobId]) -> Cycle:
         following = dict(zip(ids, ids[1:] + ids[:1], strict=True))
-        keys, cancelled, raise_limit = [], ids[0], ""
+        keys, cancelled, full_key = [], ids[0], None
         for one in (self._jobs[job] for job in ids):
             if one.concurrency:
                 holders = self._holders[one.limit_key]
                 keys.append(f"the limit of the key {one.limit_key} is used up by {', '.join(_named(holders))}")
-                raise_limit = limit_command(one.limit_key or "", f"--concurrency {len(holders) + 1}")
+                full_key = one.limit_key
             elif one.behind == following[one.id]:
                 keys.append(f"the order key {one.order_key} is held by {one.behind}")
             else:
@@ -137,8 +138,12 @@ class _StuckJobs:
             # If the job behind it were cancelled instead, the holder would fail, or enqueue that job again.
             cancelled = following[one.id]
         advice = _cancel_advice(self._jobs[cancelled], following[cancelled])
-        if raise_limit:
-            advice = f"Run {raise_limit} if that many may run at once. Otherwise, {advice[0].lower()}{advice[1:]}"
+        if full_key:
+            needed = len(self._holders[full_key]) + 1
+            command = limit_command(full_key, f"--concurrency {needed}")
+            text = f"Run {command} if that many may run at once. Otherwise, {advice[0].lower()}{advice[1:]}"
+            note = f"{advice.note}. Or raise the key's limit to {needed}, if that many may run at once."
+            advice = Advice(text, *advice.remedies, Remedy("key_limit", key=full_key), note=note)
         return Cycle(ids, keys[:SHOWN_MAX], advice, self._may_end)
 
 
@@ -150,12 +155,14 @@ def _holders(jobs: Mapping[JobId, Waiter]) -> dict[str | None, list[JobId]]:
     return holders
 
 
-def _cancel_advice(job: Waiter, awaited: JobId) -> str:
-    force = " --force" if job.is_compensating else ""
+def _cancel_advice(job: Waiter, awaited: JobId) -> Advice:
+    words, ids = "Cancel one of them", [job.id]
     if job.is_running and awaited != job.id:
         # A thread that blocks in `result` stops only when the awaited job ends.
-        return f"Cancel a running job and the one that it waits for: rota jobs cancel {job.id} {awaited}{force}"
-    return f"Cancel one of them: rota jobs cancel {job.id}{force}"
+        words, ids = "Cancel a running job and the one that it waits for", [job.id, awaited]
+    named, force = " ".join(map(str, ids)), " --force" if job.is_compensating else ""
+    remedies = [Remedy("force_cancel", id=one) for one in ids] if force else [Remedy("cancel", ids=ids)]
+    return Advice(f"{words}: rota jobs cancel {named}{force}", *remedies, note=f"{words}: {named}")
 
 
 def find_cycles(edges: Iterable[tuple[JobId, JobId]]) -> list[list[JobId]]:

@@ -11,6 +11,7 @@ from typing import Final
 from rota.formats.durations import duration, span
 from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.queue.job import JobRow, State
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.blockers import (
     SELF_CLEARING,
     Blocker,
@@ -199,9 +200,10 @@ def _expired_on_last_try(facts: Facts, expired_s: float, details: Sequence[str])
     # A worker that was killed still counts as live for a while.
     if any(not worker.draining and worker.holder != job.leased_by for worker in facts.takers):
         return Blocker("overdue", f"{words}.", details, "Such a worker is live. If this persists, check its log.")
+    note = f"Start a worker that runs {job.kind}, or cancel the job"
     return Blocker(
         "overdue", f"{words}, and no other live worker runs that task.", details,
-        f"Start a worker that runs {job.kind}, or cancel the job: rota jobs cancel {job.id}",
+        Advice(f"{note}: rota jobs cancel {job.id}", Remedy("cancel", ids=[job.id]), note=f"{note}."),
     )  # fmt: skip
 
 

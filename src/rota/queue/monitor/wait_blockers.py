@@ -6,6 +6,7 @@ from typing import Final
 
 from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
+from rota.queue.monitor.advice import Advice, Remedy, see_job
 from rota.queue.monitor.blockers import Blocker, future_time, quoted
 from rota.queue.monitor.cycles import Cycle, describe_cycle
 from rota.queue.monitor.facts import AwaitedJob, Facts, WaitFacts, seconds_ago
@@ -27,9 +28,8 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
     if waiting.missed and waiting.needs_poll:
         yield Blocker("not_woken", "What it waited for has happened. The next poll of any worker makes it due.")
     elif waiting.missed:
-        yield Blocker(
-            "not_woken", "What it waited for has happened, but it was not made due.", opens=f"rota jobs retry {job.id}"
-        )
+        run_now = Advice(f"rota jobs retry {job.id}", Remedy("run_now", ids=[job.id]))
+        yield Blocker("not_woken", "What it waited for has happened, but it was not made due.", opens=run_now)
     elif waiting.needs_poll:
         yield Blocker("after", "The jobs that it waits for have ended. The next poll of any worker acts on that.")
     if waiting.repair is not None:
@@ -42,9 +42,10 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
             case WaitType.SIGNAL | WaitType.MESSAGE:
                 yield _signal(job, wait, waiting)
             case WaitType.SLEEP:
+                wake = Remedy("wake", id=job.id, name=wait.name)
                 yield Blocker(
                     "sleep", f"It is sleeping in step {wait.name} until {_due(job, wait)}.",
-                    opens=f"rota jobs wake {job.id} {shlex.quote(wait.name or '')}",
+                    opens=Advice(f"rota jobs wake {job.id} {shlex.quote(wait.name or '')}", wake),
                 )  # fmt: skip
             case WaitType.RETRY:
                 yield Blocker(
@@ -54,7 +55,8 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
             case WaitType.JOIN | WaitType.AFTER:
                 yield _jobs(facts, wait, [one for one in waiting.awaited if one.join == wait.name])
     if (more := len(waiting.waits) - WAITS_SHOWN) > 0:
-        yield Blocker("more_waits", f"It is waiting at {more:,} more steps.", opens=f"rota jobs show {job.id} --all")
+        show = Advice(f"rota jobs show {job.id} --all", Remedy("steps", id=job.id))
+        yield Blocker("more_waits", f"It is waiting at {more:,} more steps.", opens=show)
     if due_at(job) is not None and any(wait.due_at and wait.due_at < job.run_after for wait in waiting.waits):
         yield Blocker(
             "not_due", f"It was postponed until {future_time(job, job.run_after)}.", opens=f"rota jobs retry {job.id}"
@@ -95,7 +97,7 @@ def _jobs(facts: Facts, wait: Waiting, awaited: Sequence[AwaitedJob]) -> Blocker
         details.append(f"and {wait.jobs_open - len(awaited):,} more")
     return Blocker(
         wait.type.value, f"It is waiting for {describe_wait(wait, facts.job.now)} to end.", details,
-        f"rota jobs why {awaited[0].id}" if awaited else None,
+        see_job(awaited[0].id) if awaited else None,
     )  # fmt: skip
 
 

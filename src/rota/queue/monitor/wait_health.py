@@ -8,6 +8,7 @@ from typing import Final
 from rota.formats.durations import duration
 from rota.formats.units import DAY_S
 from rota.model.ids import JobId
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.cycles import Cycle, describe_cycle
 from rota.queue.monitor.health import Check, Level
 from rota.queue.monitor.waits import similar_name
@@ -114,10 +115,10 @@ def _are(count: int, kind: str | None = None) -> str:
 
 
 def _missed(health: WaitHealth) -> Iterator[Check]:
-    if health.missed:
+    if ids := health.missed[:FINDINGS_MAX]:
         yield Check(
             ABOUT, Level.PROBLEM, f"{_are(health.missed_count)} still waiting for an event that has happened",
-            f"Run: rota jobs retry {' '.join(map(str, health.missed[:FINDINGS_MAX]))}",
+            Advice(f"Run: rota jobs retry {' '.join(map(str, ids))}", Remedy("run_now", ids=ids)),
         )  # fmt: skip
     if health.uncopied:
         yield Check(
@@ -147,23 +148,26 @@ def _strays(health: WaitHealth) -> Iterator[Check]:
         words = f"{_are(one.jobs, one.kind)} waiting for signal {one.awaited}, but got {one.sent}"
         send = f"rota jobs signal {one.job_id} {shlex.quote(one.awaited)}"
         if similar_name(one.awaited, [one.sent]):
-            yield Check(ABOUT, Level.WARNING, words, f"Correct the name in the sender. For the oldest job, run: {send}")
+            level, note, case = Level.WARNING, "Correct the name in the sender.", "For the oldest job"
         else:
-            yield Check(ABOUT, Level.NOTE, words, f"A later wait may receive it. If the name is wrong, run: {send}")
+            level, note, case = Level.NOTE, "A later wait may receive it.", "If the name is wrong"
+        yield Check(ABOUT, level, words, Advice(f"{note} {case}, run: {send}", Remedy("job", id=one.job_id), note=note))
 
 
 def _endless(health: WaitHealth) -> Iterator[Check]:
     for one in health.endless:
         level = Level.WARNING if one.waited_s >= OLD_S else Level.NOTE
         oldest = f"{one.job_id} has waited {duration(one.waited_s)}"
+        remedies = Remedy("job", id=one.job_id), Remedy("cancel", ids=[one.job_id])
         if one.is_sleep:
             words = f"{_are(one.jobs, one.kind)} sleeping without an end; {oldest} in step {one.name}"
-            yield Check(ABOUT, level, words, f"To end it, run: rota jobs cancel {one.job_id}")
+            yield Check(ABOUT, level, words, Advice(f"To end it, run: rota jobs cancel {one.job_id}", *remedies))
             continue
         what, command, value = ("message", "send", " VALUE") if one.is_message else ("signal", "signal", "")
+        send = f"rota jobs {command} {one.job_id} {shlex.quote(one.name)}{value}"
+        otherwise = "or cancel the job. timeout_s limits a wait."
         yield Check(
             ABOUT, level,
             f"{_are(one.jobs, one.kind)} waiting for a {what} without a timeout; {oldest} for {one.name}",
-            f"Send it with rota jobs {command} {one.job_id} {shlex.quote(one.name)}{value}, or cancel the job. "
-            "timeout_s limits a wait.",
+            Advice(f"Send it with {send}, {otherwise}", *remedies, note=f"Send it from the job's page, {otherwise}"),
         )  # fmt: skip

@@ -8,6 +8,7 @@ from uuid import UUID
 
 from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
+from rota.queue.monitor.advice import see_job
 from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation
 from rota.runners.codes import JobType
@@ -86,7 +87,7 @@ def _open(job: ExecutionJob, now: datetime) -> Blocker:
     if job.accepted_at is None:
         purpose = "rebuild its lost workspace" if job.replaces else "open its workspace"
         words = f"It has waited {duration((now - job.created_at).total_seconds())} for a runner to {purpose}."
-        return Blocker("workspace_waiting", words, [f"Job {job.id}{template}."], f"rota jobs why {job.id}")
+        return Blocker("workspace_waiting", words, [f"Job {job.id}{template}."], see_job(job.id))
     words = f"It has held a workspace for {duration((now - job.accepted_at).total_seconds())}."
     details = [f"Job {job.id}{template}, on {job.runner_id}.", "Any other session of this job waits until it closes."]
     return Blocker("workspace_held", words, details)

@@ -11,6 +11,7 @@ from uuid import UUID
 
 from rota.formats.durations import duration
 from rota.queue.job import JobRow, State
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.blockers import Blocker, paused
 from rota.queue.monitor.explain import Explanation, explain, headline
 from rota.queue.monitor.facts import Facts, PauseFacts
@@ -111,7 +112,7 @@ def _blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
         why = f": {facts.disabled_reason}" if facts.disabled_reason else ""
         yield Blocker(
             "organisation_disabled", f"Organisation {job.org_id} was disabled {duration(facts.disabled_s)} ago{why}.",
-            opens=f"rota runner enable {job.org_id}",
+            opens=Advice(f"rota runner enable {job.org_id}", Remedy("runners")),
         )  # fmt: skip
     if not facts.gateways:
         yield Blocker("no_gateway", "No gateway is running.", opens="rota gateway")

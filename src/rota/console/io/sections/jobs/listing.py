@@ -50,7 +50,7 @@ class JobPrefix(Params, frozen=True, kw_only=True):
     @property
     def id_range(self) -> tuple[JobId, JobId]:
         """The lowest and the highest ID that begin with it. Raises a `Problem` if it is too short or not an ID."""
-        digits = self.id.strip("\"'{},").rpartition("/")[2].lower().replace("-", "")
+        digits = self.id.strip("\"'{},.…").rpartition("/")[2].lower().replace("-", "")
         if not re.fullmatch(rf"[0-9a-f]{{{PREFIX_DIGITS_MIN},32}}", digits):
             raise invalid("id", f"give a job's ID, or at least its first {PREFIX_DIGITS_MIN} digits")
         return JobId(UUID(digits.ljust(32, "0"))), JobId(UUID(digits.ljust(32, "f")))
