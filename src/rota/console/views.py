@@ -66,6 +66,7 @@ class DatabaseLink(NamedTuple):
 MENU: Final = (
     MenuItem("Overview", "/", "overview"),
     MenuItem("Jobs", "/jobs", "jobs"),
+    MenuItem("Workflows", "/workflows", "workflows"),
     MenuItem("Queues", "/queues", "queues"),
     MenuItem("Keys", "/keys", "keys"),
     MenuItem("Errors", "/errors", "errors"),

@@ -12,9 +12,10 @@ def switcher(visit: Visit) -> list[DatabaseLink]:
     is_shared = not visit.base and (item.shared or visit.path == "/account")
     if not visit.databases.named or not isinstance(visit, Call) or is_shared:
         return []
-    # The filters of the job list mean the same on every database.
-    path = visit.here if visit.path == "/jobs" else item.path
-    links = [DatabaseLink(None, visit.root_url(path if item.path == "/jobs" else "/"), not visit.base)]
+    # The filters of the job lists mean the same on every database.
+    lists = ("/jobs", "/workflows")
+    path = visit.here if visit.path in lists else item.path
+    links = [DatabaseLink(None, visit.root_url(path if item.path in lists else "/"), not visit.base)]
     for name, state in visit.shown.items():
         base = base_of(name)
         links.append(DatabaseLink(name, visit.root_url(base + path), base == visit.base, state.problem is None))

@@ -10,6 +10,7 @@ from msgspec import Raw, Struct
 from rota.model.stored_options import LABELLED, with_fields
 from rota.queue.admin.actions import Action, Actor, Subject, is_built_in, is_periodic, outlasts_run_now, refusal
 from rota.queue.admin.details import BatchSummary, Relative, StoredJson, progress_of
+from rota.queue.admin.timeline import CurrentStep
 from rota.queue.history import StoredLogEntry, Try
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.overview import ERROR_MAX, JobCount
@@ -21,7 +22,8 @@ class JobFields(Struct, frozen=True, kw_only=True):
     """The fields that lists and single jobs share.
 
     `waiting_for` has the signals, sleeps and jobs that a queued job waits for. If none of them has a time, `run_after`
-    is null. `substate` tells why a queued job is not due.
+    is null. `substate` tells why a queued job is not due. `queues` has the queue that the job names, or else those of
+    its task.
     """
 
     id: UUID
@@ -45,12 +47,17 @@ class JobFields(Struct, frozen=True, kw_only=True):
     waiting_for: list[Waiting]
     waiting_for_key: str | None = None
     substate: Substate | None = None
+    queues: Sequence[str] = ()
 
 
 class ListedJob(JobFields, frozen=True, kw_only=True):
-    """A job in a list. `payload_preview` is the beginning of its payload, if the user may see that."""
+    """A job in a list. `payload_preview` is the beginning of its payload, if the user may see that.
+
+    `step` is set only in a list of workflows, for a job with at most 1,000 steps.
+    """
 
     payload_preview: str | None
+    step: CurrentStep | None = None
 
 
 class JobList(Struct, frozen=True):
@@ -139,14 +146,12 @@ def fields_of(job: JobRow, waits: Sequence[Waiting], *, contents: bool) -> dict[
     return values | {"run_after": due_at(job), "waiting_for": list(waits), "waiting_for_key": awaited_key(job)}
 
 
-def listed_job(
-    job: JobRow, preview: StoredJson | None, waits: Sequence[Waiting], substate: Substate | None
-) -> ListedJob:
+def listed_job(job: JobRow, preview: StoredJson | None, waits: Sequence[Waiting], **fields: Any) -> ListedJob:
     """Converts a job for a list. `preview` is None if the user may not see the job's contents."""
     values = fields_of(job, waits, contents=preview is not None)
     values.update(last_error=job.last_error and job.last_error[:ERROR_MAX])
     text = None if preview is None else preview.text + ("" if preview.complete else "…")
-    return ListedJob(**values, payload_preview=text, substate=substate)
+    return ListedJob(**values, payload_preview=text, **fields)
 
 
 def raw_json(value: StoredJson | None) -> Raw:

@@ -103,3 +103,12 @@ class Timeline:
     signals: Sequence[TimelineStep] = ()
     messages: Sequence[UnreadMessage] = ()
     unread: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class CurrentStep:
+    """The step that a job is at: the latest one that is waiting, or else the latest of all. Numbers start at 1."""
+
+    name: str
+    state: StepState
+    number: int

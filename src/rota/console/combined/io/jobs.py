@@ -1,11 +1,13 @@
 """The list of the jobs of all databases, and finding the database that has a job."""
 
+from msgspec import structs
+
 from rota.console.access import Role
 from rota.console.combined.io.fan_out import ask_all
 from rota.console.combined.models import CombinedJobList, combined_list
 from rota.console.database_names import base_of
 from rota.console.io.call import Call
-from rota.console.io.section import Section
+from rota.console.io.section import Reply, Section
 from rota.console.io.sections.jobs import listing
 from rota.console.io.sections.jobs.listing import AMBIGUOUS_PREFIX, JobListParams, JobPrefix, list_page
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, inspector_of, job_counts
@@ -48,6 +50,12 @@ async def jobs_page(call: Call, params: JobListParams) -> Page:
     pages = {name: page for name, (_, page) in answers.results.items()}
     found = combined_list(pages, list(answers.errors), limit=params.limit)
     return list_page(params, counts, found, left_out=found.unavailable)
+
+
+@section.page("/workflows")
+async def workflows_page(call: Call, params: JobListParams) -> Reply:
+    """Shows a page of the jobs that have steps, from all databases."""
+    return await jobs_page(call, structs.replace(params, workflows=True))
 
 
 @section.page("/jobs/find")

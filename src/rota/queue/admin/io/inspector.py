@@ -23,7 +23,7 @@ from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, HiddenFields
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.io.steps import related_from_rows, timeline_from_rows
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
-from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, Timeline
+from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, CurrentStep, Timeline
 from rota.queue.history import StoredLogEntry, Try
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.store import Store
@@ -32,7 +32,8 @@ from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting
-from rota.queue.steps import RESULT_BYTES_MAX
+from rota.queue.role import DEFAULT_ROLE
+from rota.queue.steps import RESULT_BYTES_MAX, StepState
 from rota.queue.streams import StreamTail
 
 PREVIEW_STORED_BYTES_MAX: Final = 4096
@@ -40,6 +41,8 @@ PREVIEW_STORED_BYTES_MAX: Final = 4096
 PREVIEW_CHARS_MAX: Final = 160
 """The most characters of a payload that a list shows."""
 STREAM_ITEMS_SHOWN: Final = 10
+LISTED_STEPS_MAX: Final = 1000
+"""A list does not look for the current step of a job that has more steps, because it would have to read them all."""
 
 
 class JobInspector:
@@ -103,6 +106,19 @@ class JobInspector:
     async def substates(self, jobs: Sequence[JobRow]) -> dict[JobId, Substate]:
         """Returns why these jobs are not due, and leaves out the others."""
         return await self._waits.substates(jobs)
+
+    async def queues(self, jobs: Sequence[JobRow]) -> dict[JobId, list[str]]:
+        """Returns the queue that each job names, or else those of its kind. It leaves out the jobs of runners."""
+        rows = await self._sql.fetch("default_queues.sql", list({job.kind for job in jobs}))
+        declared = {row["kind"]: row["queues"] for row in rows}
+        for_workers = (job for job in jobs if job.place == "worker")
+        return {job.id: [job.queue] if job.queue else declared.get(job.kind, [DEFAULT_ROLE]) for job in for_workers}
+
+    async def current_steps(self, jobs: Sequence[JobRow]) -> dict[JobId, CurrentStep]:
+        """Returns the step that each of these jobs is at, if the user may see it."""
+        ids = [job.id for job in jobs if self._owns(job.tenant)]
+        rows = await self._sql.fetch("current_steps.sql", ids, LISTED_STEPS_MAX)
+        return {row["id"]: CurrentStep(row["name"], StepState(row["state"]), row["number"]) for row in rows}
 
     async def timeline(
         self,

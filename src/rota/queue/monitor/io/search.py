@@ -76,7 +76,7 @@ class JobSearch:
         examined, size = 0, min(limit, bound)
         while True:
             candidates = await self._candidates(wanted, lowest, below, size, hint)
-            found += candidates if wanted.indexed else await self.matches(wanted, candidates, limit - len(found))
+            found += await self._select(wanted, candidates, limit - len(found))
             if len(found) == limit:
                 return IdPage(found, found[-1], examined + candidates.index(found[-1]) + 1)
             examined += len(candidates)
@@ -149,6 +149,9 @@ class JobSearch:
             wanted.queues or None,
         )  # fmt: skip
 
+    async def _select(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
+        return candidates if wanted.indexed else await self.matches(wanted, candidates, limit)
+
     async def matches(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
         """Returns the first `limit` of these jobs that match."""
         return await self._ids(
@@ -162,6 +165,24 @@ class JobSearch:
     async def _ids(self, name: str, *args: Any) -> list[JobId]:
         ids: list[JobId] = (await self._sql.fetch(name, *args))[0]["ids"]
         return ids
+
+
+class WorkflowSearch(JobSearch):
+    """Lists only the jobs that have steps. `count` and `matches` do not apply that condition."""
+
+    async def _candidates(
+        self, wanted: SearchFilter, lowest: JobId, below: JobId, size: int, kinds_without_tenant: list[str] | None
+    ) -> list[JobId]:
+        by_filter = await super()._candidates(wanted, lowest, below, size, kinds_without_tenant)
+        # Only these candidates are known to have the fingerprint, and a tenant's cursor must not name another's job.
+        if len(by_filter) < size or wanted.fingerprint is not None or self._viewer.tenant is not None:
+            return by_filter
+        # Each list has every match down to its last id, so the one that reaches further back saves rounds.
+        by_steps = await self._ids("candidates_with_steps.sql", below, lowest, size)
+        return by_steps if len(by_steps) < size or by_steps[-1] < by_filter[-1] else by_filter
+
+    async def _select(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
+        return await self.matches(wanted, await self._ids("with_steps.sql", candidates), limit)
 
 
 def _matching(count: JobCount, wanted: SearchFilter) -> int:

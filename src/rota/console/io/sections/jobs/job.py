@@ -176,6 +176,7 @@ async def _in_full(call: Call, details: JobDetails) -> JobInFull:
     return JobInFull(
         **fields_of(job, waits, contents=details.contents_shown),
         substate=(await inspector.substates([job])).get(job.id),
+        queues=(await inspector.queues([job])).get(job.id, ()),
         heartbeat_at=job.heartbeat_at,
         lease_until=job.lease_until,
         key=job.dedupe_key,

@@ -1,4 +1,4 @@
-"""The Jobs page: searching jobs, and going to one by its ID."""
+"""The Jobs and Workflows pages: searching jobs, and going to one by its ID."""
 
 import re
 from collections.abc import Sequence
@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 from typing import Annotated, Final
 from uuid import UUID
 
-from msgspec import Meta
+from msgspec import Meta, structs
 
 from rota.console.access import Role
 from rota.console.io.call import Call
-from rota.console.io.section import Section
+from rota.console.io.section import Reply, Section
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, inspector_of, job_counts
 from rota.console.models.job_actions import LABELS
 from rota.console.models.job_filters import JobFilterParams, conditions_of, query_of, search_filter, states_of
@@ -22,7 +22,7 @@ from rota.console.views import LIVE_S, Page, Redirect
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, Action
-from rota.queue.monitor.io.search import JobSearch
+from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
 from rota.queue.monitor.overview import JobCount, counted_at
 from rota.queue.monitor.search import SearchPage
 from rota.queue.monitor.substates import join_states
@@ -40,6 +40,7 @@ class JobListParams(JobFilterParams, frozen=True, kw_only=True):
 
     cursor: UUID | None = None
     limit: Annotated[int, Meta(ge=1, le=500)] = 50
+    workflows: Annotated[bool, Meta(description="Only jobs that have steps, each with its current `step`.")] = False
 
 
 class JobPrefix(Params, frozen=True, kw_only=True):
@@ -68,13 +69,22 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
     below = None if params.cursor is None else JobId(params.cursor)
 
     async def search(database: Database) -> tuple[SearchPage, list[ListedJob]]:
-        jobs = JobSearch(database, call.user.viewer, spawn=call.spawn)
+        jobs = (WorkflowSearch if params.workflows else JobSearch)(database, call.user.viewer, spawn=call.spawn)
         page = await jobs.page(wanted, limit=params.limit, below=below)
         inspector = inspector_of(call, database)
         previews, waits = await inspector.previews(page.jobs), await inspector.waits(page.jobs)
-        substates = await inspector.substates(page.jobs)
+        substates, queues = await inspector.substates(page.jobs), await inspector.queues(page.jobs)
+        steps = await inspector.current_steps(page.jobs) if params.workflows else {}
         return page, [
-            listed_job(job, previews.get(job.id), waits.get(job.id, ()), substates.get(job.id)) for job in page.jobs
+            listed_job(
+                job,
+                previews.get(job.id),
+                waits.get(job.id, ()),
+                substate=substates.get(job.id),
+                queues=queues.get(job.id, ()),
+                step=steps.get(job.id),
+            )
+            for job in page.jobs
         ]
 
     page, listed = await call.read(search)
@@ -96,6 +106,12 @@ async def jobs_page(call: Call, params: JobListParams) -> Page:
         return list_page(params, counts, await list_jobs(call, params))
     except Problem as problem:
         return list_page(params, counts, problem)
+
+
+@section.page("/workflows")
+async def workflows_page(call: Call, params: JobListParams) -> Reply:
+    """Shows a page of the jobs that have steps."""
+    return await jobs_page(call, structs.replace(params, workflows=True))
 
 
 @section.page("/jobs/find")
@@ -123,14 +139,15 @@ def list_page(
     """Returns the page of a list. For a list over several databases, `left_out` names those that failed."""
     query, (states, substates) = query_of(params), states_of(params)
     actions = [action for action in Action if not states or set(states) & set(APPLIES_TO[action])]
+    # The counts are kept by kind and state, so they would be wrong for any other filter.
+    is_counted = query.keys() <= {"kind", "state", "due"} and not params.workflows
     values = {
         "params": params,
         "query": query,
         "conditions": list(conditions_of(params)),
         "states": sorted(join_states(states, substates)),
         "kinds": sorted({count.kind for count in counts}),
-        # The counts are kept by kind and state, so they would be wrong for any other filter.
-        "counts": tab_counts(counts, params.kind) if query.keys() <= {"kind", "state", "due"} else None,
+        "counts": tab_counts(counts, params.kind) if is_counted else None,
         "counted_at": counted_at(counts),
         "actions": {action: LABELS[action] for action in actions},
         "combined": left_out is not None,
