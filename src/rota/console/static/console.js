@@ -245,6 +245,12 @@ document.addEventListener("click", ({ target }) => {
   }
 });
 
+// The enqueue form shows the parameters of the chosen task.
+document.addEventListener("input", ({ target }) => {
+  if (target.name !== "kind") return;
+  for (const list of document.querySelectorAll("[data-task]")) list.hidden = list.dataset.task !== target.value.trim();
+});
+
 document.addEventListener("keydown", (event) => {
   const search = document.querySelector("[data-search]");
   if (event.key !== "/" || !search || event.target.matches("input, textarea, select")) return;

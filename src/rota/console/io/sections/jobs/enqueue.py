@@ -11,7 +11,7 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import find_job, job_counts, require_contents
 from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with
-from rota.console.io.sections.jobs.payloads import payload_to_store, payload_types
+from rota.console.io.sections.jobs.payloads import parameters_of, payload_to_store, payload_types
 from rota.console.parameters import ExactName, Name, Params, Seconds
 from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
@@ -109,7 +109,9 @@ def _enqueued(params: ManualJob, result: EnqueuedJob) -> Redirect:
 async def enqueue_page(call: Call, params: EnqueuePageParams) -> Page:
     """Shows the form."""
     original = None if params.copy is None else await _original(call, params.copy, "copy")
-    values = {"kind": params.kind, "original": original, "kinds": await offered_kinds(call)}
+    kinds, types = await offered_kinds(call), payload_types(call)
+    parameters = {kind: parameters_of(types[kind]) for kind in kinds if kind in types}
+    values = {"kind": params.kind, "original": original, "kinds": kinds, "parameters": parameters}
     edited = {column.name for column, option in COLUMNS.items() if option.copy == "edited"}
     job = original.job if original else None
     options = {

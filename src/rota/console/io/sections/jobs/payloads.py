@@ -4,12 +4,15 @@ import re
 from typing import Any
 
 from rota.console.io.call import Call
+from rota.console.models.task_parameters import TaskParameter, of_class, of_signature
 from rota.console.problems import Problem
 from rota.errors import PayloadError, SettingsError
 from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.admin.manual import payload_text
 from rota.queue.job import JobRow
 from rota.queue.payloads.codec import SEALED
+from rota.worker.io.execution.wrappers import shape_of
+from rota.worker.task_arguments import Arguments
 
 
 def payload_types(call: Call) -> dict[str, Any]:
@@ -19,6 +22,14 @@ def payload_types(call: Call) -> dict[str, Any]:
     except SettingsError:
         # A console without the application's code may share the workers' settings, which limit kinds that it lacks.
         return {}
+
+
+def parameters_of(payload_type: Any) -> list[TaskParameter] | None:
+    """Returns the parameters of a task with this payload type, if they are known."""
+    if isinstance(payload_type, Arguments):
+        shape = shape_of(payload_type.function)
+        return of_signature(shape.signature, shape.optional)
+    return of_class(payload_type)
 
 
 async def payload_to_store(call: Call, kind: str, data: bytes, *, original: JobRow | None) -> str:

@@ -1,0 +1,46 @@
+"""The parameters of a task, as the enqueue form lists them. Default values are left out, since they may be secrets."""
+
+import inspect
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+import msgspec
+
+from rota.queue.payloads import annotations
+from rota.queue.payloads.codec import SEALED, needs_adapter
+
+
+class TaskParameter(NamedTuple):
+    """One field of a payload."""
+
+    name: str
+    type: str
+    required: bool
+
+
+def of_signature(signature: inspect.Signature, optional: Collection[str] = ()) -> list[TaskParameter]:
+    """Lists the parameters of a function. A decorator may supply the `optional` ones."""
+    listed = []
+    for name, one in signature.parameters.items():
+        variadic = {one.VAR_POSITIONAL: "a list", one.VAR_KEYWORD: "any other fields"}.get(one.kind)
+        required = one.default is one.empty and not variadic and name not in optional
+        listed.append(
+            TaskParameter("…" if one.kind is one.VAR_KEYWORD else name, variadic or _text(one.annotation), required)
+        )
+    return listed
+
+
+def of_class(payload_type: Any) -> list[TaskParameter] | None:
+    """Lists the fields of a payload's class by their names in JSON. Returns None if they are not known."""
+    if hasattr(payload_type, "model_fields"):
+        return of_signature(inspect.signature(payload_type))
+    if needs_adapter(payload_type) or not (fields := getattr(msgspec.inspect.type_info(payload_type), "fields", ())):
+        return None
+    types, fields = annotations.of_fields(payload_type), [one for one in fields if one.encode_name != SEALED]
+    return [TaskParameter(one.encode_name, _text(types.get(one.name, Any)), one.required) for one in fields]
+
+
+def _text(annotation: Any) -> str:
+    if annotation is inspect.Parameter.empty:
+        return "Any"
+    return annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
