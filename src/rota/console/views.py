@@ -45,13 +45,14 @@ class Redirect:
 class MenuItem(NamedTuple):
     """A link in the menu. It is shown to the users who may open its page.
 
-    With several databases, a `shared` page is the same for all.
+    With several databases, a `shared` page is the same for all. An `optional` one is hidden until it is in use.
     """
 
     title: str
     path: str
     icon: str
     shared: bool = False
+    optional: bool = False
 
 
 class DatabaseLink(NamedTuple):
@@ -71,8 +72,8 @@ MENU: Final = (
     MenuItem("Keys", "/keys", "keys"),
     MenuItem("Errors", "/errors", "errors"),
     MenuItem("Schedules", "/periodic", "periodic"),
-    MenuItem("Slots", "/slots", "slots"),
-    MenuItem("Runners", "/runners", "runners"),
+    MenuItem("Slots", "/slots", "slots", optional=True),
+    MenuItem("Runners", "/runners", "runners", optional=True),
     MenuItem("Webhooks", "/webhooks", "webhooks"),
     MenuItem("Accounts", "/accounts", "accounts", shared=True),
     MenuItem("Audit log", "/audit", "audit", shared=True),

@@ -35,6 +35,7 @@ class DatabaseState(LoopState):
     Attributes:
         replica: The replica, if there is one and the database has been reached.
         problem: Why one of several databases failed its last check. Requests then fail at once.
+        used_pages: The paths of the optional menu items that this database has been seen to need.
     """
 
     def __init__(self, app: App, name: str | None, tasks: Sequence[Background]) -> None:
@@ -43,6 +44,7 @@ class DatabaseState(LoopState):
         self.name = name
         self.replica: Replica | None = None
         self.problem: Problem | None = None
+        self.used_pages: set[str] = set()
         self._background = tasks
         self._started = False
         self._first_check: asyncio.Event | None = None

@@ -26,7 +26,7 @@ from rota.console.io.routes import Route, Routes, routes_of
 from rota.console.io.section import Reply, Section
 from rota.console.io.templates import static_response
 from rota.console.problems import Problem, problem_of
-from rota.console.views import MENU, Page, Redirect
+from rota.console.views import Page, Redirect
 from rota.io.logs.log import get_logger
 from rota.io.loop_local import LoopLocal
 
@@ -191,8 +191,8 @@ class Console:
             return reply
         if not isinstance(visit, Call):
             return responses.page_response(visit, reply)
-        user, pages = visit.user, self._pages
-        menu = [item for item in MENU if item.path in pages and not pages[item.path].requirement.refusal(user)]
+        user, pages, items = visit.user, self._pages, surroundings.menu(visit)
+        menu = [item for item in items if item.path in pages and not pages[item.path].requirement.refusal(user)]
 
         def can(name: str, *, read_only: bool = visit.read_only) -> bool:
             signature = self._operations[name].signature

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from starlette.responses import Response
 from starlette.routing import compile_path
 
-from rota.console.io import operations, padded_kinds, responses
+from rota.console.io import operations, padded_kinds, responses, surroundings
 from rota.console.io.call import Call
 from rota.console.io.section import Operation, PageRoute, Reply, Section
 from rota.console.io.sections.webhooks.notices import off_targets
@@ -75,6 +75,7 @@ async def _page(page: PageRoute, call: Call) -> Reply:
         raise Problem(403, refusal)
     fields = [*split_fields(call.request.scope["query_string"]), *call.request.path_params.items()]
     reply = await page.handler(call, await padded_kinds.resolved(call, from_text(page.params, fields)))
+    await surroundings.note_used_pages(call)
     if isinstance(reply, Page) and (targets := await off_targets(call)):
         return replace(reply, values={**reply.values, "off_targets": targets})
     return reply

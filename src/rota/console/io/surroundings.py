@@ -1,9 +1,30 @@
-"""What every page and response says about the databases: the switcher, the state of the replica, and warnings."""
+"""What every page and response says about the databases: the menu, the switcher, the replica, and warnings."""
+
+from contextlib import suppress
 
 from rota.console.database_names import base_of
 from rota.console.io.call import Call, Visit
 from rota.console.replica.status import notice_of
-from rota.console.views import MENU, READ_ONLY, DatabaseLink
+from rota.console.views import MENU, READ_ONLY, DatabaseLink, MenuItem
+from rota.errors import DatabaseError
+from rota.runners.monitor.io.status import RunnerStatus
+
+
+async def note_used_pages(call: Call) -> None:
+    """Records whether the request's database has exec servers or runners, so that `menu` needs no query."""
+    used, settings = call.state.used_pages, call.app.settings
+    if settings.exec_addresses:
+        used.add("/slots")
+    if "/runners" not in used and call.pool is not None:
+        with suppress(DatabaseError):  # The page matters more than its menu.
+            if await call.cached("uses runners", RunnerStatus(call.database, settings).in_use):
+                used.add("/runners")
+
+
+def menu(call: Call) -> list[MenuItem]:
+    """Returns the menu without the optional items that no database uses, unless their page is open."""
+    used = call.state.used_pages.union(*(state.used_pages for state in call.shown.values()))
+    return [item for item in MENU if not item.optional or item.path in used or call.path.startswith(item.path)]
 
 
 def switcher(visit: Visit) -> list[DatabaseLink]:

@@ -15,6 +15,7 @@ from rota.console.combined.models import (
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections import overview
+from rota.console.io.surroundings import note_used_pages
 from rota.console.models.overview import QueueOverview
 from rota.console.parameters import Params
 from rota.console.problems import Problem
@@ -66,6 +67,7 @@ async def overview_page(call: Call, params: overview.OverviewParams) -> Page:
 async def _overview(call: Call, params: Params) -> CombinedOverview:
     async def load(one: Call) -> tuple[QueueOverview, DatabaseInfo]:
         found = await overview.get_overview(one, params)
+        await note_used_pages(one)
         workers, replica = None, None
         if one.user.tenant is None:
             workers = (await overview.list_workers(one, params)).live

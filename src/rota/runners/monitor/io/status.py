@@ -91,6 +91,10 @@ class RunnerStatus(GatewayTables):
         rows = await self._fetch("list_sessions.sql", org_id, limit, SESSIONS_SEARCHED_MAX)
         return [SessionSummary(**row) for row in rows]
 
+    async def in_use(self) -> bool:
+        """Returns whether a gateway, a device or a runner job is stored."""
+        return bool((await self._statements.fetch("in_use.sql"))[0]["in_use"])
+
     async def execution_jobs(self, execution_id: str) -> list[ExecutionJob]:
         """Returns the newest runner jobs of an execution, oldest first. A queue job's execution has the job's ID."""
         rows = await self._statements.fetch("execution_jobs.sql", [], execution_id, EXECUTION_JOBS_MAX)
