@@ -8,6 +8,7 @@ import msgspec
 
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import SEALED, needs_adapter
+from rota.reflection.introspection import signature_of
 
 
 class TaskParameter(NamedTuple):
@@ -33,7 +34,7 @@ def of_signature(signature: inspect.Signature, optional: Collection[str] = ()) -
 def of_class(payload_type: Any) -> list[TaskParameter] | None:
     """Lists the fields of a payload's class by their names in JSON. Returns None if they are not known."""
     if hasattr(payload_type, "model_fields"):
-        return of_signature(inspect.signature(payload_type))
+        return of_signature(signature_of(payload_type))
     if needs_adapter(payload_type) or not (fields := getattr(msgspec.inspect.type_info(payload_type), "fields", ())):
         return None
     types, fields = annotations.of_fields(payload_type), [one for one in fields if one.encode_name != SEALED]

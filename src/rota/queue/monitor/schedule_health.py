@@ -3,16 +3,21 @@
 from dataclasses import dataclass
 from typing import Final
 
+from rota.queue.monitor.advice import Advice
 from rota.queue.monitor.health import Check, Level
 from rota.queue.schedules import label_of
 
 LATE_S: Final = 120.0
 """How long a schedule may wait for a worker, which is enough for an autoscaler to start one."""
+_GONE: Final = "Start a worker that has the task, or change or delete the schedule"
 _CAUSES: Final = {
-    "broken": (Level.PROBLEM, "cannot be enqueued: {error}", "Correct it with rota schedules set, or delete it."),
+    "broken": (
+        Level.PROBLEM, "cannot be enqueued: {error}",
+        Advice("Correct it with rota schedules set, or delete it.", note="Correct it, or delete it."),
+    ),
     "gone": (
         Level.PROBLEM, "has the task {kind}, which no live worker declares",
-        "Start a worker that has the task, or change or delete the schedule: see rota schedules list.",
+        Advice(f"{_GONE}: see rota schedules list.", note=f"{_GONE}."),
     ),
     "late": (
         Level.WARNING, "has been waiting for a worker for over two minutes",

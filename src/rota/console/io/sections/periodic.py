@@ -21,7 +21,8 @@ RUNS_IN_HISTORY: Final = 50
 ENDED: Final = (State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED)
 NOT_FOUND: Final = "No schedule in the code has this name."
 
-section = Section("Schedules in the code")
+# The title is an OpenAPI tag, after which generated clients name a class.
+section = Section("Periodic tasks")
 
 
 class PeriodicTaskRef(Params, frozen=True):
