@@ -207,7 +207,7 @@ async def test_an_explanation_is_printed_as_text_and_as_json(default_shop: Shop,
     assert (done.status, done.err) == (0, "")
     lines = [line.rstrip() for line in done.out.splitlines()]
     assert lines[0].startswith(f"film  {job_id}  queued ") and lines[0].endswith("priority 20")
-    assert re.fullmatch(r"  Kind film was paused by ann@ops \d+ s ago: bad codec\.", lines[2])
+    assert re.fullmatch(r"  Task film was paused by ann@ops \d+ s ago: bad codec\.", lines[2])
     assert [lines[1], *lines[3:]] == ["", "  → rota resume film", "", "  It is next in the queue."]
     output = json.loads(rota(shop, tmp_path, str(job_id), "--json").out)
     assert (output["id"], output["kind"], output["state"]) == (str(job_id), "film", "queued")

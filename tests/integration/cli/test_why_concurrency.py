@@ -28,7 +28,7 @@ async def busy(shop, name="web-1", *, limits=LIMITS, facts=FACTS, **running):
 async def test_it_names_the_kinds_that_use_the_concurrency_and_those_ahead(shop):
     await busy(shop, mail=3, sync=1, fetch=5)
     job = await shop.add(tenant="acme")
-    assert (await shop.why(job)).line.startswith("It is the next of its kind.")
+    assert (await shop.why(job)).line.startswith("It is the next job of its task.")
     await shop.store.pause(PauseScope.KIND, "sync", paused_by="ann")
     await shop.store.pause(PauseScope.TENANT, "idle", paused_by="ann")
     for kind, priority in ("mail", 7), ("mail", 3), ("mail", 0), ("film", 1), ("fetch", 90), ("sync", 90):
@@ -40,7 +40,7 @@ async def test_it_names_the_kinds_that_use_the_concurrency_and_those_ahead(shop)
     (gate,) = found.gates
     assert (gate.code, gate.details) == ("concurrency", ["web-1:1:aa   4 of 4: mail (3), sync (1)"])
     assert "--concurrency" in gate.opens and gate.opens.endswith(f"rota jobs move {job} --priority 8")
-    assert found.line == "Ahead of it: 1 of its kind, and 2 jobs of higher priority in other kinds: mail (2)."
+    assert found.line == "Ahead of it: 1 of its task, and 2 jobs of higher priority in other tasks: mail (2)."
     assert [gate.code for gate in for_tenant(found).gates] == ["waiting"] and "mail" not in repr(for_tenant(found))
 
 
@@ -75,5 +75,5 @@ async def test_top_claims_no_more_than_a_worker_can_run(shop):
     assert [(row["capacity"], row["concurrency"]) for row in servers] == [(20, 20), (54, 4), (72, None), (2, None)]
     assert {row.kind: row.room for row in summary.kinds}.items() >= {"film": 14, "sync": 4, "fetch": 100}.items()
     lines = rendered(summary, width=80)
-    assert lines[2] == "concurrency is used up on 1 of 4 workers"
-    assert lines[-3].split()[:5] == ["b:1:aa", "all", "4", "5/54", "4/4"]
+    assert lines[2] == "all shared slots are in use on 1 of 4 workers"
+    assert lines[-3].split()[:4] == ["b:1:aa", "all", "4", "5/54"]

@@ -132,6 +132,8 @@ async def check_page(page, name: str) -> None:
     await page.set_viewport_size({"width": 375, "height": 740})
     await _screenshot(page, f"{name}-phone")
     assert await page.evaluate("document.documentElement.scrollWidth") <= 375, "the page is wider than a phone"
+    for table in await page.locator(".scroll:has(.stacked)").all():
+        assert await table.evaluate("one => one.scrollWidth <= one.clientWidth"), "a part of a table is off screen"
     await page.set_viewport_size(size)
 
 

@@ -84,7 +84,7 @@ async def test_an_outage_is_listed_with_links_and_a_tenant_sees_only_its_own(app
         "failing export has 30 failed jobs in the last 5 min",
         *acme,
         "webhooks the webhook target crm.example is turned off",
-        "paused The kind render is paused by ann",
+        "paused The task render is paused by ann",
     ]
     # The test's server also has fsync turned off.
     found = [line for line in everything if not line.startswith("database")]
@@ -106,8 +106,8 @@ async def test_findings_of_doctor_are_listed_and_long_lists_are_cut(app, site):
         "servers no worker is running, and 10 jobs are due Start one: rota worker module:app": [
             "/?all_workers=true#workers"
         ],
-        "no worker and 7 more kinds": ["/?all_kinds=true#kinds"],
-        "no worker no live worker runs the periodic task nightly": ["/periodic/task?name=nightly"],
+        "no worker and 7 more tasks": ["/?all_kinds=true#kinds"],
+        "no worker no live worker runs the schedule nightly": ["/periodic/task?name=nightly"],
     }.items() <= found.items()
     assert sum("has 1 due job" in line for line in found) == 3
     assert list(found)[-1].startswith("failing mail has at least 500 failed jobs")

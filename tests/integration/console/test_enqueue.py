@@ -2,12 +2,14 @@
 
 from uuid import uuid4
 
+import msgspec
+import pydantic
 import pytest
 
 import rota
 from rota import testing
 from tests.integration.console.browser import expect
-from tests.integration.console.sites import check_page
+from tests.integration.console.sites import check_page, text_of
 from tests.integration.queue.admin.seeding import query
 
 JOB = {"kind": "double", "payload": {"number": 21}}
@@ -38,7 +40,10 @@ async def test_a_task_with_a_required_argument_is_added_and_runs(app, site):
 @pytest.mark.soak
 async def test_the_form_adds_and_copies_a_job_with_options(app, site):
     first, second = await app.enqueue("other"), await app.enqueue("other")
-    page = await site.page("/jobs/new?kind=double", "operator")
+    page = await site.page("/jobs/new", "operator")
+    await expect(page.get_by_text("number int required")).to_be_hidden()
+    await page.locator("[name=kind]").fill("double")
+    await expect(page.get_by_text("number int required")).to_be_visible()
     await check_page(page, "enqueue")
     await page.get_by_text("More options").click()
     for name, text in {
@@ -109,3 +114,22 @@ async def test_a_tenants_user_neither_sets_nor_drops_the_keys_of_a_schedule(app,
         assert (await client.post("/api/schedules", json=edit | fields)).status_code == status, fields
     stored = await app.schedules.get("s", tenant="acme")
     assert (stored.every_s, stored.order_key, stored.key_limit) == (90, *KEYS.values())
+
+
+async def test_the_form_lists_parameters_without_their_defaults(app, site):
+    class Order(msgspec.Struct, rename="camel"):
+        order_id: int
+
+    class Refund(pydantic.BaseModel):
+        cents: int = 0
+
+    @app.task
+    def notify(to: list[str], token="s3cret", **headers):
+        pass
+
+    for kind, payload in {"order": Order, "refund": Refund, "raw": dict}.items():
+        app.job(kind, payload=payload)(lambda ctx, payload: None)
+    text = text_of(await (await site.client("operator")).get("/jobs/new"))
+    assert "to list[str] required token Any optional … any other fields optional" in text and "s3cret" not in text
+    assert "orderId int required" in text and "cents int optional" in text
+    assert "Parameters" not in text_of(await (await site.client("operator", tenant="acme")).get("/jobs/new"))

@@ -71,7 +71,7 @@ async def test_the_deployment_sees_all_jobs_workers_and_findings(site, busy):
     assert {one["kind"]: one["limit"] for one in worker["kinds"]}["mail"] == 3
     health = (await client.get("/api/doctor")).json()
     assert not health["ok"]
-    assert any("no live worker runs the kind unhandled" in check["words"] for check in health["checks"])
+    assert any("no live worker runs the task unhandled" in check["words"] for check in health["checks"])
 
 
 async def test_a_tenant_sees_nothing_of_other_tenants(site, busy):
@@ -87,7 +87,7 @@ async def test_a_tenant_sees_nothing_of_other_tenants(site, busy):
     assert nonzero(total) == {"waiting": 1, "scheduled": 1, "done": 2, "failed": 1}
     page = text_of(await client.get("/"))
     assert "Throughput 2 done" in page and "Failures 1 failed" in page
-    assert "The kind unhandled is paused by the deployment&#39;s operators" in page
+    assert "The task unhandled is paused by the deployment&#39;s operators" in page
     assert "Workers" not in page and "Health" not in page
     assert [(await client.get(path)).status_code for path in ("/api/workers", "/api/doctor")] == [403, 403]
 
@@ -181,5 +181,11 @@ async def test_the_page_follows_the_queue_and_pauses_it(app, site):
 
         job = await app.enqueue("mail", None)
         await page.locator("#pauses").get_by_role("button", name="Resume").click()
-        await expect(page.get_by_text("Jobs of the kind mail are resumed.")).to_be_visible()
+        await expect(page.get_by_text("Jobs of the task mail are resumed.")).to_be_visible()
         await app.result(job, timeout_s=60)
+
+
+async def test_the_menu_leaves_out_slots_and_runners_that_are_not_in_use(site):
+    client = await site.client()
+    assert "Schedules Webhooks" in text_of(await client.get("/jobs"))
+    assert "Schedules Runners Webhooks" in text_of(await client.get("/runners"))

@@ -70,7 +70,7 @@ async def test_viewers_and_tenants_only_look(app, site, worker):
 
 async def test_the_page_runs_pauses_and_resumes_a_task(app, site):
     page = await site.page("/periodic", "operator")
-    await expect(page.get_by_text("No periodic tasks")).to_be_visible()
+    await expect(page.get_by_text("No schedules in the code")).to_be_visible()
     async with working(app):
         await update_now(page)
         row = page.locator("#task-report")

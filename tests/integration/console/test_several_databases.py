@@ -30,6 +30,7 @@ from tests.integration.console.sites import (
     update_now,
 )
 from tests.integration.console.test_every_route import containing, crawl
+from tests.integration.console.test_start_conditions import blocked
 from tests.integration.programs import run_rota, until
 
 
@@ -123,6 +124,14 @@ async def test_totals_and_lists_cover_all_databases(site):
     assert (seen, page["next"]) == (jobs, None)
     assert len((await client.get("/api/jobs?tenant=us")).json()["jobs"]) == 3
     assert len((await client.get("/db/eu/api/jobs")).json()["jobs"]) == 2
+
+    await (await site.app.on("us").database()).fetch(
+        "INSERT INTO rota.steps (job_id, name, number, type, state) SELECT id, 'a', 1, 'step', 'done' FROM rota.jobs"
+    )
+    workflows = await client.get("/workflows")
+    assert re.findall(r'id="job-[^"]+-(\w+)"', workflows.text) == ["us"] * 3
+    await blocked(site.app.on("us"))
+    assert f'action="{PREFIX}/db/us/actions/skip_job"' in (await client.get("/")).text
     for path in ("/api/jobs", "/jobs"):
         refused = await client.get(path, params={"since": "whenever"})
         assert refused.status_code == 400 and "Invalid since" in refused.text

@@ -45,7 +45,7 @@ async def test_a_blocked_key_and_a_queue_without_a_worker_are_explained(site, tm
     other.job("post")(lambda: None)
     async with other, working(other):
         await eventually(lambda: query(app, "SELECT FROM rota.jobs, rota.servers WHERE key_stage = 'admitted'"))
-        assert "No live worker runs kind post in its queue ledger" in await command("jobs", "why", str(behind))
+        assert "No live worker runs task post in its queue ledger" in await command("jobs", "why", str(behind))
         (check,) = await check_conditions(await app.database())
         assert check.advice == "Start one: rota worker --queue ledger"
         assert not await (await app.store()).orphan_kinds()

@@ -215,3 +215,26 @@ async def test_a_dependent_is_reported_as_retried_only_if_it_stays_queued(site):
     response = await client.post("/api/job-actions", json={"action": "retry", "ids": [str(second.id), str(first.id)]})
     assert [result["outcome"] for result in response.json()["results"]] == ["retried", "retried"]
     assert (await app.status(second)).state == "queued"
+
+
+async def test_workflows_are_listed_with_their_step_wait_and_queue(site, studio, monkeypatch):
+    app, client, tenant = site.app, await site.client("viewer"), await site.client("viewer", tenant=OWN)
+    studio.broken.add(" cut ")
+    async with working(app):
+        await run_jobs(app, app.new("three", {}), app.new("three", {}, tenant=OTHER))
+        waiting = await app.enqueue("review", {}, tenant=OWN, queue="films")
+        await suspended_at(app, waiting, "approval")
+    unstarted = await app.enqueue("review", {})
+    await app.signal(unstarted, "approval")
+
+    async def listed(user, **params):
+        jobs = (await get(user, "/api/jobs", workflows=True, **params))["jobs"]
+        return [(job["step"] and job["step"]["name"], *job["queues"]) for job in jobs]
+
+    assert await listed(client) == [("approval", "films"), (" cut ", "default"), (" cut ", "default")]
+    assert await listed(client, state="suspended") == [("approval", "films")]
+    assert await listed(tenant) == [("approval", "films"), (None, "default")]
+    assert "at step 2: approval for signal approval films" in text_of(await client.get("/workflows"))
+    assert "Queue default" in text_of(await client.get(f"/jobs/{unstarted.id}"))
+    monkeypatch.setattr("rota.queue.admin.io.inspector.LISTED_STEPS_MAX", 1)
+    assert await listed(client, limit=1) == [(None, "films")]

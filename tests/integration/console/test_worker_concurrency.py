@@ -49,13 +49,13 @@ async def test_a_hundred_kinds_share_the_default_concurrency(app, site):
             assert (worker["capacity"], worker["concurrency"], worker["concurrency_used"]) == (30, 20, 20)
             assert [one["kind"] for one in worker["kinds"] if not one["shares_concurrency"]] == ["fetch"]
             assert (await database.fetch("SELECT rota.workers_needed()"))[0][0] == 4
-            assert "40 jobs of higher priority in other kinds" in text_of(await operator.get(f"/jobs/{job.id}"))
+            assert "40 jobs of higher priority in other tasks" in text_of(await operator.get(f"/jobs/{job.id}"))
             for path in ("/", f"/jobs/{job.id}", f"/api/jobs/{job.id}"):
                 response = await tenant.get(path)
                 assert response.status_code == 200 and "globex" not in response.text, path
             page = await site.page("/", "operator")
             await expect(page.locator("#workers")).to_contain_text(
-                "20 of the 20 slots of --concurrency in use. They limit globex_0, globex_1, globex_10 and 97 more;"
+                "20 running, of at most 30 shared slots are full Raise --concurrency to run more jobs of globex_0,"
             )
             await check_page(page, "overview-concurrency")
         finally:

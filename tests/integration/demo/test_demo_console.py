@@ -35,6 +35,7 @@ def test_the_demo_runs_real_work_until_ctrl_c_and_leaves_nothing_behind(folder, 
         link, dsn = re.search(r"Open the console: (\S+)", printed)[1], re.search(r"ROTA_DSN='(.*)'", printed)[1]
         with httpx.Client(follow_redirects=True, trust_env=False, timeout=60) as browser:
             until(lambda: "charge_card" in browser.get(link).text, "the overview lists the jobs")
+            until(lambda: re.search("(?s)>Slots</a>.*>Runners</a>", browser.get(link).text), "the menu has both")
         for fact, rows in FACTS.items():
             until(lambda rows=rows: psql(dsn, f"SELECT pg_sleep(0.2), EXISTS (SELECT FROM {rows})").endswith("t"), fact)
         demo.signal(signal.SIGINT)

@@ -14,7 +14,7 @@ from rota.queue.monitor.error_groups import ErrorFilter
 from rota.queue.monitor.io import statistics
 from rota.queue.monitor.io.error_groups import ErrorGroups
 from rota.queue.monitor.io.queries import MonitorQueries
-from rota.queue.monitor.io.search import JobSearch
+from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.monitor.search import SearchFilter
 from rota.queue.monitor.series import Span
@@ -34,7 +34,9 @@ ADD = """
     INSERT INTO rota.ended_jobs (id, created_at, run_after, started_at, finished_at, kind, tenant, payload, state,
                                  place, lease_epoch, priority, tries)
     SELECT id, at, at, at, at, kind, tenant, '{}', CASE WHEN n < 60 THEN 'failed' ELSE 'done' END, 'worker', 1, 0, 1
-    FROM made WHERE mod(n, 2) = 1
+    FROM made WHERE mod(n, 2) = 1;
+    INSERT INTO rota.steps (job_id, name, number, type, state)
+    SELECT id, number, number, 'step', 'done' FROM made, generate_series(1, 3) AS number WHERE n <= 4000
 """
 READ = """
     SELECT sum(pg_stat_get_xact_tuples_returned(oid))::bigint FROM pg_class
@@ -98,6 +100,14 @@ async def test_searches_read_few_rows(database: CountingDatabase) -> None:
         page = await JobSearch(database, viewer).page(wanted)
         assert (len(page.jobs), page.partial) == (found, False), wanted
         assert 0 < database.rows_read < ROWS_MAX, wanted
+
+
+async def test_workflows_are_found_behind_many_other_jobs(database: CountingDatabase) -> None:
+    for wanted, found in [(SearchFilter(), 50), (SearchFilter(kinds=("rare",)), 4)]:
+        database.rows_read = 0
+        page = await WorkflowSearch(database, EVERYTHING).page(wanted)
+        assert (len(page.jobs), page.partial) == (found, False), wanted
+        assert database.rows_read < ROWS_MAX, wanted
 
 
 async def test_overview_and_charts_read_few_rows(database: CountingDatabase) -> None:

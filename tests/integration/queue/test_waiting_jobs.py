@@ -49,7 +49,7 @@ async def test_why_names_every_event_that_a_job_waits_for(jobs):
     assert sleep.words == "It is sleeping in step for-ever until it is cancelled."
     assert "Step bank failed on try 1" in retry.words and "the bank is down" in retry.details[0]
     assert "join parts" in join.words
-    assert str(child) in join.details[0] and "no live worker runs its kind" in join.details[0]
+    assert str(child) in join.details[0] and "no live worker runs its task" in join.details[0]
     (after,) = await why(jobs, await jobs.add(after=(run.id,)))
     assert after.code == "after" and f"{run.id}  order  waiting for signal approval" in after.details[0]
 
@@ -109,11 +109,11 @@ async def test_a_wait_without_a_timeout_is_a_note_and_later_a_warning(jobs):
     assert [level for level, _ in await doctor(jobs)] == ["ok"]
     oldest, _ = await jobs.awaiting_approval(), await jobs.awaiting_approval()
     ((level, words),) = await doctor(jobs)
-    assert level == "note" and "2 jobs of kind order" in words and f"rota jobs signal {oldest} approval" in words
+    assert level == "note" and "2 jobs of task order" in words and f"rota jobs signal {oldest} approval" in words
     await jobs.database.fetch("UPDATE rota.steps SET started_at = started_at - interval '8 days'")
     assert [level for level, _ in await doctor(jobs)] == ["warning"]
     first_two = [check.words for check in await check_waits(jobs.database, examined_max=2)]
-    assert first_two[0].startswith("1 job of kind order") and "only the oldest 2" in first_two[1]
+    assert first_two[0].startswith("1 job of task order") and "only the oldest 2" in first_two[1]
 
 
 @pytest.mark.parametrize(("sent", "level"), [("approve", "warning"), ("shipped", "note")])

@@ -41,7 +41,7 @@ async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_
 
             (gate,) = (await run_json(migrated_dsn, "jobs", "why", str(build)))["gates"]
             assert gate["code"] == "overdue"
-            assert "kind build can mark it as failed, and no other live worker runs that kind" in gate["words"]
+            assert "task build can mark it as failed, and no other live worker runs that task" in gate["words"]
             assert f"rota jobs cancel {build}" in gate["opens"]
             assert await checks(migrated_dsn, "leases") == [
                 ("warning", "leases expired on the last try, and no worker has failed these jobs: 1 of build")

@@ -77,5 +77,5 @@ async def use_the_overview(page, app, url: str) -> None:
     await page.locator("#pauses").get_by_role("button", name="Resume").click()
     await expect(page.get_by_role("status")).to_contain_text("are resumed")
     assert await app.pauses() == []
-    await page.get_by_role("navigation", name="Main").get_by_role("link", name="Periodic").click()
+    await page.get_by_role("navigation", name="Main").get_by_role("link", name="Schedules").click()
     await expect(page).to_have_url(f"{url}/periodic")

@@ -74,13 +74,13 @@ def test_a_kind_at_its_limit_lists_its_workers_and_estimates_the_start() -> None
     found = explained(takers=takers, ahead=37, ahead_higher=2, ahead_top=49, ended=555, ended_s=3600)
     assert found.headline == "queued for 4 min, priority 20"
     (full,) = found.gates
-    assert full.words == "Kind thumbnail is at its concurrency limit on every worker that runs it:"
+    assert full.words == "Task thumbnail is at its concurrency limit on every worker that runs it:"
     assert full.details == [
         "web-1   4 of 4   oldest 0197c0de-0000-7000-8000-000000000001 running for 3 min, last progress 2 s ago",
         "web-2   4 of 4   oldest running for 11 min, last progress 9 min ago   ← stalls in 60 s",
     ]
     assert full.opens == (
-        "Raise ROTA_LIMIT_THUMBNAIL, or add a worker for the kind, "
+        "Raise ROTA_LIMIT_THUMBNAIL, or add a worker for the task, "
         f"or run: rota jobs move {ID} --priority 50"
     )  # fmt: skip
     assert found.line == (
@@ -99,7 +99,7 @@ def test_with_free_slots_only_the_jobs_ahead_block_it() -> None:
     found = explained(ahead=1, ahead_top=20)
     assert [(one.code, one.opens) for one in found.gates] == [("line", f"rota jobs move {ID} --priority 21")]
     assert (
-        found.line == "Ahead of it: 1 job. No job of its kind ended in the last hour, so its start cannot be estimated."
+        found.line == "Ahead of it: 1 job. No job of its task ended in the last hour, so its start cannot be estimated."
     )
     assert (explained(ahead=AHEAD_MAX).line or "").startswith("Ahead of it: 100,000 or more jobs.")
 
@@ -125,7 +125,7 @@ def test_a_retry_shows_the_last_error_and_the_remaining_tries() -> None:
     ("pause", "words", "opens"),
     [
         (PauseFacts("kind", "thumbnail", "bad codec", "ann@ops", 600, 1800),
-         "Kind thumbnail was paused by ann@ops 10 min ago, for another 30 min: bad codec.",
+         "Task thumbnail was paused by ann@ops 10 min ago, for another 30 min: bad codec.",
          "rota resume thumbnail"),
         (PauseFacts("tenant", "acme", None, "ann", 5, None), "Tenant acme was paused by ann 5 s ago.",
          "rota resume --tenant acme"),
@@ -152,10 +152,10 @@ def test_the_absence_of_any_worker_is_reported() -> None:
 def test_a_kind_without_a_worker_gets_a_spelling_suggestion() -> None:
     found = blocker(job(kind="thumbnial"), takers=[], roles=["api", "builds", "api"])
     assert found.code == "no_taker"
-    assert found.words == "No live worker runs kind thumbnial. Did you mean thumbnail?"
-    assert found.details == ("Live workers: 3, with role api, builds",)
-    assert "ROTA_LIMIT_THUMBNIAL=0 turns the kind off" in (found.opens or "")
-    assert blocker(job(kind="report"), takers=[], roles=["api"]).words == "No live worker runs kind report."
+    assert found.words == "No live worker runs task thumbnial. Did you mean thumbnail?"
+    assert found.details == ("Live workers: 3, for the queues: api, builds",)
+    assert "ROTA_LIMIT_THUMBNIAL=0 turns the task off" in (found.opens or "")
+    assert blocker(job(kind="report"), takers=[], roles=["api"]).words == "No live worker runs task report."
 
 
 def test_workers_that_are_shutting_down_have_no_free_slots() -> None:
@@ -172,13 +172,13 @@ def test_a_runner_job_is_reported_as_waiting_for_a_runner() -> None:
     ("fleet", "code", "words"),
     [
         (FleetFacts(limit=8, running=8), "fleet_limit",
-         "Kind thumbnail is at its limit across all workers: 8 of 8 running."),
+         "Task thumbnail is at its limit across all workers: 8 of 8 running."),
         (FleetFacts(tenant_limit=2, tenant_running=2), "tenant_limit",
-         "Tenant acme is at its limit in kind thumbnail: 2 of 2 running."),
+         "Tenant acme is at its limit in task thumbnail: 2 of 2 running."),
         (FleetFacts(rate_count=5, rate_s=60, started=5, rate_opens_in_s=12), "rate",
-         "Kind thumbnail is at its rate limit of 5 jobs per 60 s: 5 started in that time; the next may start in 12 s."),
+         "Task thumbnail is at its rate limit of 5 jobs per 60 s: 5 started in that time; the next may start in 12 s."),
         (FleetFacts(tenants_waiting=3), "turn",
-         "Tenants take turns in kind thumbnail: 3 others have due jobs, and each starts one before this tenant "
+         "Tenants take turns in task thumbnail: 3 others have due jobs, and each starts one before this tenant "
          "starts its second."),
     ],
 )  # fmt: skip
@@ -191,7 +191,7 @@ def test_fleet_wide_limits_are_blockers(fleet: FleetFacts, code: str, words: str
 
 def test_a_fleet_limit_names_its_setting() -> None:
     found = blocker(fleet=FleetFacts(limit=2, running=2))
-    assert found.opens == "Raise ROTA_FLEET_LIMIT_THUMBNAIL, or the kind's fleet_limit in the code."
+    assert found.opens == "Raise ROTA_FLEET_LIMIT_THUMBNAIL, or the task's fleet_limit in the code."
 
 
 def test_a_tenants_limit_names_the_jobs_that_use_it() -> None:
@@ -287,7 +287,7 @@ def exec_worker(capacity: ExecCapacity = NEEDS, holder: str = "web-1:7:aa", **he
 def test_no_worker_is_connected_to_an_exec_server() -> None:
     found = blocker(takers=[exec_worker(replace(NEEDS, connected=0))])
     assert found.code == "no_exec_server"
-    assert found.words == "Kind thumbnail needs exec servers, and none of its workers is connected to one."
+    assert found.words == "Task thumbnail needs exec servers, and none of its workers is connected to one."
     assert found.details == ["web-1:7:aa   not connected"]
     assert found.opens is not None and "exec_addresses" in found.opens
     # Nothing blocks the job on one of the workers.
@@ -299,7 +299,7 @@ def test_no_worker_is_connected_to_an_exec_server() -> None:
 
 def test_no_exec_server_offers_what_the_kind_needs() -> None:
     found = blocker(takers=[exec_worker(replace(NEEDS, kinds={"thumbnail": replace(SHARE, share=0)}))])
-    assert (found.code, "offers the services that kind thumbnail needs: cut." in found.words) == ("no_service", True)
+    assert (found.code, "offers the services that task thumbnail needs: cut." in found.words) == ("no_service", True)
 
 
 def test_every_worker_has_claimed_its_share() -> None:
@@ -330,7 +330,7 @@ def test_busy_cpu_slots_are_listed_with_their_jobs() -> None:
     assert found.code == "cpus"
     assert found.details == [
         "web-1:7:aa   3 of 4 in use, 1 reserved for urgent jobs",
-        "  0197c0de-0000-7000-8000-000000000009 of kind hash running for 90 s, last progress 2 s ago",
+        "  0197c0de-0000-7000-8000-000000000009 of task hash running for 90 s, last progress 2 s ago",
     ]
     assert blocker(job(priority=50), takers=[worker]).code == "free", "an urgent job may use the reserved slots"
     all_taken = replace(worker, held={"hash": 4})
