@@ -43,7 +43,7 @@ async def test_waiting_jobs_say_what_they_wait_for_and_have_no_due_time(jobs, ro
     assert [(step["name"], step["child_id"]) for step in report["steps"]] == [("first", str(part)), ("parts", None)]
     assert report["related"]["joins"][0]["counts"] == {"queued": 2}
     assert json.loads(rota("top", "--json"))["waiting_for"]["jobs"] == {"join": 1}
-    assert "kind part is holding up other jobs" in rota("doctor", status=1)
+    assert "task part is holding up other jobs" in rota("doctor", status=1)
 
 
 @pytest.mark.ci

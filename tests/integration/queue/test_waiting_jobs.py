@@ -127,7 +127,7 @@ async def test_doctor_reports_an_awaited_job_that_no_worker_runs(jobs):
     waiter = await jobs.add(after=(await jobs.add("prat"),))
     await jobs.serve("order")
     ((level, words),) = await doctor(jobs)
-    assert level == "warning" and "kind prat" in words and str(waiter) in words
+    assert level == "warning" and "task prat" in words and str(waiter) in words
     await jobs.serve("order", "prat")
     assert [level for level, _ in await doctor(jobs)] == ["ok"]
 
