@@ -387,7 +387,7 @@ async def test_invalid_jobs_are_refused_with_their_field(site):
         ({"kind": "any", "payload": '"\\ud800"'}, "payload", "payload"),
         ({"kind": "rota.webhook"}, "kind", "own"),
         ({"kind": " Rota.Anything"}, "kind", "own"),
-        ({"kind": "cleanup"}, "kind", "periodic"),
+        ({"kind": "cleanup"}, "kind", "schedule"),
         ({"kind": "any", "priority": str(2**31)}, "priority", "at most"),
         ({"kind": "any", "delay_s": "-1"}, "delay_s", "at least"),
     ]:
