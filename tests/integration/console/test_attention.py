@@ -103,7 +103,7 @@ async def test_findings_of_doctor_are_listed_and_long_lists_are_cut(app, site):
     await add_ended(app, ["mail"] * 501, "failed", tenant="globex")
     found = await attention(await site.client())
     assert {
-        "servers no worker is running, and 10 jobs are due Start one: rota worker module:app": [
+        "workers no worker is running, and 10 jobs are due Start one: rota worker module:app": [
             "/?all_workers=true#workers"
         ],
         "no worker and 7 more tasks": ["/?all_kinds=true#kinds"],

@@ -30,7 +30,7 @@ async def press(client, path, label):
 async def test_only_an_operator_gets_buttons_and_only_the_api_has_commands(app, site):
     failed, behind = await blocked(app)
     operator, viewer = await site.client("operator"), await site.client("viewer")
-    for path, api in (("/", "/api/health"), (f"/jobs/{behind}", f"/api/jobs/{behind}/why")):
+    for path, api in (("/", "/api/doctor"), (f"/jobs/{behind}", f"/api/jobs/{behind}/why")):
         assert "Open that job Retry failed job Skip failed job" in text_of(await operator.get(path))
         assert not re.search("rota jobs|/actions/", (await viewer.get(path)).text)
         assert f"rota jobs skip {failed}" in (await viewer.get(api)).text

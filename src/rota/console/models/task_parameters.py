@@ -44,4 +44,4 @@ def of_class(payload_type: Any) -> list[TaskParameter] | None:
 def _text(annotation: Any) -> str:
     if annotation is inspect.Parameter.empty:
         return "Any"
-    return annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
+    return annotation if isinstance(annotation, str) else inspect.formatannotation(annotation).replace("typing.", "")

@@ -122,7 +122,7 @@ def future_time(job: JobRow, when: datetime) -> str:
 def paused(pause: PauseFacts) -> Blocker:
     """Returns the blocker for a pause."""
     subject = "Everything was" if pause.scope == "all" else f"{label(pause.scope).capitalize()} {pause.name} was"
-    note = "" if pause.note is None else f": {pause.note}"
+    note = "" if pause.note is None else f": {pause.note.removesuffix('.')}"
     until = "" if pause.opens_in_s is None else f", for another {duration(pause.opens_in_s)}"
     name = shlex.quote(pause.name)
     option = {"all": "--all", "kind": name}.get(pause.scope, f"--{pause.scope} {name}")
