@@ -93,7 +93,7 @@ async def test_a_job_from_the_form_through_its_tries_to_its_deletion(site):
         return {"frames": 100}
 
     page = await site.page("/jobs/new", "operator")
-    await page.get_by_label("Task").fill("resize")
+    await page.get_by_label("Task", exact=True).fill("resize")
     await page.get_by_label("Payload").fill('{"width": "wide"}')
     await page.get_by_label("Delay").fill("1h")
     await button(page, "Enqueue").click()
