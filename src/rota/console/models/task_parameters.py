@@ -2,13 +2,18 @@
 
 import inspect
 from collections.abc import Collection
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import SEALED, needs_adapter
 from rota.reflection.introspection import signature_of
+
+_VARIADIC: Final[dict[int, str]] = {
+    inspect.Parameter.VAR_POSITIONAL: "a list",
+    inspect.Parameter.VAR_KEYWORD: "any other fields",
+}
 
 
 class TaskParameter(NamedTuple):
@@ -23,7 +28,7 @@ def of_signature(signature: inspect.Signature, optional: Collection[str] = ()) -
     """Lists the parameters of a function. A decorator may supply the `optional` ones."""
     listed = []
     for name, one in signature.parameters.items():
-        variadic = {one.VAR_POSITIONAL: "a list", one.VAR_KEYWORD: "any other fields"}.get(one.kind)
+        variadic = _VARIADIC.get(one.kind)
         required = one.default is one.empty and not variadic and name not in optional
         listed.append(
             TaskParameter("…" if one.kind is one.VAR_KEYWORD else name, variadic or _text(one.annotation), required)
