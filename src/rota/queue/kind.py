@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
 from rota.errors import SettingsError
-from rota.model.stored_options import TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
+from rota.model.stored_options import CHECKS, TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.error_rules import class_faults
 from rota.queue.limits import NO_LIMITS, Limits
 from rota.queue.payloads.codec import check_text
 from rota.queue.retry import Fixed, RetryWaits, policy_faults
-from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, is_role
+from rota.queue.role import DEFAULT_ROLE, is_role
 from rota.queue.validation import PRIORITY_MAX, is_number
 
 Isolation = Literal["auto", "async", "thread", "process"]
@@ -126,11 +126,7 @@ class Kind:
                 self.isolation in ("auto", "async", "thread", "process"),
                 f"has isolation={self.isolation!r}; give async, thread or process",
             ),
-            (
-                is_role(self.role),
-                f"has the queue {self.role!r}; give up to 50 lower-case letters, digits, _ and -, "
-                f"other than {ALL_ROLES!r}",
-            ),
+            (is_role(self.role), f"has the queue {self.role!r}; give {CHECKS['queue'].advice}"),
             *policy_faults(self.retry),
             *class_faults("retry_on", self.retry_on),
             *class_faults("fail_on", self.fail_on),

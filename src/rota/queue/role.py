@@ -6,7 +6,6 @@ A kind declares its role in code, or has the role `default`. A worker has the ro
 A job can name a queue, which replaces its kind's role. A worker with the setting `queue` runs such jobs of any kind.
 """
 
-import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -22,8 +21,12 @@ WEBHOOK_ROLE: Final = "webhooks"
 
 
 def is_role(name: object) -> bool:
-    """Returns whether this is a valid role for a kind."""
-    return isinstance(name, str) and re.fullmatch(r"[a-z0-9_-]{1,50}", name) is not None and name != ALL_ROLES
+    """Returns whether this is a valid role for a kind: any name that an enqueue accepts as a queue."""
+    try:
+        checked_option("queue", name)
+    except EnqueueError:
+        return False
+    return isinstance(name, str)
 
 
 def kinds_of(roles: Sequence[str], *, kinds: Mapping[str, str], table: Mapping[str, Sequence[str]]) -> frozenset[str]:

@@ -39,5 +39,5 @@ def test_unknown_kind_in_the_roles_table_is_always_rejected() -> None:
 
 
 def test_role_names_are_validated() -> None:
-    assert all(map(is_role, ("builds", "gpu-2", "a_b")))
-    assert not any(map(is_role, ("all", "", "Builds", "a,b", "a" * 51, None, 5)))
+    assert all(map(is_role, ("builds", "gpu-2", "a_b", "mail.high", "a" * 100)))
+    assert not any(map(is_role, ("all", "", "Builds", "a,b", "a" * 101, None, 5)))

@@ -1,5 +1,6 @@
 """Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from math import ceil
@@ -15,8 +16,9 @@ from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
 from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
-from rota.queue.role import is_role
 
+_OWN_ROLE: Final = re.compile(r"(?!all$)[a-z0-9_-]{1,50}")
+"""The default queues that are also their task's role. `--role celery` selects the tasks of all others."""
 DEFAULT_STRATEGY: Final = "celery.worker.strategy:default"
 LOG_SETTINGS: Final = tuple(name for name in DEFAULTS if name.startswith(("worker_log_", "worker_task_log_")))
 _OF_CELERYS_WORKER: Final = ("worker_", "broker_", "beat_", "event_", "control_", "task_send_sent_event")
@@ -134,7 +136,7 @@ def kind_options(task: Any) -> dict[str, Any]:
     role = queue_name(default_queue(task))
     options = {
         "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": hard_limit(task),
-        "rate": _rate(task), "role": role if is_role(role) else "celery",
+        "rate": _rate(task), "role": role if _OWN_ROLE.fullmatch(role) else "celery",
         **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
     }  # fmt: skip
     if not task.acks_late:
