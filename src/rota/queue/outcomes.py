@@ -171,7 +171,7 @@ def split_payload(outcome: "HandlerOutcome") -> "tuple[HandlerOutcome, str | Non
         return outcome, None
     text = vars(outcome).get(_ENCODED)
     if text is None and (_ENCODED in vars(outcome) or (type(outcome) is Again and _has_payload(outcome))):
-        return Fail("rota.Again(payload=…) was created outside the job: create it in the handler"), None
+        return Fail("rota.Again(payload=…) was created outside the job: create it in the task"), None
     return Again(outcome.after_s), text
 
 

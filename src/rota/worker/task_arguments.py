@@ -328,7 +328,7 @@ class Arguments(PayloadType, CustomPayload):
         path = f"${key_step(name)}{error.path[1:]}"
         _, found, reason = str(error).partition(short_path(error.path))
         detail = short_path(path[2:]) + (reason if found else f": {error}")
-        detail = detail.replace(" does not fit the handler's type:", ":", 1)
+        detail = detail.replace(" does not fit the task's type:", ":", 1)
         return PayloadError(f"Invalid argument for task {self._kind!r}: {detail}", path=path)
 
 

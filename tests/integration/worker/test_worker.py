@@ -313,7 +313,7 @@ async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(bench: 
         row = await bench.ends(bad.id)
         assert (row.state, row.tries, row.max_tries) == (State.FAILED, 1, 5)
         assert row.last_error == (
-            "The payload does not fit the handler's type: $[1].width: Expected `int`, got `str`."
+            "The payload does not fit the task's type: $[1].width: Expected `int`, got `str`."
         )  # fmt: skip
         assert (await bench.ends(good.id)).state is State.DONE
     assert bench.ran == ["called"]

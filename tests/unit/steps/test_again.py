@@ -103,7 +103,7 @@ async def test_a_periodic_task_cannot_replace_its_payload(app):
 async def test_a_payload_from_outside_the_job_is_not_dropped_silently(app):
     again = rota.Again(60, payload=1)
     app.job("early")(lambda: again)
-    with pytest.raises(rota.JobFailed, match="create it in the handler"):
+    with pytest.raises(rota.JobFailed, match="create it in the task"):
         await result_of(app, "early")
 
 

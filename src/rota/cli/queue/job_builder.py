@@ -60,7 +60,7 @@ class JobBuilder:
 
         Raises:
             EnqueueError: The kind or an option is invalid.
-            PayloadError: The payload does not fit the handler's type.
+            PayloadError: The payload does not fit the task's type.
         """
         value = None if text is None else msgspec.json.decode(text)
         fields = self._fields_of(value) if self._whole_jobs else self._defaults

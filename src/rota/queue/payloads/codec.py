@@ -418,7 +418,7 @@ def does_not_fit(reason: str, *, below: str) -> PayloadError:
     match = re.search(r" - at `(.+)`$", reason)
     path = (match.group(1) if match else "$") + below
     message = reason[: match.start()] if match else reason
-    return PayloadError(f"The payload does not fit the handler's type: {short_path(path)}: {message}.", path=path)
+    return PayloadError(f"The payload does not fit the task's type: {short_path(path)}: {message}.", path=path)
 
 
 class _ModelError(ValueError):
@@ -516,7 +516,7 @@ def _scalar_fault(value: Any) -> str | None:
     if type(value) is float:
         return None if math.isfinite(value) else f"is {value}, which JSON cannot hold"
     if inspect.iscoroutine(value):
-        return "is a coroutine that nobody awaited: add `await`, or make the decorator around the handler async"
+        return "is a coroutine that nobody awaited: add `await`, or make the decorator around the task async"
     if isinstance(value, type):
         return f"is the class {value.__name__}: give an instance, such as {value.__name__}(…)"
     return _encode_fault(value)

@@ -228,7 +228,7 @@ class PayloadType:
                 # The follow-up of a batch: the database will fill in the missing field.
                 return loss
             reason = str(error).partition(f"{short_path(error.path)}: ")[2] or str(error)
-            reason = f"does not fit the handler's type: {reason.rstrip('.')}"
+            reason = f"does not fit the task's type: {reason.rstrip('.')}"
             unfit = Difference(error.path, reason, of_type=True, minor=True)
             # A masked secret or an excluded field is the better explanation.
             return unfit if loss is None or (loss.path == unfit.path and loss.reason != MASKED) else loss

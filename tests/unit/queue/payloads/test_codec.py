@@ -333,7 +333,7 @@ def test_decode_error_names_the_field(payload_type: Any, text: str, path: str, r
     with pytest.raises(PayloadError) as caught:
         decoder(payload_type)(text)
     assert caught.value.path == path
-    assert str(caught.value).startswith(f"The payload does not fit the handler's type: {path}: {reason}")
+    assert str(caught.value).startswith(f"The payload does not fit the task's type: {path}: {reason}")
 
 
 def test_model_validator_error_names_the_field() -> None:

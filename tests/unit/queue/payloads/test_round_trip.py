@@ -173,7 +173,7 @@ LOGIN = Login(token="hunter2")
         (Rounded, Rounded(price=1.25), "$.price", "changes when"),
         (Loose, Loose(value=float("nan")), "$.value", "changes when"),
         (Private, with_user(), "$._user", "is a private attribute"),
-        (Size, Size("3"), "$.width", "does not fit the handler's type: Expected `int`, got `str`."),
+        (Size, Size("3"), "$.width", "does not fit the task's type: Expected `int`, got `str`."),
         (Event, Event({"at": NOON}), "$.data.at", "is of type datetime and would arrive as str"),
         (Event, Event({1: "a"}), "$.data", "has a key of type int"),
         (Any, {"a": {1: "x", "1": "y"}}, "$.a", "has keys that become the same string"),

@@ -84,7 +84,7 @@ class Context(StepCalls):
     of an `@app.job` function.
 
     Attributes:
-        job: The claimed job, with `id`, `kind` (its task), `tenant`, `priority`, `tries`, `max_tries` and more.
+        job: The claimed job, with `id`, `task`, `tenant`, `priority`, `tries`, `max_tries` and more.
         payload: The decoded payload, which is also the second argument of an `@app.job` function.
     """
 
