@@ -13,6 +13,7 @@ from typing import Final
 from rota.formats.durations import duration
 from rota.formats.vocabulary import label
 from rota.queue.capacity_report import FEWER_CONNECTIONS
+from rota.queue.monitor.advice import Advice
 from rota.queue.monitor.health import Check, Level
 from rota.queue.overrides import LimitOverride
 from rota.queue.pause import Pause
@@ -162,11 +163,11 @@ def _orphans(fleet: FleetHealth) -> Iterator[Check]:
 
 def _leases(fleet: FleetHealth) -> Iterator[Check]:
     if fleet.last_tries:
+        note = "Only a worker that runs a job's task can mark it as failed. Start one, or cancel the jobs"
         yield Check(
             "leases", Level.WARNING,
             f"leases expired on the last try, and no worker has failed these jobs: {_by_kind(fleet.last_tries)}",
-            "Only a worker that runs a job's task can mark it as failed. Start one, or cancel the jobs: "
-            "rota jobs cancel ID",
+            Advice(f"{note}: rota jobs cancel ID", note=f"{note}."),
         )  # fmt: skip
     if others := Counter(fleet.overdue) - Counter(fleet.last_tries):
         yield Check(

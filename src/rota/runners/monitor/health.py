@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.health import Check, Level
 from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
@@ -96,7 +97,7 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
             yield Check(
                 "runners", Level.WARNING,
                 f"{group.jobs:,} {group.job_type} jobs wait for {where}, and no suitable runner is connected",
-                "rota jobs why ID shows what each runner lacks.",
+                Advice("rota jobs why ID shows what each runner lacks.", note="A job's page shows what they lack."),
             )  # fmt: skip
 
 
@@ -129,7 +130,7 @@ def _jobs(health: RunnerHealth) -> Iterator[Check]:
     for org_id, jobs in sorted(health.disabled.items()):
         yield Check(
             "organisations", Level.NOTE, f"{org_id} is disabled, and {jobs:,} of its jobs wait",
-            f"rota runner enable {org_id}, or let its engine cancel them.",
+            Advice(f"rota runner enable {org_id}, or let its engine cancel them.", Remedy("runners")),
         )  # fmt: skip
     for org_id, jobs in sorted(health.held_by.items()):
         if health.cap is not None and jobs >= health.cap:
