@@ -16,7 +16,6 @@ from rota.formats.durations import Duration
 from rota.settings import checks
 from rota.settings import databases as named
 from rota.settings.checks import Check
-from rota.settings.unread import unread_settings
 
 ForkMode = bool | Literal["always"]
 
@@ -897,6 +896,8 @@ class Settings:
         if self.fallback_dsn and dsns.is_for_postgres(self.fallback_dsn):
             return self.fallback_dsn
         fallback = "is not a PostgreSQL URL" if self.fallback_dsn else "and the PG* variables work too"
+        from rota.settings.unread import unread_settings  # noqa: PLC0415 - only this error needs it
+
         raise SettingsError(
             "No database is set. Set ROTA_DSN=postgresql://user@host/database (or embedded:./rota-data for an "
             f"embedded PostgreSQL), or set dsn in rota.toml. {URL_VARIABLE} {fallback}."
