@@ -54,7 +54,7 @@ def test_a_misspelled_pass_gets_a_suggestion(rota: Rota):
     with rota.start("worker", "nightly:app", "--alone"):
         until(lambda: rota.json("passes", "list"), "the pass")
         for done in rota.each(*(("passes", command, "cleanup") for command in ("run", "pause", "resume"))):
-            refused(done, "There is no pass 'cleanup'. Did you mean clean_up?", status=1)
+            refused(done, "There is no schedule 'cleanup' in the code. Did you mean clean_up?", status=1)
 
 
 @pytest.mark.soak

@@ -81,7 +81,7 @@ def test_the_targets_have_their_documented_thresholds() -> None:
         (1, False), (2, False), (1.5, False), (3, False), (1.1, False), (1, True), (2, True), (1.5, False),
     ]  # fmt: skip
     assert [(line.target.bound, line.target.below) for line in LINES if line.target is not None] == [
-        (0.5, False), (0.4, False), (5, True), (0.95, False), (0.9, False),
+        (0.5, False), (0.4, False), (5, True), (0.95, False), (0.9, False), (0.6, False),
     ]  # fmt: skip
 
 
