@@ -164,7 +164,7 @@ def test_invalid_options_are_rejected(rota: Rota) -> None:
 
 
 def test_text_that_cannot_be_stored_is_rejected(rota: Rota) -> None:
-    for options in (("--tenant", "\udcff"), ("--kind", "\udcff")):
+    for options in (("--tenant", "\udcff"), ("--task", "\udcff")):
         refused(rota("jobs", "list", *options), f"{options[0]} cannot be stored", "lone surrogate", status=1)
 
 
