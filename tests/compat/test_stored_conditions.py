@@ -50,7 +50,7 @@ def test_open_work_continues_under_its_stored_conditions(site, environ_of, worke
     assert outcomes(site, "post", "started_at") == [[1, "recorded"], [2, "new"], [3, "new"], [4, "new"]]
     for kind in ("post", "quote"):
         runs = site.sql(f"SELECT started_at, finished_at FROM rota.jobs WHERE kind = '{kind}' ORDER BY 1")
-        assert all(first[1] <= second[0] for first, second in itertools.pairwise(runs))
+        assert all(first[1] <= second[0] for first, second in itertools.pairwise(runs)), (kind, runs)
 
     site.wait_until("""count(*) >= 2 FROM rota.jobs WHERE result = '["giro", "bank", "often", "new"]'""")
     schedules = site.sql("SELECT name, paused FROM rota.schedules ORDER BY name")
