@@ -25,6 +25,7 @@ RELEASES: Final = {
     "0.2.0": "d9fb160707b43ee845c291ce3b516f55f8c916ca",
     "0.3.0": "ae18cbd44126cb872bc45529e9ece9aa28b78484",
     "0.4.0": "2677af42a9255125b027a21ca7f464c7d4e86366",
+    "0.5.0": "cb7427a0cd6b64b9dc9aae7927c3ff9be53a63f7",
 }
 """The commit of each release."""
 ROTA: Final = ("-m", "rota.cli.main")

@@ -4,12 +4,14 @@ A later release may add facts, and must keep all recorded ones. The exception is
 release may drop it, and must not add one to a function or command that already exists.
 """
 
+import ast
 import dataclasses
 import enum
 import importlib
 import inspect
 import operator
 import typing
+from pathlib import Path
 
 import typer.main
 from prometheus_client.parser import text_string_to_metric_families
@@ -158,6 +160,19 @@ def command_facts(name="command rota", command=None):
                 facts.add(f"{name}: {spelling}{REQUIRED}")
     for subname, subcommand in getattr(command, "commands", {}).items():
         facts |= command_facts(f"{name} {subname}", subcommand)
+    return facts
+
+
+def django_facts():
+    """Lists Rota's management commands, and the Django settings that it reads, with their constant defaults."""
+    package = Path(importlib.import_module("rota.contrib.django").__file__).parent
+    facts = {f"django command {file.stem}" for file in package.glob("management/commands/rota*.py")}
+    for node in (node for file in package.rglob("*.py") for node in ast.walk(ast.parse(file.read_bytes()))):
+        match node:
+            case ast.Call(ast.Name("getattr"), [_, ast.Constant(name), default]) if name.startswith("ROTA_"):
+                facts.add(f"django setting {name}")
+                if isinstance(default, ast.Constant | ast.Tuple):
+                    facts.add(f"django setting {name} = {ast.unparse(default)}")
     return facts
 
 

@@ -14,7 +14,15 @@ import tempfile
 from pathlib import Path
 
 import rota
-from tests.compat import bank_scenario, depot_scenario, guide_examples, interface, scenario, studio_scenario
+from tests.compat import (
+    bank_scenario,
+    club_scenario,
+    depot_scenario,
+    guide_examples,
+    interface,
+    scenario,
+    studio_scenario,
+)
 from tests.compat.deployment import Deployment
 from tests.compat.documented_sql import only_documented
 from tests.pages import ROOT
@@ -35,12 +43,13 @@ def record(target):
                 more |= bank_scenario.play(site)
                 bank_scenario.write_journal(site)
                 more |= depot_scenario.play(site)
+                more |= club_scenario.play(site)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
             guide_examples.record(target.name, server)
         finally:
             servers.stop()
-        facts |= more | interface.python_facts() | interface.command_facts()
+        facts |= more | interface.python_facts() | interface.command_facts() | interface.django_facts()
         stored = target / "stored"
         for file in (file for pattern in STORED for file in site.folder.glob(pattern) if file.is_file()):
             copy = stored / file.relative_to(site.folder)

@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 import rota
-from tests.compat import bank_scenario, depot_scenario, interface, scenario, studio_scenario
+from tests.compat import bank_scenario, club_scenario, depot_scenario, interface, scenario, studio_scenario
 from tests.compat.deployment import HERE, VERSIONS, Deployment
 
 RECORDED = {version: set((HERE / version / "interface.txt").read_text().splitlines()) for version in VERSIONS}
@@ -43,6 +43,12 @@ def test_commands_and_flags_are_kept(version):
     assert interface.broken_promises(recorded(version, "command"), interface.command_facts()) == []
 
 
+def test_django_settings_and_management_commands_are_kept():
+    promised = {fact for version in VERSIONS for fact in recorded(version, "django")}
+    assert "django setting ROTA_ATOMIC_ENQUEUE = False" in promised
+    assert interface.broken_promises(promised, interface.django_facts()) == []
+
+
 @pytest.mark.ci
 def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
     with Deployment(tmp_path / "shop", dsn) as site:
@@ -50,8 +56,9 @@ def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
         current |= studio_scenario.play(site, credential)[0]
         current |= bank_scenario.play(site)
         current |= depot_scenario.play(site)
+        current |= club_scenario.play(site)
     for version, facts in RECORDED.items():
-        assert interface.broken_promises(facts - recorded(version, "python", "command"), current) == []
+        assert interface.broken_promises(facts - recorded(version, "python", "command", "django"), current) == []
 
 
 def test_the_sample_files_have_every_released_setting():
