@@ -1,10 +1,9 @@
-"""The statements and processes of release 0.4.0 work on this schema, and so do the running producers of 0.3.0."""
+"""The statements and processes of 0.4.0 and 0.5.0 work on this schema, and so do the running producers of 0.3.0."""
 
 import json
 
 import asyncpg
-
-from tests.old_schemas import install_archived
+import pytest
 
 TASKS = """
     @app.task
@@ -39,11 +38,12 @@ async def result_columns(dsn, statements):
         await conn.close()
 
 
-async def test_every_statement_can_be_prepared_and_keeps_its_columns(site, environ_of, dsn):
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+async def test_every_statement_can_be_prepared_and_keeps_its_columns(site, environ_of, dsn, version):
     site.write("")
-    statements = json.loads(site.run(PRINT_STATEMENTS, **environ_of("0.4.0")))
-    assert any(path.endswith("why_too_old.sql") for path in statements)
-    install_archived(dsn, 74)
+    statements = json.loads(site.run(PRINT_STATEMENTS, **environ_of(version)))
+    assert statements and all(path.startswith(environ_of(version)["PYTHONPATH"]) for path in statements)
+    assert site.rota("migrate", "up", ROTA_DSN=dsn, **environ_of(version)).status == 0
     assert await result_columns(site.dsn, statements) == await result_columns(dsn, statements)
 
 

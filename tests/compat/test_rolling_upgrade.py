@@ -15,7 +15,7 @@ def light_traffic(monkeypatch):
 
 
 def test_the_last_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path):
-    with Deployment(dsn, tmp_path, source_of("0.4.0")) as site:
+    with Deployment(dsn, tmp_path, source_of("0.5.0")) as site:
         site.install(ended=500, queued=50)
         site.start_traffic()
         holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
@@ -29,7 +29,7 @@ def test_the_last_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollba
         site.finish()
         assert site.losses() == []
         installed = site.value(f"SELECT count(*) FROM rota.migrations WHERE applied_by <> '{rota.__version__}'")
-        assert installed == 74
+        assert installed == 80
 
 
 def test_no_job_is_lost_and_the_traffic_goes_on_while_the_upgrade_waits(dsn, tmp_path):

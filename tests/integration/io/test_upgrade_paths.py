@@ -12,8 +12,9 @@ from rota.errors import DatabaseError
 from rota.io.postgres import migrate, upgrade
 from rota.io.postgres.database import Target
 from rota.io.postgres.upgrade import Options
+from tests.compat.deployment import source_of
 from tests.integration.contrib import django_project
-from tests.integration.programs import WAIT_S
+from tests.integration.programs import WAIT_S, run_rota
 from tests.old_schemas import archived_sql
 from tests.postgres_servers import run_psql
 
@@ -122,6 +123,15 @@ async def test_a_new_and_an_upgraded_schema_have_the_same_objects_owners_and_gra
     if user == "one connection":
         site.allow_one_connection()
     await migrate.up(Target(site.admin, schema=SCHEMA) if user == "superuser" else site.target)
+    assert site.dump() == expected
+
+
+@pytest.mark.ci
+async def test_the_last_release_is_upgraded_to_the_same_schema(site, expected, tmp_path):
+    environ = {"ROTA_DSN": site.dsn, "ROTA_SCHEMA": SCHEMA, "PYTHONPATH": str(source_of("0.5.0"))}
+    assert run_rota(["migrate", "up"], folder=tmp_path, environ=environ).status == 0
+    site.sql(ENQUEUE)
+    await migrate.up(site.target)
     assert site.dump() == expected
 
 

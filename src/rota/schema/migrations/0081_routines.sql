@@ -1,0 +1,3 @@
+-- Changes only routines.
+-- oldest program: 74
+-- routines: a48311b4c4
