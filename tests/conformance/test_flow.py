@@ -97,21 +97,24 @@ async def test_again_after_a_cancel_ends_the_job(queue: Queue) -> None:
     assert await queue.finish_one(lease, Outcome.AGAIN) is State.CANCELLED
 
 
-async def test_again_with_a_queued_duplicate_ends_the_job(queue: Queue) -> None:
-    job_id = await queue.add(dedupe=queued_key("k"))
-    lease = await queue.claim_one(job_id)
-    await queue.add(dedupe=queued_key("k"))
-    assert await queue.finish_one(lease, Outcome.AGAIN, keyed=True) is State.DONE
+REPETITIONS = [(queued_key("k"), None), (replace_key("k"), None), (replace_key("k"), '{"page": 2}')]
 
 
-@pytest.mark.parametrize(("key", "is_awaited"), [(queued_key("k"), True), (replace_key("k"), False)])
-async def test_again_waits_for_a_duplicate_that_has_work_left(queue: Queue, key, is_awaited) -> None:
+@pytest.mark.parametrize(("key", "payload"), REPETITIONS)
+async def test_again_with_a_queued_duplicate_ends_the_job(queue: Queue, key, payload) -> None:
+    lease = await queue.claim_one(await queue.add(dedupe=key))
+    duplicate = await queue.add(dedupe=key)
+    assert await queue.finish_one(lease, Outcome.AGAIN, payload=payload, keyed=True) is State.DONE
+    await queue.claim_one(duplicate)
+
+
+@pytest.mark.parametrize(("key", "payload"), REPETITIONS)
+async def test_again_waits_for_a_duplicate_if_its_outcome_is_needed(queue: Queue, key, payload) -> None:
     job_id = await queue.add(dedupe=key)
-    if is_awaited:
-        await queue.add("report", after=(job_id,))
+    await queue.add("report", after=(job_id,))
     lease = await queue.claim_one(job_id)
     duplicate = await queue.add(dedupe=key)
-    await queue.finish_one(lease, Outcome.AGAIN, keyed=True)
+    await queue.finish_one(lease, Outcome.AGAIN, payload=payload, keyed=True)
     await assert_ends_with(queue, job_id, duplicate)
 
 

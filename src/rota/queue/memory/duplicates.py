@@ -54,37 +54,35 @@ class MemoryDuplicates:
 
     def hand_over(self, row: JobRow, twin: JobRow, finish: Finish | None, at: datetime) -> None:
         """Makes a job that has just been requeued wait for its queued duplicate, if that does its work."""
-        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
-        has_payload = finish is not None and finish.payload is not None
-        repeats = finish is not None and finish.outcome is Outcome.AGAIN and not has_payload
-        if (way in REPLACING or not has_payload) and self._takes_over(row, twin, repeats=repeats):
+        if self._takes_over(row, twin, finish):
             self._rows.stand_ins[row.id] = twin.id
             self._rows.write(self._rows.open[row.id], run_after=at, expires_at=None)
             self._dependencies.add(row.id, [twin.id])
             self._dependencies.hold(row.id)
 
-    def ends_repetition(self, row: JobRow) -> bool:
+    def ends_repetition(self, row: JobRow, finish: Finish) -> bool:
         """Returns whether a job that asks for another run is done instead, because its queued duplicate is that run."""
-        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
-        if way in REPLACING or (twin := self._rows.queued_duplicate(row)) is None:
+        if finish.outcome is not Outcome.AGAIN or (twin := self._rows.queued_duplicate(row)) is None:
             return False
         waiting = [row.id]
         for job_id in waiting:
             if self._rows.open[job_id].batch_id or self._dependencies.is_awaited(job_id):
                 return False
             waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
-        return self._takes_over(row, twin, repeats=True)
+        return self._takes_over(row, twin, finish)
 
-    def _takes_over(self, row: JobRow, twin: JobRow, *, repeats: bool) -> bool:
+    def _takes_over(self, row: JobRow, twin: JobRow, finish: Finish | None) -> bool:
         own_way, own_id = self._rows.last_enqueues.get(row.id, (None, row.id))
         way, twin_id = self._rows.last_enqueues.get(twin.id, (own_way, twin.id))
+        has_payload = finish is not None and finish.payload is not None
         if (
             OnDuplicate.MERGE in (way, own_way)
+            or (has_payload and own_way not in REPLACING)
             or row.kind != twin.kind
             or self._dependencies.depends_on(twin.id, row.id)
         ):
             return False
-        if repeats:
+        if finish is not None and finish.outcome is Outcome.AGAIN and not has_payload:
             return True
         if way is None and row.payload != twin.payload:
             return False

@@ -353,8 +353,7 @@ class MemoryLeases:
     def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
         if row.cancel_asked_at is not None:
             return State.CANCELLED
-        repeats = finish is not None and finish.outcome is Outcome.AGAIN and finish.payload is None
-        return State.DONE if repeats and self._enqueuer.duplicates.ends_repetition(row) else State.QUEUED
+        return State.DONE if finish and self._enqueuer.duplicates.ends_repetition(row, finish) else State.QUEUED
 
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""

@@ -1,8 +1,8 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
 -- gives up the key, and waits for that duplicate if it does its work (continuing_job).
--- A successful run with a plain queued key ends as done if nothing waits for it, because the job may repeat forever.
--- A job with a new payload waits only for a duplicate that would have replaced that payload.
+-- After a successful run it ends as done instead if nothing waits for it, because the duplicate may repeat forever.
+-- A job with a new payload leaves its work only to a duplicate that would have replaced that payload.
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
@@ -54,8 +54,8 @@ WITH given AS MATERIALIZED (
            locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN locked.fails THEN 'failed'
-                WHEN locked.continuing_job <> given.id AND given.afresh AND given.payload IS NULL
-                     AND locked.replaces IS NOT TRUE AND NOT :"schema".is_outcome_needed(given.id) THEN 'done'
+                WHEN locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces)
+                     AND given.afresh AND NOT :"schema".is_outcome_needed(given.id) THEN 'done'
                 ELSE 'queued' END AS next_state,
            locked.compensation_epoch = given.epoch
                OR given.afresh AND locked.compensation_epoch > coalesce(locked.again_epoch, 0) AS compensates_now,

@@ -1,0 +1,29 @@
+"""A task that repeats forever stays one open job, however often it is enqueued during its runs."""
+
+from tests.compat.releases import as_on
+
+TASKS = """
+    KEYS = {"replace": rota.replace_key, "debounce": lambda key: rota.debounce_key(key, wait_s=0.001)}
+
+    def start(key, version, page):
+        name = f"{key}:{page is None}"
+        poll.using(dedupe=KEYS[key](name), order_key=name).enqueue(key, version, page)
+
+    @app.task
+    def poll(key: str, version: int, page: int | None):
+        if version < 25:
+            start(key, version + 1, page)
+        if page is None:
+            raise rota.Again(3600)
+        raise rota.Again(3600, payload={"key": key, "version": version, "page": page + 1})
+"""
+
+
+@as_on("0.4.0")
+def test_a_poller_with_a_replacing_key_stays_one_open_job(site):
+    site.write(TASKS)
+    site.run("[start(key, 1, page) for key in KEYS for page in (None, 1)]")
+    for _ in range(2):
+        site.worker(ROTA_POLL_S="0.05")
+    site.wait_until("count(*) = 4 FROM rota.jobs WHERE payload -> 'version' = '25' AND run_after > now() + '30 min'")
+    assert site.sql("SELECT state, count(*) FROM rota.jobs GROUP BY 1 ORDER BY 1") == [("done", 96), ("queued", 4)]
