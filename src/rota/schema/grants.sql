@@ -2,7 +2,7 @@
 
 -- A role that has the privilege `held` on `source` gets `given` on the `targets`, which came with migration `since` or
 -- later in that release. Null stands for each of the role's privileges. The rules apply in this order.
--- A release has one marker: a rule that all working grants satisfy, so that grants which break it must be older.
+-- A marker is a rule without which a worker, a gateway or the console cannot run.
 CREATE FUNCTION :"schema".grant_rules()
     RETURNS TABLE(since integer, is_marker boolean, held text, source text, given text, targets text[])
     LANGUAGE sql IMMUTABLE
@@ -10,7 +10,7 @@ AS $$
     VALUES (15, true,  'INSERT',  'servers',         NULL,      '{steps}'::text[]),
            (15, false, 'SELECT',  'tries',           NULL,      '{job_errors, error_counts, steps, step_generations}'),
            (15, false, 'SELECT',  'ended_jobs',      NULL,      '{steps, step_generations}'),
-           (15, false, 'SELECT',  'usage_records',   NULL,      '{runner_credits}'),
+           (15, true,  'SELECT',  'usage_records',   NULL,      '{runner_credits}'),
            (15, false, 'INSERT',  'tries',           'SELECT, INSERT, UPDATE, DELETE',
                                                      '{failure_handlers, steps, step_generations, pending_signals}'),
            (15, false, 'INSERT',  'forever_keys',    NULL,      '{pending_signals, dependencies}'),
@@ -28,7 +28,7 @@ AS $$
            (51, true,  NULL,      'pauses',          NULL,      '{queue_pauses}'),
            (51, false, NULL,      'pauses',          NULL,      '{paused_jobs}'),
            (51, false, NULL,      'pauses',          'SELECT',  '{declared_kinds}'),
-           (51, false, NULL,      'bulk_actions',    NULL,      '{all_bulk_actions}'),
+           (51, true,  NULL,      'bulk_actions',    NULL,      '{all_bulk_actions}'),
            (51, false, NULL,      'mailboxes',       NULL,      '{standby_enqueues}'),
            (51, false, 'INSERT',  'tries',           NULL,      '{pending_successes}'),
            (51, false, 'SELECT',  'servers',         'EXECUTE', '{unmet_needs}'),
@@ -51,49 +51,83 @@ AS $$
       AND coalesce(a.privilege_type = of_privilege, a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE'))
 $$;
 
--- Applies the rules of the migrations up to this number, once, and the rules of each release whose marker is broken.
--- The latter apply only to the roles that break it, unless no role satisfies it: then all grants are that old.
-CREATE FUNCTION :"schema".inherit_grants(up_to integer) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
+-- The roles that may claim jobs and need the tables of a release, and have not been checked against its rules.
+CREATE FUNCTION :"schema".unchecked_roles(release integer) RETURNS SETOF name LANGUAGE sql STABLE AS $$
+    SELECT DISTINCT g.role
+    FROM :"schema".grant_rules() AS r CROSS JOIN :"schema".grants_on(r.source, r.held) AS g
+    JOIN pg_roles AS p ON p.rolname = g.role
+    JOIN :"schema".migrations AS m ON m.number = r.since
+    WHERE r.since = release AND r.is_marker AND p.oid <> ALL (coalesce(m.checked_roles, '{}'))
+      AND has_table_privilege(p.oid, ':"schema".open_jobs', 'UPDATE')
+      AND has_table_privilege(p.oid, ':"schema".open_jobs', 'DELETE')
+$$;
+
+-- Applies the rules of a release to one role, or to all if it is null, and records that they have been checked.
+CREATE FUNCTION :"schema".apply_grant_rules(release integer, to_role name) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    number_ integer;
-    outdated name[];
-    to_all boolean;
+    exempt name[];
     rule record;
     missing record;
 BEGIN
-    FOR number_ IN SELECT DISTINCT r.since FROM :"schema".grant_rules() AS r ORDER BY 1 LOOP
-        SELECT array_agg(h.role) FILTER (WHERE NOT h.is_current), NOT bool_or(h.is_current) INTO outdated, to_all
-        FROM (SELECT g.role, bool_and(has_table_privilege(g.role, ':"schema".' || r.targets[1], g.privilege))
-              FROM :"schema".grant_rules() AS r CROSS JOIN :"schema".grants_on(r.source, r.held) AS g
-              WHERE r.since = number_ AND r.is_marker GROUP BY g.role) AS h(role, is_current);
-        to_all := to_all OR number_ <= up_to AND EXISTS (
-            SELECT FROM :"schema".migrations AS m WHERE m.number = number_ AND m.grants_pending);
-        CONTINUE WHEN outdated IS NULL AND to_all IS NOT TRUE;
-        -- Of two concurrent grants on one object, the second would fail.
-        PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' grants', 0));
-        FOR rule IN SELECT * FROM :"schema".grant_rules() AS r WHERE r.since = number_ LOOP
-            FOR missing IN
-                SELECT g.role, coalesce(rule.given, g.privilege) AS privilege, target
-                FROM :"schema".grants_on(rule.source, rule.held) AS g CROSS JOIN unnest(rule.targets) AS target
-                WHERE to_all OR g.role = ANY (outdated)
-            LOOP
-                EXECUTE format('GRANT %s ON %s :"schema".%I TO %I', missing.privilege,
-                               CASE missing.privilege WHEN 'EXECUTE' THEN 'FUNCTION' END, missing.target, missing.role);
-            END LOOP;
+    -- Of two concurrent grants on one object, the second would fail.
+    PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' grants', 0));
+    exempt := ARRAY(
+        -- `rota migrate grants` covers all rules up to 75. Unlike a grant on all functions, it names only the first.
+        SELECT g.role FROM :"schema".grants_on('complete_grants', 'EXECUTE') AS g WHERE release <= 75 AND g.role <> 'public'
+        EXCEPT
+        SELECT g.role FROM :"schema".grants_on('grants_requested', 'EXECUTE') AS g
+        UNION
+        SELECT p.rolname FROM :"schema".migrations AS m JOIN pg_roles AS p ON p.oid = ANY (m.checked_roles)
+        WHERE m.number = release
+        UNION
+        -- Grants that name one table of the release withhold the others. A worker's SELECT may be one on all tables.
+        SELECT g.role FROM :"schema".grant_rules() AS r, unnest(r.targets) AS target, :"schema".grants_on(target, NULL) AS g
+        WHERE r.since = release AND g.role = to_role
+          AND (g.privilege <> 'SELECT' OR NOT has_table_privilege(to_role, ':"schema".servers', 'INSERT')));
+    FOR rule IN SELECT * FROM :"schema".grant_rules() AS r WHERE r.since = release LOOP
+        FOR missing IN
+            SELECT g.role, coalesce(rule.given, g.privilege) AS privilege, target
+            FROM :"schema".grants_on(rule.source, rule.held) AS g CROSS JOIN unnest(rule.targets) AS target
+            WHERE g.role = coalesce(to_role, g.role) AND g.role <> ALL (exempt)
+        LOOP
+            EXECUTE format('GRANT %s ON %s :"schema".%I TO %I', missing.privilege,
+                           CASE missing.privilege WHEN 'EXECUTE' THEN 'FUNCTION' END, missing.target, missing.role);
         END LOOP;
     END LOOP;
+    UPDATE :"schema".migrations AS m SET checked_roles = ARRAY(
+        SELECT p.oid FROM pg_roles AS p
+        WHERE p.oid = ANY (m.checked_roles)
+           OR p.rolname = coalesce(to_role, p.rolname) AND p.rolname IN (SELECT :"schema".unchecked_roles(release)))
+    WHERE m.number = release;
+END
+$$;
+
+-- Applies the rules of the migrations up to this number to all roles, once.
+CREATE FUNCTION :"schema".inherit_grants(up_to integer) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
+BEGIN
     IF EXISTS (SELECT FROM :"schema".migrations AS m WHERE m.number <= up_to AND m.grants_pending) THEN
+        PERFORM :"schema".apply_grant_rules(m.number, NULL) FROM :"schema".migrations AS m
+        WHERE m.number <= up_to AND m.grants_pending AND m.number IN (SELECT since FROM :"schema".grant_rules())
+        ORDER BY m.number;
         UPDATE :"schema".migrations AS m SET grants_pending = NULL WHERE m.number <= up_to AND m.grants_pending;
     END IF;
 END
 $$;
 
 -- Each process calls this when it starts, because a project may make its old grants after its last migration.
--- The caller has no influence on what is granted.
+-- It completes only the roles from which the caller has its privileges. A superuser would count as a member of all.
 CREATE FUNCTION :"schema".complete_grants() RETURNS void
-    LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 AS $$
-    SELECT :"schema".inherit_grants(0)
+DECLARE
+    caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+BEGIN
+    IF NOT pg_has_role(caller, current_user, 'USAGE') THEN
+        PERFORM :"schema".apply_grant_rules(r.since, role)
+        FROM (SELECT DISTINCT since FROM :"schema".grant_rules()) AS r CROSS JOIN :"schema".unchecked_roles(r.since) AS role
+        WHERE pg_has_role(caller, role, 'USAGE') ORDER BY r.since;
+    END IF;
+END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".complete_grants TO PUBLIC;
 
@@ -113,6 +147,7 @@ CREATE TRIGGER grants_requested AFTER UPDATE OF holder ON :"schema".servers
 GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
 
 -- Where new functions are private, a role whose grants name each function of an earlier release needs these too.
+-- Give a new function a statement of its own: an upgrade repeats a changed one, which would undo a REVOKE.
 GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left_dependency_changes,
     :"schema".share_job, :"schema".pausing_job, :"schema".pausing_jobs, :"schema".check_options, :"schema".deadline,
     :"schema".wake_queues, :"schema".extend_job, :"schema".check_after, :"schema".hold_after, :"schema".add_jobs,

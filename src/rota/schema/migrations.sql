@@ -4,4 +4,5 @@
 ALTER TABLE :"schema".migrations
     ADD COLUMN oldest_program integer,  -- the migration that a program must contain to run after this one
     ADD COLUMN checksums      text[],  -- of the views, triggers and grants, if the routines were applied with it
-    ADD COLUMN grants_pending boolean;  -- inherit_grants has not applied its rules yet; null: it has
+    ADD COLUMN grants_pending boolean,  -- inherit_grants has not applied its rules yet; null: it has
+    ADD COLUMN checked_roles  oid[];  -- the roles to which its grant rules are never applied again

@@ -8,11 +8,13 @@ from alembic import command
 
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
+from rota.io.postgres.grants import Use
 from tests.integration.contrib.test_alembic import Project
 from tests.integration.io.test_upgrade_paths import Site
 from tests.integration.project.reader import Reader, open_reader
 from tests.integration.project.roles import current_grants, drop_roles, released_grants
 from tests.integration.project.test_grants import PROGRAM
+from tests.integration.runners.gateways import Engine, connected, gateway, pair
 from tests.old_schemas import archived_sql
 
 SCHEMAS = {"0.1.0": 14, "0.2.0": 26, "0.3.0": 50, "0.4.0": 74}
@@ -57,6 +59,14 @@ def privileges_after(conn, *history):
         return {line for (line,) in conn.execute(PRIVILEGES)}
 
 
+def of_role(role, privileges):
+    return {line for line in privileges if line.startswith(f"past_{role} ")}
+
+
+def start(role):
+    return f"SET ROLE past_{role}; SELECT rota.complete_grants(); RESET ROLE;"
+
+
 def as_role(dsn, role):
     return dsn.replace("//rota@", f"//past_{role}@")
 
@@ -72,15 +82,18 @@ def test_old_grants_give_a_new_database_the_privileges_of_an_upgraded_one(conn, 
     upgraded = privileges_after(conn, setup, archived_sql(number), grants, upgrade())
     assert "past_worker INSERT queue_pauses" in upgraded
     assert privileges_after(conn, setup, upgrade(number), grants, upgrade()) == upgraded
-    start = "SET ROLE past_reader; SELECT rota.complete_grants(); RESET ROLE"
-    assert privileges_after(conn, setup, upgrade(), grants, start) == upgraded
+    replayed = privileges_after(conn, setup, upgrade(), grants, start("worker"))
+    assert of_role("worker", replayed) == of_role("worker", upgraded)
 
 
 @pytest.mark.ci
 @pytest.mark.matrix
 @pytest.mark.parametrize(
     ("version", "setup"),
-    [("0.3.0", "REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC;"), *((version, "") for version in SCHEMAS)],
+    [
+        ("0.3.0", "REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC;"),
+        *((version, "") for version in (*SCHEMAS, "0.5.0")),
+    ],
 )
 def test_jobs_run_with_the_grants_of_an_earlier_manual(conn, dsn, tmp_path, psql, *, version, setup):
     asyncio.run(migrate.up(Target(dsn)))
@@ -108,20 +121,51 @@ def test_a_revision_between_two_old_ones_can_use_the_installed_release(conn, dsn
     assert inserts == {"past_writer INSERT tries", "past_writer INSERT pending_successes"}
 
 
-async def test_a_withheld_grant_stays_withheld_beside_a_role_with_old_grants(conn, dsn):
-    await migrate.up(Target(dsn))
-    conn.execute(current_grants("past") + "REVOKE SELECT ON rota.messages, rota.stream_items FROM past_reader")
+@pytest.mark.ci
+@pytest.mark.matrix
+@pytest.mark.parametrize("version", SCHEMAS)
+async def test_a_gateway_runs_jobs_with_the_grants_of_an_earlier_manual(conn, dsn, version):
+    conn.execute(upgrade(is_new=True) + released_grants(version, "past"))
+    async with gateway(as_role(dsn, "gateway")) as replica, Engine(replica) as engine:
+        device = await pair(replica, engine)
+        async with connected(replica, device.auth()) as runner:
+            job = await engine.create()
+            await runner.of_job("complete", await runner.take(), outcome="succeeded")
+            await engine.until(job, "Succeeded")
+
+
+async def test_old_grants_are_completed_once_and_only_for_a_caller_that_claims_jobs(conn, dsn):
+    conn.execute(upgrade(is_new=True) + released_grants("0.1.0", "past"))
+    conn.execute("GRANT SELECT ON ALL TABLES IN SCHEMA rota TO past_worker")
+    conn.execute("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA rota TO past_worker")
+    conn.execute("CREATE ROLE past_member LOGIN IN ROLE past_worker, past_reader")
     before = privileges_after(conn)
-    conn.execute("CREATE ROLE past_late; GRANT SELECT ON rota.starts, rota.job_logs TO past_late")
-    await asyncio.gather(*(migrate.require_current(Target(as_role(dsn, "reader"))) for _ in range(4)))
-    assert "past_late SELECT stream_items" in privileges_after(conn)
+    await migrate.require_current(Target(dsn))
     assert await migrate.up(Target(as_role(dsn, "reader"))) == await migrate.up(Target(dsn)) == []
-    assert {line for line in privileges_after(conn) if "past_late" not in line} == before
+    assert privileges_after(conn, start("reader"), start("enqueuer")) == before
+
+    await asyncio.gather(*(migrate.require_current(Target(as_role(dsn, "member"))) for _ in range(4)))
+    added = privileges_after(conn) - before
+    assert {f"past_worker INSERT {table}" for table in ("steps", "key_holds", "queue_pauses")} <= added
+    assert added == of_role("worker", added) | of_role("member", added)
+    for role, privilege, table in map(str.split, of_role("worker", added)):
+        conn.execute(f"REVOKE {privilege} ON rota.{table} FROM {role}")
+    assert privileges_after(conn, start("member"), start("worker"), upgrade()) == before
+
+
+def test_a_privilege_that_is_revoked_before_the_first_start_stays_revoked(conn):
+    conn.execute(upgrade(26, is_new=True) + current_grants("past"))
+    tables = "rota.messages, rota.key_holds, rota.celery_messages, rota.celery_subscriptions"
+    conn.execute(f"REVOKE ALL ON {tables} FROM past_worker, past_reader, past_enqueuer")
+    assert privileges_after(conn, *map(start, Use)) == privileges_after(conn, upgrade()) == privileges_after(conn)
+
+    conn.execute(upgrade() + released_grants("0.3.0", "past_old"))
+    conn.execute("REVOKE ALL ON rota.messages, rota.key_holds FROM past_old_worker")
+    tables = {line.split()[2] for line in of_role("old_worker", privileges_after(conn, start("old_worker")))}
+    assert tables & {"messages", "key_holds", "queue_pauses"} == {"queue_pauses"}
 
 
 @pytest.mark.ci
-def test_the_command_grants_all_that_the_last_manual_did(conn):
+def test_the_command_grants_all_that_the_last_release_did(conn):
     conn.execute(PRIVATE_FUNCTIONS + upgrade(is_new=True))
-    completed = released_grants("0.4.0", "past") + "; SELECT rota.complete_grants()"
-    added = privileges_after(conn, current_grants("past")) ^ privileges_after(conn, completed)
-    assert added == {"past_enqueuer SELECT migrations", "past_worker INSERT forever_keys"}
+    assert privileges_after(conn, current_grants("past")) == privileges_after(conn, released_grants("0.5.0", "past"))

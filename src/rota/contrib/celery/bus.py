@@ -13,7 +13,7 @@ from kombu.utils import json as kombu_json
 
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.messages import Envelope
-from rota.errors import DatabaseAway
+from rota.errors import DatabaseAway, DatabaseError
 from rota.io.postgres.database import channel
 
 NOTIFICATION: Final = "!celery"
@@ -47,11 +47,11 @@ def store(broker: Broker, exchange: str | None, key: str, envelope: Envelope) ->
 
 
 def publish(broker: Broker, exchange: str | None, key: str, envelope: Envelope) -> None:
-    """Sends an event or a reply. It is dropped while the database is unavailable."""
+    """Sends an event or a reply. It is dropped if the database is unavailable, or the role's grants lack the bus."""
     if relay := RELAYS.get((os.getpid(), broker)):
         relay(exchange, key, kombu_json.dumps(envelope))
     else:
-        with suppress(DatabaseAway):
+        with suppress(DatabaseError):
             store(broker, exchange, key, envelope)
 
 

@@ -189,13 +189,18 @@ async def require_current(target: Target) -> None:
     async with _connected(target) as conn:
         applied, missing = await _status(conn, target)
         if not missing:
-            with contextlib.suppress(asyncpg.InsufficientPrivilegeError):  # The role may be denied DO blocks.
-                await conn.execute(fill_in(_COMPLETE_GRANTS, schema=target.schema))
+            await complete_grants(conn, target.schema)
     if not applied:
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. {SchemaError._advice}")
     if missing:
         names = ", ".join(step.label for step in missing)
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. {SchemaError._advice}")
+
+
+async def complete_grants(conn: Connection, schema: str) -> None:
+    """Completes the grants of this connection's role once, if they are an earlier release's and it may claim jobs."""
+    with contextlib.suppress(asyncpg.InsufficientPrivilegeError):  # The role may be denied DO blocks.
+        await conn.execute(fill_in(_COMPLETE_GRANTS, schema=schema))
 
 
 async def grant(target: Target, grants: str) -> None:

@@ -27,6 +27,7 @@ from rota.io.net.server import ListenAddress, is_loopback
 from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import STANDBY, Database, Target
 from rota.io.postgres.listener import Listener
+from rota.io.postgres.migrate import complete_grants
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.machine import Gateway
@@ -153,6 +154,8 @@ class Replica:
         store, devices = RunnerStore(self._database), Devices(self._database)
         self._stopping = False
         with self._health.watching():
+            async with self._database.acquire() as conn:
+                await complete_grants(conn, self._database.target.schema)
             await store.depth()  # fails on a missing schema before any runner connects
         gateway = Gateway(self._rules, self._keys, SystemRandom())
         driver = GatewayDriver(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
