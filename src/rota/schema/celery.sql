@@ -59,6 +59,28 @@ CREATE UNLOGGED TABLE :"schema".celery_messages (
     PRIMARY KEY (address, id)
 );
 
+-- Only a role that may end jobs may command workers. Grants cannot express that, because a sender writes its events and
+-- results to the same tables.
+CREATE FUNCTION :"schema".check_remote_control() RETURNS trigger
+    LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF has_table_privilege(':"schema".open_jobs', 'DELETE') THEN
+        RETURN NULL;
+    ELSIF TG_TABLE_NAME = 'celery_messages' THEN
+        IF NOT EXISTS (SELECT FROM :"schema".celery_subscriptions AS s WHERE s.address = NEW.address AND s.node IS NOT NULL) THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+    RAISE insufficient_privilege USING MESSAGE = 'Celery''s remote control needs the grants of a worker';
+END
+$$;
+CREATE TRIGGER check_command AFTER INSERT OR UPDATE ON :"schema".celery_messages FOR EACH ROW
+    EXECUTE FUNCTION :"schema".check_remote_control();
+CREATE TRIGGER check_revocation AFTER INSERT OR UPDATE ON :"schema".celery_values FOR EACH ROW
+    WHEN (NEW.key ^@ 'revoked:') EXECUTE FUNCTION :"schema".check_remote_control();
+CREATE TRIGGER check_subscription AFTER UPDATE OR DELETE ON :"schema".celery_subscriptions FOR EACH ROW
+    WHEN (OLD.node IS NOT NULL) EXECUTE FUNCTION :"schema".check_remote_control();
+
 -- The jobs that ended outside Celery's code: by a crash, a timeout, a cancellation or an expiry. A worker reports each
 -- to Celery, which stores the task's state, calls its errbacks and fails its chord.
 CREATE TABLE :"schema".celery_unreported (
