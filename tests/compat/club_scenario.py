@@ -3,7 +3,7 @@
 from tests.compat import interface
 from tests.compat.studio_scenario import stop, wait_until_suspended
 
-KINDS = "kind IN ('bill', 'quote', 'enrol')"
+KINDS = "kind IN ('bill', 'tariff', 'enrol')"
 
 
 def play(site):

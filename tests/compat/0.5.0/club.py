@@ -51,7 +51,7 @@ def bill(fees: list[Fee], photo: Photo, columns: dict[str, str], due: datetime) 
 
 
 @app.task(queue="club")
-def quote() -> Fee:
+def tariff() -> Fee:
     return Fee(cents=6)
 
 
@@ -61,7 +61,7 @@ async def enrol(member: Member) -> list:
     first_id = await ctx.step("id", str, member.id)
     reply = await ctx.step("ask", lambda: Reply.model_construct(tokens=None), type=Reply)
     fees = [member.fee, await ctx.step("fee", lambda: Fee(cents=4), type=Fee), await ctx.wait("extra", type=Fee)]
-    fees += await ctx.join("quotes", [await ctx.spawn("quote", quote.new())], type=Fee)
+    fees += await ctx.join("tariffs", [await ctx.spawn("tariff", tariff.new())], type=Fee)
     await ctx.wait("admitted")
     fees.append(await ctx.receive("gift", "gifts", type=Fee))
     return [str(member.id) == first_id, reply.tokens, [given(fee) for fee in fees]]
