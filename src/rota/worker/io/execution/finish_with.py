@@ -20,6 +20,7 @@ from rota.errors import LeaseLost, StepError
 from rota.model.ids import BatchId, Holder
 from rota.model.lease import Lease
 from rota.queue.client.io.adapters import Row, fetch_on, fetch_on_sync
+from rota.queue.client.io.early_commits import without_retry_if_ended
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.history import TryEnd
 from rota.queue.io.rows import has_outcome_already, many_jobs, one_finish
@@ -88,13 +89,16 @@ class FinishWith:
         result: The job's result. It may be set inside the block.
     """
 
-    __slots__ = ("_block", "_conn", "_host", "_is_pending", "_lease", "result")
+    __slots__ = ("_block", "_conn", "_host", "_is_pending", "_lease", "_on_commit", "result")
 
-    def __init__(self, conn: Any, *, lease: Lease, host: FinishHost, result: Any) -> None:
+    def __init__(
+        self, conn: Any, *, lease: Lease, host: FinishHost, result: Any, on_commit: Callable[[], None] = lambda: None
+    ) -> None:
         self.result = result
         self._conn = conn
         self._lease = lease
         self._host = host
+        self._on_commit = on_commit
         self._block: Any = None
         self._is_pending = False
 
@@ -116,9 +120,10 @@ class FinishWith:
     @asynccontextmanager
     async def _written_after(self) -> AsyncIterator[None]:
         committed = False
-        async with atomic(self._conn, block=True) as owns_transaction:
+        async with atomic(self._conn, block=True, on_commit=self._on_commit) as owns_transaction:
             yield
-            await self._write()
+            with without_retry_if_ended():
+                await self._write()
             # Set this inside the block, because psycopg's transaction swallows its Rollback exception.
             committed = owns_transaction
         if committed and not self._is_pending:
@@ -172,9 +177,10 @@ class FinishWith:
     @contextmanager
     def _written_after_sync(self) -> Iterator[None]:
         committed = False
-        with atomic_sync(self._conn, block=True) as owns_transaction:
+        with atomic_sync(self._conn, block=True, on_commit=self._on_commit) as owns_transaction:
             yield
-            self.write()
+            with without_retry_if_ended():
+                self.write()
             committed = owns_transaction
         if committed and not self._is_pending:
             self._host.record_success(batch_id=None, known_committed=True)
