@@ -207,6 +207,7 @@ async def test_log_records_are_returned_in_order(queue: Queue) -> None:
     assert (lines[0].logged_at, lines[0].fields) == (queue.at(-2.5), plain('{"n": 1, "wort": "日本"}'))
     assert (lines[0].level, lines[0].epoch, lines[2].fields) == ("info", 1, None)
     assert [kept.event for kept in await queue.logs(first, limit=1)] == ["a2"]
+    assert [kept.event for kept in await queue.logs(first, second, events=["a2"])] == ["a2"]
 
 
 async def test_resent_log_record_is_stored_once(queue: Queue) -> None:

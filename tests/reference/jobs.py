@@ -72,10 +72,12 @@ class ReferenceJobs(MemoryJobs):
         ]
         self._history.log(known, clock=clock, at=self._rows.time(now), has_steps=self._steps.has_had_steps)
 
-    def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
+    def logs(
+        self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX, events: Sequence[str] | None = None
+    ) -> list[StoredLogEntry]:
         """Returns the last `limit` log records of each of these jobs."""
         wanted = sorted(set(ids))
-        lines = [entry for _, entry in sorted(self._history.lines.items())]
+        lines = [entry for _, entry in sorted(self._history.lines.items()) if events is None or entry.event in events]
         return [entry for job_id in wanted for entry in [entry for entry in lines if entry.job_id == job_id][-limit:]]
 
     # Failed jobs

@@ -12,6 +12,7 @@ import typer.main
 import rota
 from rota.cli import main
 from rota.queue.job import NEXT_STATES
+from rota.queue.mistakes import Mistake
 from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.tidy.files import assert_none, files
 from tools.docs import reference
@@ -149,6 +150,8 @@ def logged_events(paths):
     for path in paths:
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
+                case ast.Attribute(ast.Name("Mistake"), name):
+                    yield Mistake[name].value, "warning"
                 case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):
                     yield event, "error" if level == "exception" else level
                 case ast.Call(

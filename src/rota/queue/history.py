@@ -4,6 +4,7 @@ A job that succeeds on its first try has no stored try. `JobLog` limits what one
 then the number of those that were dropped.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,6 +16,7 @@ from msgspec import Struct
 from rota.errors import PayloadError
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue import mistakes
 from rota.queue.payloads.codec import cut_text, encode
 
 TRIES_KEPT: Final = 100
@@ -148,6 +150,9 @@ class JobLog:
             fields: Structured values. Those that JSON cannot represent are stored as text.
             now: The time on the lease clock.
         """
+        if event in mistakes.EVENTS:
+            # These have a limit of their own.
+            return self._entry(level, event, _fields(fields), now)
         if self.dropped:
             self.dropped += 1
             return None
@@ -168,6 +173,22 @@ class JobLog:
     def _entry(self, level: str, event: str, fields: str | None, now: float) -> LogEntry:
         self.lines += 1
         return LogEntry(self.lease, self.lines, now, level, event, fields)
+
+
+def without_repeated_warnings(entries: Iterable[LogEntry], stored: Iterable[StoredLogEntry]) -> list[LogEntry]:
+    """Leaves out each warning about a mistake that its job has in a stored record or an earlier entry."""
+    first = {(one.job_id, one.event, _reason(one)): (one.epoch, one.number) for one in stored}
+
+    def is_first(entry: LogEntry) -> bool:
+        # If a reply was lost, the stored record is this entry.
+        position = entry.lease.epoch, entry.number
+        return first.setdefault((entry.lease.job_id, entry.event, _reason(entry)), position) == position
+
+    return [entry for entry in entries if entry.event not in mistakes.EVENTS or is_first(entry)]
+
+
+def _reason(entry: LogEntry | StoredLogEntry) -> str:
+    return str(json.loads(entry.fields or "{}").get("reason"))
 
 
 def _fields(fields: Mapping[str, Any]) -> str:

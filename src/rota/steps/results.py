@@ -5,6 +5,7 @@ import inspect
 import types
 import typing
 from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from typing import Any, Final
 
 from msgspec import Struct
@@ -16,6 +17,7 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
 from rota.queue.payloads.adapters import Adapter, Takes
 from rota.queue.payloads.codec import MASKED, decoder, encode
+from rota.queue.payloads.lost_types import lost_result_type
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
 from rota.queue.steps import RESULT_BYTES_MAX
@@ -172,10 +174,13 @@ def _new_codec(result_type: Any, *, takes: Takes = "all") -> tuple[Decode, Paylo
 _cached_codec: Final = annotations.cached(_new_codec)
 
 
-def encode_result(name: str, value: Any, result_type: PayloadType) -> tuple[str, str | None]:
+def encode_result(
+    name: str, value: Any, result_type: PayloadType, on_lost_type: Callable[[str], None] | None = None
+) -> tuple[str, str | None]:
     """Returns the JSON text of a step's result with its notes, and a warning if decoding it gives another value.
 
-    The step has had its effect, and the handler may never read the result.
+    The step has had its effect, and the handler may never read the result. `on_lost_type` gets the warning about a
+    value that only lacks an annotation.
 
     Raises:
         StepError: The result cannot be stored.
@@ -183,11 +188,16 @@ def encode_result(name: str, value: Any, result_type: PayloadType) -> tuple[str,
     if value is None:
         return "null", None
     what = f"result of step {name!r}"
+    decoded: dict[str, Any] = {}
     try:
-        text, difference = result_type.try_encode(value, _write, what=what, finished=True)
+        text, difference = result_type.try_encode(value, _write, what=what, finished=True, decoded=decoded)
     except PayloadError as error:
         raise StepError(str(error)) from None
     if difference is None or difference.minor:
+        if on_lost_type is not None and text in decoded:
+            with suppress(Exception):  # This reads the value's attributes, and a warning must not fail the step.
+                if lost := lost_result_type(value, decoded[text], result_type.annotation):
+                    on_lost_type(lost)
         return text, None
     if difference.reason == MASKED and "*****" in text:
         raise StepError(describe(what, difference))

@@ -55,6 +55,17 @@ def warn_of_lost_types(sent: Any, got: Any, annotation: Any, *, kind: str, root:
             warned.add(place)
 
 
+def lost_result_type(sent: Any, got: Any, annotation: Any) -> str | None:
+    """Returns the warning about the first such value in the result of a step, if there is one."""
+    for path, (before, after) in _lost_types(("$", sent, got, [annotation])).items():
+        what = f"{before.__name__} result" if path == "$" else f"{before.__name__} at {path}"
+        return (
+            f"The task receives the step's {what} as {after.__name__}, because no annotation declares its type. "
+            "Pass type=… to the step, annotate its function's return type, or convert the value."
+        )
+    return None
+
+
 def _may_repeat() -> bool:
     """Returns whether a filter may want every occurrence. Python's own record of warnings ends with any new filter."""
     if getattr(sys.flags, "context_aware_warnings", False):

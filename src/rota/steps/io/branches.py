@@ -21,6 +21,7 @@ from rota.errors import LeaseLost, StepError
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
 from rota.queue.failures import Failure
+from rota.queue.mistakes import Mistake, Warn
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
 from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success
@@ -31,7 +32,7 @@ from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.io.services import StepServices
 from rota.steps.io.timeouts import SleepFor
-from rota.steps.io.transactions import Transactions
+from rota.steps.io.transactions import NOT_COMMITTED, Transactions
 from rota.steps.replay import Replay, check_type, recheck_in_s
 from rota.steps.suspension import Suspended, Suspension
 
@@ -48,12 +49,14 @@ class Branches:
         scheduler: The calls in progress.
         unstored: The abandonments and turns to store before the handler's next call continues, by name.
         transactions: The handler's transactions in which steps have written.
+        left_to_commit: The steps with `conn=` that are recorded in a transaction of the handler.
+        warn: Reports a likely mistake.
         logs: The log records that an earlier run may have logged.
         cancelled: The reason of the job's cancellation, once a call has raised it.
         on_wait: Awaited before a call waits for an event, and again with True before it continues. It may raise.
     """
 
-    def __init__(self, services: StepServices, sleep: SleepFor) -> None:
+    def __init__(self, services: StepServices, sleep: SleepFor, warn: Warn) -> None:
         self.unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self.threads: set[object] = set()
         self.clock = JobClock(services)
@@ -66,6 +69,8 @@ class Branches:
         )
         self.unstored: dict[str, Order] = {}
         self.transactions = Transactions(services)
+        self.left_to_commit: list[str] = []
+        self.warn = warn
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
         self.cancelled: str | None = None
         self.on_wait: Callable[[Call, Replay, bool], Awaitable[None]] | None = None
@@ -337,7 +342,7 @@ class Branches:
             self._suspension = None
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=False)
-        if last and self.transactions.written:
+        if last and (self.transactions.written or self.left_to_commit):
             error = await self._check_transactions(returned, error, blocking=False)
         return self.conclude(returned, error, last=last)
 
@@ -353,7 +358,7 @@ class Branches:
             await self.clock.wait_until(lambda: all(map(asyncio.isfuture, self.threads.copy())), blocking=True)
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=True)
-        if last and self.transactions.written:
+        if last and (self.transactions.written or self.left_to_commit):
             error = await self._check_transactions(returned, error, blocking=True)
         return self.conclude(returned, error, last=last)
 
@@ -361,11 +366,33 @@ class Branches:
         self, returned: Any, error: BaseException | None, *, blocking: bool
     ) -> BaseException | None:
         """Returns the error with which the run ends. That of a rolled-back step also replaces a suspension."""
+        if self.left_to_commit:
+            await self._warn_of_uncommitted(returned, error, blocking=blocking)
+        if not self.transactions.written:
+            return error
         ending, suspended = returned if error is None else error, self._suspension is not None
         if (failure := await self.transactions.error_at_end(ending, suspended=suspended, blocking=blocking)) is None:
             return error
         self._suspension = None
         return failure
+
+    async def _warn_of_uncommitted(self, returned: Any, error: BaseException | None, *, blocking: bool) -> None:
+        """Warns if the job succeeds or waits without a step that it has run. After a failure, a rollback is normal."""
+        waits = self._suspension is not None and self._suspension.reason is None
+        # A store in memory records a step whatever becomes of its transaction.
+        if self._services.runs_alone or not (waits or self._has_succeeded(returned, error)):
+            return
+        self.clock.hold(paused=True)
+        try:
+            stored = await self._services.load(blocking=blocking)
+        except Exception:
+            return  # A warning must not change the outcome.
+        finally:
+            self.clock.hold(paused=False)
+        done = {step.name for step in stored.steps if step.state is StepState.DONE}
+        for name in self.left_to_commit:
+            if name not in done:
+                self.warn(Mistake.NOT_COMMITTED, NOT_COMMITTED, name)
 
     def _end_parked_calls(self) -> None:
         with self.scheduler.lock:

@@ -19,6 +19,7 @@ from rota.errors import EnqueueError, PayloadError, StepError
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.queue.job import Enqueued, NewJob
+from rota.queue.mistakes import Mistake, Warn
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import (
@@ -82,11 +83,11 @@ class StepRun:
         branches: The calls in progress. The host ends it when the handler has ended.
     """
 
-    def __init__(self, services: StepServices, payload: ReceivedJson | None = None) -> None:
+    def __init__(self, services: StepServices, warn: Warn, payload: ReceivedJson | None = None) -> None:
         self.services = services
         self._payload_notes = None if payload is None else payload.new_notes()
         """The notes with the payload's snapshot, until they are stored."""
-        self.branches = Branches(services, self._sleep_for_timeout)
+        self.branches = Branches(services, self._sleep_for_timeout, warn)
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
         self._threads = StepThreads(services, self.branches)
@@ -129,6 +130,18 @@ class StepRun:
             raise StepError(
                 f"ctx.{call} is called inside step {step.name!r}, which a later run skips. Call it from the task."
             )
+
+    def note_enqueue(self, kind: str) -> None:
+        """Warns if the caller's enqueue, which has no key, is outside a step and repeats that of an earlier run."""
+        branches = self.branches
+        # Django's `on_commit` callbacks belong to a step, but run after its function.
+        if self.current is not None or branches.running_step() is not None:
+            return
+        reason = (
+            f"Task {kind!r} is enqueued outside a step, so each replay adds another job. "
+            "Use ctx.spawn(name, task.new(…)), or enqueue it inside a step."
+        )
+        branches.logs.if_repeated(kind, partial(branches.warn, Mistake.REPEATED_ENQUEUE, reason, None))
 
     def claim(self, name: Any) -> str:
         """Reserves a name for a call that follows, and returns it as a plain string.
@@ -184,6 +197,8 @@ class StepRun:
                         current._state = TryState.FAILED
                 step, error = tried.step, tried.error
                 current._state = TryState.DONE if step.state is StepState.DONE else TryState.FAILED
+                if not attempt.commits and step.state is StepState.DONE:
+                    branches.left_to_commit.append(name)
                 if step.state is WAITING or tried.suspends:
                     await branches.wait_for_event(call, step, tried.failed, ends_run=tried.suspends)
             return step

@@ -35,6 +35,10 @@ SAFE_FORM: Final = (
     "Pass the connection as ctx.step(…, conn=conn), so that the step is recorded in the same transaction, or open the "
     "transaction inside the step's function."
 )
+NOT_COMMITTED: Final = (
+    "The step joined an open transaction, which the task did not commit, so its changes are not stored. With psycopg "
+    "and SQLAlchemy, even a read opens one. Call commit() after the step, before the task waits or returns."
+)
 
 
 def lost_write(name: str, when: str = "in an earlier run") -> StepError:

@@ -125,9 +125,11 @@ class History(StorePart):
             now,
         )
 
-    async def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
-        """Returns the last `limit` log records of each of these jobs, oldest first."""
+    async def logs(
+        self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX, events: Sequence[str] | None = None
+    ) -> list[StoredLogEntry]:
+        """Returns the last `limit` log records of each of these jobs, oldest first, optionally only these `events`."""
         return [
             StoredLogEntry(**{**row, "job_id": JobId(row["job_id"])})
-            for row in await self._sql.fetch("logs.sql", list(ids), limit)
+            for row in await self._sql.fetch("logs.sql", list(ids), limit, events)
         ]

@@ -4,6 +4,7 @@ import threading
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any, Final, Unpack
 
 import msgspec
@@ -18,9 +19,11 @@ from rota.io import tracing
 from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import JobId
 from rota.queue.after import After, IfFailed
+from rota.queue.client.io import early_commits
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import ClaimedJob, Dedupe, NewJob
 from rota.queue.metadata import metadata_of
+from rota.queue.mistakes import Mistake
 from rota.queue.new_job import (
     JobOptions,
     build_job,
@@ -308,7 +311,8 @@ class Context(StepCalls):
         """
         if self._host.steps is not None:
             self._host.steps.check_outside_step("finish_with")
-        return FinishWith(conn, lease=self.job.lease, host=self._host, result=result)
+        warn = partial(self._host.warn, self.job, Mistake.EARLY_COMMIT, early_commits.ADVICE, None)
+        return FinishWith(conn, lease=self.job.lease, host=self._host, result=result, on_commit=warn)
 
     @property
     def log(self) -> JobLogger:

@@ -19,6 +19,7 @@ from rota.errors import LeaseLost, RotaError, StepError
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io import sync_bridge
+from rota.io.logs.log import get_logger, redacted
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
 from rota.model.ids import BatchId, Holder, JobId
@@ -26,6 +27,7 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, Finish, NewJob
+from rota.queue.mistakes import STORED_MAX, Mistake
 from rota.queue.new_job import payload_of
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson
@@ -46,6 +48,8 @@ T = TypeVar("T")
 
 STOP_CHECK_S: Final = 0.2
 """How often a thread that waits for a command or a step checks whether its job must stop."""
+
+log = get_logger("rota.worker")
 
 
 class Written(Struct, frozen=True):
@@ -73,6 +77,7 @@ class Host(ABC):
         tasks: The unfinished tasks that the handler has created outside steps (see `handler_tasks`), or None.
         thread: The identifier of the thread that runs a plain handler.
         timeout: The timeout of the try, if it has one.
+        warned: The warnings that `warn` has reported, or None.
         written: The success that the handler wrote with `ctx.finish_with`, if any.
         yield_asked: Whether a more urgent job is waiting for this job's slot.
     """
@@ -91,6 +96,7 @@ class Host(ABC):
         "tasks",
         "thread",
         "timeout",
+        "warned",
         "written",
         "yield_asked",
     )
@@ -111,6 +117,7 @@ class Host(ABC):
         self.tasks: dict[asyncio.Task[Any], Origin] | None = None
         self.thread: int | None = None
         self.timeout: TryTimeout | None = None
+        self.warned: set[tuple[JobId, Mistake, str]] | None = None
         self.written: Written | None = None
         self.yield_asked = False
 
@@ -167,6 +174,20 @@ class Host(ABC):
             # Most jobs have no follow-ups, so the list is created on first use.
             self.follow_ups = []
         self.follow_ups.append(job)
+
+    def warn(self, job: ClaimedJob, mistake: Mistake, reason: str, step: str | None) -> None:
+        """Reports a likely mistake once; see `rota.queue.mistakes`."""
+        if self.warned is None:
+            self.warned = set()
+        if (job.id, mistake, reason) in self.warned:
+            return
+        self.warned.add((job.id, mistake, reason))
+        fields = {"kind": job.kind, **({"step": step} if step else {}), "reason": redacted(reason)}
+        # A direct call of a task and the in-memory queue have no holder.
+        if self.holder is None or len(self.warned) > STORED_MAX or not self.runs(job.id):
+            log.warning(mistake.value, job_id=str(job.id), **fields)
+        else:
+            self.store_log("warning", mistake.value, fields)
 
     def runs(self, job_id: JobId) -> bool:
         """Returns False if the host has moved on from this job, whose thread may have outlived it."""

@@ -199,6 +199,7 @@ class JobRun(Host):
         self.tasks = None
         self.thread = None
         self.timeout = None
+        self.warned = None
         self.written = None
         self.yield_asked = False
 

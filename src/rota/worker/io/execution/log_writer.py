@@ -5,8 +5,10 @@ database is unavailable for long, the oldest records are dropped.
 """
 
 import asyncio
+import json
 import threading
 from collections import deque
+from contextlib import suppress
 from random import Random
 from typing import Any, Final
 
@@ -18,7 +20,8 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_outage
 from rota.model.lease import Lease
-from rota.queue.history import JobLog, LogEntry
+from rota.queue import mistakes
+from rota.queue.history import JobLog, LogEntry, without_repeated_warnings
 from rota.queue.io.store import Store
 
 COLLECT_S: Final = 0.25
@@ -96,6 +99,8 @@ class LogWriter:
         """Writes all buffered records. Returns False if the database is unavailable."""
         while batch := self._next():
             try:
+                if warned := {entry.lease.job_id for entry in batch if entry.event in mistakes.EVENTS}:
+                    batch = without_repeated_warnings(batch, await self._store.logs(warned, events=[*mistakes.EVENTS]))
                 await self._store.log(batch, clock=lease_clock())
             except asyncio.CancelledError:
                 # A stopping worker writes once more. Records that were already stored are not duplicated.
@@ -110,6 +115,7 @@ class LogWriter:
                 return False
             except asyncpg.exceptions.PostgresError as error:
                 log.warning("lines of jobs cannot be kept", count=len(batch), error=str(error))
+            _log_warnings(batch)
         return True
 
     def _put_back(self, batch: list[LogEntry]) -> None:
@@ -120,3 +126,11 @@ class LogWriter:
     def _next(self) -> list[LogEntry]:
         with self._lock:
             return [self._pending.popleft() for _ in range(min(BATCH_MAX, len(self._pending)))]
+
+
+def _log_warnings(batch: list[LogEntry]) -> None:
+    """Logs the warnings about mistakes, which are known to be new only when they are stored."""
+    for entry in batch:
+        if entry.event in mistakes.EVENTS:
+            with suppress(Exception):  # One of the application's log handlers may raise.
+                log.warning(entry.event, job_id=str(entry.lease.job_id), **json.loads(entry.fields or "{}"))

@@ -5,6 +5,7 @@ from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractContextManager, suppress
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, TypeVar, TypeVarTuple, Unpack, cast, overload
 from uuid import UUID
 
@@ -465,7 +466,7 @@ class StepCalls:
         host = self._host
         with _CREATING:
             if host.steps is None:
-                host.steps = StepRun(host.step_services(self.job), host.payload_text)
+                host.steps = StepRun(host.step_services(self.job), partial(host.warn, self.job), host.payload_text)
                 if host.emitter is not None:
                     host.emitter.steps_begin()
             return host.steps
