@@ -155,6 +155,7 @@ class Declarations(HookDecorators):
         timeout_s: Duration | None = None,
         at_most_once: bool = False,
         compensate: bool = False,
+        step_threads: int | None = None,
     ) -> Any:
         """Registers a function that takes `(ctx, payload)`, `(ctx)` or nothing as a task, and returns it unchanged.
 
@@ -202,6 +203,8 @@ class Declarations(HookDecorators):
                 another job may have caused. See docs/guide/delivery-guarantees.md.
             compensate: Cancelling a job that has begun its steps does not stop it. Its steps raise `JobCancelled`, and
                 it can run further steps to undo its work. See docs/guide/steps.md.
+            step_threads: How many steps with plain functions one job runs at once, 1 to 1,000. The default is 32, and
+                more if they block or would miss an asyncio timeout. See docs/guide/steps.md.
 
         Raises:
             SettingsError: An option is invalid, or another task has this name. A function that does not fit its
@@ -227,6 +230,7 @@ class Declarations(HookDecorators):
                 "exec": (exec,) if isinstance(exec, str) else tuple(exec) if isinstance(exec, Iterable) else exec,
                 "role": role if queue is None else queue, "on_failure": self._on_failure_kind(kind, on_failure),
                 "timeout_s": to_seconds(timeout_s), "at_most_once": at_most_once, "compensate": compensate,
+                "step_threads": step_threads,
             }  # fmt: skip
             _check_options(kind, options)
             if at_most_once:

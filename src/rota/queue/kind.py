@@ -69,6 +69,7 @@ class Kind:
         quiet_s: How long the worker renews the lease of a job that reports no progress.
         repeats_only_try: Whether a job with one try runs again after a crash for which it is not to blame.
         stall_s: The declared `lease_s`, if the setting `recovery_s` has shortened it. It adds to `quiet_s`.
+        step_threads: A fixed limit on the plain step functions that one job runs at once.
     """
 
     name: str
@@ -99,6 +100,7 @@ class Kind:
     quiet_s: float = 0.0
     repeats_only_try: bool = False
     stall_s: float = 0.0
+    step_threads: int | None = None
 
     def check(self) -> None:
         """Validates the settings.
@@ -133,6 +135,10 @@ class Kind:
             (self.at_most_once in (True, False), f"has at_most_once={self.at_most_once!r}; give True or False"),
             (self.compensate in (True, False), f"has compensate={self.compensate!r}; give True or False"),
             (self.ends_alone in (True, False), f"has ends_alone={self.ends_alone!r}; give True or False"),
+            (
+                self.step_threads is None or is_number(self.step_threads, 1, 1000, whole=True),
+                f"has step_threads={self.step_threads!r}; give a whole number, 1 to 1,000",
+            ),
             (
                 isinstance(self.exec, tuple) and all(isinstance(service, str) and service for service in self.exec),
                 f"has exec={self.exec!r}; give the names of services, such as exec=['ffmpeg']",

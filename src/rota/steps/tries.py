@@ -1,5 +1,7 @@
-"""Decides what follows a failed try of a step: another try after a backoff, or the step's failure."""
+"""Decides when the tries of steps start: after which backoff, if at all, and how many at once."""
 
+import math
+from collections.abc import Sequence
 from enum import Enum, auto
 from random import Random
 from typing import Final
@@ -103,9 +105,22 @@ def _clamped(wait_s: float) -> float:
     return float(min(max(0.0, wait_s), WAIT_S_MAX))
 
 
-def risks_deadline(left_s: float, *, waited_s: float, waiting: int, returned: int) -> bool:
-    """Returns whether the tries that wait for threads would need over half of the time left, at the rate so far.
+def threads_needed(left_s: float, *, waited_s: float, waiting: int, running_s: Sequence[float], each_s: float) -> int:
+    """Returns how many plain functions must run at once to end before a deadline, with a fifth of the time to spare.
 
-    That rate is measured for at least a twentieth of the time.
+    Args:
+        left_s: The time until the deadline.
+        waited_s: How long functions have been waiting for threads.
+        waiting: How many are waiting.
+        running_s: How long each of the others has been running.
+        each_s: How long a function takes, as far as is known.
     """
-    return waited_s >= left_s / 20 and waiting * waited_s > returned * left_s / 2
+    if left_s <= each_s or left_s == math.inf:
+        return 0
+    whole_s, everything = waited_s + left_s, waiting + len(running_s)
+    last_start_s = left_s - min(whole_s / 5, left_s / 2) - each_s
+    # Once such slow functions have returned, it may be too late to start the others.
+    if each_s >= whole_s / 4 or last_start_s <= 0:
+        return everything
+    work_s = waiting * each_s + sum(max(0.0, each_s - ran_s) for ran_s in running_s)
+    return min(math.ceil(work_s / last_start_s), everything)

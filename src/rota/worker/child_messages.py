@@ -132,6 +132,8 @@ class Run(Struct, frozen=True, tag=True):
     """The fingerprint of the handler's registry, because several apps may register one function."""
     error_rules: ErrorRules | None = None
     """The kind's `retry_on` and `fail_on`, if it has either."""
+    step_threads: int | None = None
+    """The kind's option of that name."""
 
 
 class Stop(Struct, frozen=True, tag=True):

@@ -75,6 +75,7 @@ class KindOptions(TypedDict, total=False):
     timeout_s: Duration | None
     at_most_once: bool
     compensate: bool
+    step_threads: int | None
 
 
 class EnqueueOptions(JobOptions, total=False):

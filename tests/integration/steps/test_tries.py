@@ -9,7 +9,7 @@ import pytest
 
 import rota
 from rota.steps.io import job_clock, threads
-from rota.steps.tries import risks_deadline
+from rota.steps.tries import threads_needed
 from rota.testing import in_memory
 from rota.worker.io.execution import executor
 from tests.integration.steps import tries_program as program
@@ -240,7 +240,21 @@ async def test_a_job_with_many_threads_leaves_some_for_other_jobs(bench, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("left_s", "returned", "risks"), [(float("inf"), 0, False), (600, 0, False), (20, 64, False), (6, 32, True)]
+    ("left_s", "each_s", "needed"), [(float("inf"), 1, 0), (19, 1, 20), (9, 1, 45), (2.5, 1, 300), (0.5, 1, 0)]
 )
-def test_the_limit_on_threads_stays_unless_a_deadline_is_at_risk(left_s, returned, risks):
-    assert risks_deadline(left_s, waited_s=2, waiting=150, returned=returned) is risks
+def test_a_deadline_gets_only_the_threads_that_it_needs(left_s, each_s, needed):
+    assert threads_needed(left_s, waited_s=1, waiting=268, running_s=[1] * 32, each_s=each_s) == needed
+
+
+async def test_a_job_times_out_if_steps_hang_in_all_its_step_threads(bench):
+    freed = threading.Event()
+
+    @bench.app.job(step_threads=1, timeout_s=0.3, max_tries=1)
+    async def flow(ctx):
+        try:
+            await asyncio.gather(ctx.step("hangs", freed.wait, 60), ctx.step("frees", freed.set))
+        finally:
+            freed.set()
+
+    async with working(bench.app):
+        assert "job exceeded its timeout" in (await bench.ends((await bench.app.enqueue(flow)).id)).last_error

@@ -57,6 +57,7 @@ class Static:
         ({"exec": 5}, "exec=5"),
         ({"exec": [work]}, "names of services"),
         ({"ends_alone": "false"}, "ends_alone='false'"),
+        ({"step_threads": 0}, "step_threads=0"),
         ({"payload": {"user_id": int}}, "payload type that cannot be read"),
         ({"keep_s": -1}, "keep_s=-1"),
         ({"keep_failed_s": float("nan")}, "keep_failed_s=nan"),

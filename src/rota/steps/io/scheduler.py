@@ -9,7 +9,7 @@ import asyncio
 import math
 import threading
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Container
 from typing import Any, Final
 
 from rota.errors import StepError
@@ -20,7 +20,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.idler import POLL_S, Idler
 from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
-from rota.steps.io.task_activity import Activity, task_activity
+from rota.steps.io.task_activity import Activity, Task, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_work
 from rota.steps.io.timeouts import SleepFor, Timeouts
 from rota.steps.replay import RUN_AGAIN, Replay
@@ -137,11 +137,21 @@ class Scheduler:
         with self.lock:
             return self.is_alone(call) and not self.turns.is_early(call.name)
 
-    def deadline_in_s(self, now: float) -> float:
-        """Returns the time until the handler's next `asyncio` timeout, or until a waiting call could win a race."""
+    def deadline_in_s(self, callers: Container[Task], now: float) -> float:
+        """Returns the time until an `asyncio` timeout or a branch of `ctx.first` cancels a wait for these tasks."""
         with self.lock:
-            due = [call.due_at - now for call in self.calls.values() if call.type is not StepType.STEP]
-            return min(due + [timer.left_s for timer in self._activity(now).timers], default=math.inf)
+            activity = self._activity(now)
+            due = {call.task: call.due_at - now for call in self.calls.values() if call.type is not StepType.STEP}
+            left = [math.inf]
+            for timer in activity.timers:
+                if timer.cancels and activity.waits_for(timer.task, callers, inside=timer.handle):
+                    # After a suspension, its sleep has the original deadline.
+                    sleep = self.timeouts.sleep_of(timer) if self.timeouts else None
+                    left += [timer.left_s, due.get(sleep, math.inf) if sleep else math.inf]
+            for race in activity.races():
+                if activity.waits_for(race, callers):
+                    left += [due[task] for task in activity.awaited_from(race) if task in due]
+            return min(left)
 
     async def park(self, call: Call) -> None:
         """Waits until the call is released, and raises its interruption, if any."""

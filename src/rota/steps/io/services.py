@@ -24,6 +24,7 @@ class StepServices(Protocol):
         random: The source of retry jitter.
         replays: Whether to suspend the job after each step that it records, so that a test replays the handler.
         compensates: Whether the kind has `compensate=True`.
+        step_threads: The kind's option of that name.
         runs_alone: Whether nothing else happens while the job runs, as in a test.
     """
 
@@ -31,6 +32,7 @@ class StepServices(Protocol):
     random: Random
     replays: bool
     compensates: bool
+    step_threads: int | None
     runs_alone: bool
 
     def load(self, *, blocking: bool) -> Awaitable[StoredSteps]:

@@ -285,14 +285,13 @@ class StepTry(Struct):
 
     async def _read_in_thread(self) -> _Ended:
         """Calls the plain function of a read-only step, and leaves it behind if the try is abandoned."""
-        limit = self.threads.limit()
-        await limit.acquire()
+        release = await self.threads.limit().acquire()
         try:
             self.services.progressed()
             self.began = time.monotonic()
             return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
         finally:
-            limit.release()
+            release()
 
     async def _in_own_thread(self) -> _Ended:
         """Calls a plain function with a timeout, for a caller that blocks."""
@@ -369,16 +368,16 @@ class StepTry(Struct):
             self.began = time.monotonic()
             return _ended(function)
 
-        limit, services = self.threads.limit(), self.services
-        await limit.acquire()
+        services = self.services
+        release = await self.threads.limit().acquire()
         try:
             if services.must_stop():
                 raise self.branches.must_stop(self.call.name)
             future, ended = start_watched(services.call_in_thread, timed)
         except BaseException:
-            limit.release()
+            release()
             raise
-        future.add_done_callback(limit.release)
+        future.add_done_callback(release)
         self.threads.started(ended, future.get_loop())
         self.threads.add(ended, self.place)
         services.progressed()

@@ -7,8 +7,9 @@ memory. That costs no slot and no timeout (see `rota.steps.idle`), so there is n
 
 import asyncio
 import gc
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Container, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import takewhile
 from types import CellType, FrameType, MethodType
 from typing import Any, Final, NamedTuple, cast
 
@@ -77,12 +78,42 @@ class Activity:
         timers: The timeouts around its waiting.
         awaits_branch: Whether a task waits for a lock, event or queue of the handler.
         runs_command: Whether a task waits for an exec server or a runner, which is work like a step.
+        awaits: For each task that is not parked, the future that it awaits and its coroutines.
     """
 
     work: Work = Work.NONE
     timers: list[Timer] = field(default_factory=list)
     awaits_branch: bool = False
     runs_command: bool = False
+    awaits: dict[Task, tuple[Any, list[Any]]] = field(default_factory=dict)
+
+    def races(self) -> list[Task]:
+        """Returns the tasks that are in `ctx.first`."""
+        return [task for task, (_, chain) in self.awaits.items() if _is_in(chain, RACES, "race")]
+
+    def awaited_from(self, task: Task) -> set[Task]:
+        """Returns a task, those that it awaits without `asyncio.shield`, and so on."""
+        found, pending = set(), [task]
+        while pending:
+            if (task := pending.pop()) not in found:
+                found.add(task)
+                if task in self.awaits:
+                    pending += (one for one in _futures(*self.awaits[task]) if isinstance(one, asyncio.Task))
+        return found
+
+    def waits_for(self, task: Task, others: Container[Task], *, inside: object = None) -> bool:
+        """Returns whether a task awaits one of the others, inside a timeout if one is given.
+
+        A `TaskGroup` and `as_completed` do not show their tasks, so they count as awaiting all.
+        """
+        for awaited in self.awaited_from(task):
+            _, chain = self.awaits.get(awaited, (None, []))
+            if awaited in others or _is_in(chain, "asyncio.tasks", "_wait_for_one"):
+                return True
+            inner = takewhile(lambda value: inside is None or value is not inside, reversed(list(_values(chain))))
+            if any(type(value) is asyncio.TaskGroup for value in inner):
+                return True
+        return False
 
 
 def is_internal(module: str) -> bool:
@@ -139,6 +170,7 @@ def task_activity(
             activity.timers += _timers(task, chain)
         if task not in parked:
             waiter = (task is handler and handler_awaits) or cast(Any, task)._fut_waiter
+            activity.awaits[task] = waiter, chain
             awaited = _awaited_by(waiter, chain, has_parked_threads=has_parked_threads)
             if awaited is None:
                 modules = (_frame(each).f_globals.get("__name__", "") for each in chain)
@@ -175,26 +207,39 @@ def _awaited_by(waiter: Any, chain: list[Any], *, has_parked_threads: bool) -> A
         # `as_completed` has a queue of its own, and a queue or a condition has an event or a lock.
         owners = [frame for frame in in_asyncio if frame.f_code.co_name != "wait_for" or "self" in frame.f_locals]
         return [] if owners[-1].f_code.co_name == "_wait_for_one" else owners[-1].f_locals.get("self")
-    tasks, futures = [], [waiter]
     match in_asyncio and in_asyncio[0].f_code.co_name:
         case "__aexit__" | "_aexit":  # A `TaskGroup`, whose tasks are all among the created ones.
             return []
         case "_wait":
             given = in_asyncio[0].f_locals
-            futures = [future for future in given["fs"] if not future.done()]
-            if len(futures) < len(given["fs"]) and given.get("return_when") == asyncio.FIRST_COMPLETED:
+            if given.get("return_when") == asyncio.FIRST_COMPLETED and any(future.done() for future in given["fs"]):
                 return None  # The next iteration of the loop wakes it.
-        case "wait_for" if asyncio.isfuture(awaited := in_asyncio[0].f_locals["fut"]):
-            futures = [awaited]
-    while futures:
-        future = futures.pop()
+    tasks = []
+    for future in _futures(waiter, chain):
         if isinstance(future, asyncio.Task):
             tasks.append(future)
-        elif (children := getattr(future, "_children", None)) is not None:  # The result of `gather`.
-            futures += (child for child in children if not child.done())
         elif not (_has_callback(future, "shield.") or (has_parked_threads and _has_callback(future, "_chain_future."))):
             return None
     return tasks
+
+
+def _futures(waiter: Any, chain: list[Any]) -> Iterator[Any]:
+    """Yields the futures that a task awaits, directly or through `wait`, `wait_for` and `gather`."""
+    futures, innermost = [waiter], chain[-1:]
+    if _is_in(innermost, "asyncio.tasks", "_wait"):
+        futures = [future for future in _frame(chain[-1]).f_locals["fs"] if not future.done()]
+    elif _is_in(innermost, "asyncio.tasks", "wait_for") and asyncio.isfuture(one := _frame(chain[-1]).f_locals["fut"]):
+        futures = [one]
+    while futures:
+        if (children := getattr(future := futures.pop(), "_children", None)) is None:
+            yield future
+        else:  # The result of `gather`.
+            futures += (child for child in children if not child.done())
+
+
+def _is_in(chain: list[Any], module: str, function: str) -> bool:
+    frames = filter(None, map(_frame, chain))
+    return any(frame.f_code.co_name == function and frame.f_globals.get("__name__") == module for frame in frames)
 
 
 def _is_awaited(task: Any) -> bool:

@@ -7,24 +7,29 @@ them. Nothing waits for a read-only step.
 
 import asyncio
 import math
+import time
 from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import Future
+from functools import partial
 from typing import Any, Final
+from weakref import WeakSet
 
 from rota.io.logs.log import get_logger
 from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
 from rota.steps.io.scheduler import QUIET_ITERATIONS
 from rota.steps.io.services import StepServices
-from rota.steps.tries import risks_deadline
+from rota.steps.tries import threads_needed
 
 AT_ONCE: Final = 32
 """How many plain functions of a run start without waiting, which is the most that asyncio's own pool allows."""
 AT_ONCE_NEAR_DEADLINE: Final = 1000
-"""The same if waiting could make the handler miss a deadline of its own."""
+"""The most that run at once to meet a timeout which would cancel them."""
 FIRST_CHECK_S: Final = 0.02
-"""When that is first checked. The interval doubles, because a check reads all tasks of the handler."""
+"""When that is first checked. The interval grows, because a check reads all tasks of the handler."""
+CHECKS_PER_DEADLINE: Final = 20
+"""The fewest checks before such a timeout."""
 BLOCKED_S: Final = 2.0
 """If none of them returns for this long, `AT_ONCE` more start, because they may be waiting for a later one."""
 CANCELLED_WAIT_S: Final = 120.0
@@ -36,40 +41,49 @@ log = get_logger("rota.worker")
 class ThreadLimit:
     """Lets the plain functions of one run on one event loop start, in order.
 
-    The job's timeout is paused while any of them waits, so that the limit cannot make the job fail.
+    The default limit must not make a job fail, so it can rise, and the job's timeout is paused while a function waits.
+    Neither applies to a `fixed` limit, under which only that timeout ends a job whose functions hang.
     """
 
-    def __init__(self, branches: Branches) -> None:
+    def __init__(self, branches: Branches, fixed: int | None) -> None:
         self._branches = branches
-        self._most = AT_ONCE
-        self._running = self._returned = 0
+        self._is_fixed = fixed is not None
+        self._most = self._usual = fixed or AT_ONCE
+        self._running: dict[asyncio.Future[None], float] = {}
+        """When each function was admitted, oldest first."""
+        self._returned, self._returned_s = 0, 0.0
+        """How many have returned since the waiting began, and their total duration."""
+        self._callers: WeakSet[Any] = WeakSet()
         self._check: asyncio.TimerHandle | None = None
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._timer: asyncio.TimerHandle | None = None
 
-    async def acquire(self) -> None:
-        """Waits until one more function may start."""
-        if self._running < AT_ONCE:
-            self._running += 1
-            return
-        self._waiting.append(admitted := asyncio.get_running_loop().create_future())
-        if self._timer is None:
-            self._most, self._returned = AT_ONCE, 0
+    async def acquire(self) -> Callable[..., None]:
+        """Waits until one more function may start. Call the result when that function has returned."""
+        admitted = asyncio.get_running_loop().create_future()
+        release = partial(self._release, admitted)
+        self._callers.add(asyncio.current_task())
+        if len(self._running) < self._usual:
+            self._running[admitted] = time.monotonic()
+            return release
+        self._waiting.append(admitted)
+        if self._timer is None and not self._is_fixed:
+            self._most, self._returned, self._returned_s = AT_ONCE, 0, 0.0
             self._admit(0)
-            self._check_later(admitted.get_loop().time(), FIRST_CHECK_S)
+            self._check_later(time.monotonic(), FIRST_CHECK_S)
         try:
             await admitted
         except asyncio.CancelledError:
             if not admitted.cancelled():
-                self.release()
+                release()
             raise
+        return release
 
-    def release(self, _ended: object = None) -> None:
-        """Records that a function has returned."""
-        self._running -= 1
+    def _release(self, admitted: asyncio.Future[None], _ended: object = None) -> None:
         self._returned += 1
+        self._returned_s += time.monotonic() - self._running.pop(admitted)
         if self._waiting:
-            self._admit(self._most - self._running)
+            self._admit(self._most - len(self._running))
 
     def _check_later(self, since: float, delay_s: float) -> None:
         if self._check is not None:
@@ -79,13 +93,17 @@ class ThreadLimit:
     def _check_deadline(self, since: float) -> None:
         if not self._waiting:
             return
-        now = asyncio.get_running_loop().time()
-        left_s = self._branches.scheduler.deadline_in_s(now)
-        if risks_deadline(left_s, waited_s=now - since, waiting=len(self._waiting), returned=self._returned):
-            self._most = AT_ONCE_NEAR_DEADLINE
-            self._admit(self._most - self._running)
-        else:
-            self._check_later(since, now - since)
+        now = time.monotonic()
+        left_s = self._branches.scheduler.deadline_in_s(self._callers, asyncio.get_running_loop().time())
+        waited_s, running_s = now - since, [now - began for began in self._running.values()]
+        # The quick functions return first, so the running ones count too, except for a few stragglers.
+        each_s = max(self._returned_s / max(self._returned, 1), running_s[AT_ONCE // 2])
+        waiting = sum(not admitted.done() for admitted in self._waiting)
+        needed = threads_needed(left_s, waited_s=waited_s, waiting=waiting, running_s=running_s, each_s=each_s)
+        self._most = min(max(self._most, needed), AT_ONCE_NEAR_DEADLINE)
+        if self._most > len(running_s):
+            self._admit(self._most - len(running_s))
+        self._check_later(since, max(FIRST_CHECK_S, min(waited_s / 2, (waited_s + left_s) / CHECKS_PER_DEADLINE)))
 
     def _admit(self, count: int) -> None:
         if self._timer is not None:
@@ -93,7 +111,9 @@ class ThreadLimit:
         while count > 0 and self._waiting:
             if not (admitted := self._waiting.popleft()).done():
                 admitted.set_result(None)
-                self._running, count = self._running + 1, count - 1
+                self._running[admitted], count = time.monotonic(), count - 1
+        if self._is_fixed:
+            return
         if bool(self._waiting) != (self._timer is not None):
             self._branches.clock.hold(paused=bool(self._waiting))
         self._timer = self._waiting[0].get_loop().call_later(BLOCKED_S, self._admit, AT_ONCE) if self._waiting else None
@@ -121,7 +141,9 @@ class StepThreads:
     def limit(self) -> ThreadLimit:
         """Returns the limit of the running event loop."""
         loop = asyncio.get_running_loop()
-        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit(self._branches))
+        if loop not in self._limits:
+            self._limits[loop] = ThreadLimit(self._branches, self._services.step_threads)
+        return self._limits[loop]
 
     def started(self, ended: Future[None], loop: asyncio.AbstractEventLoop) -> None:
         """Records that a step has passed a function to a thread."""

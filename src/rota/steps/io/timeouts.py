@@ -37,6 +37,10 @@ class Timeouts:
         """Returns the timeouts that a suspension would lose."""
         return [timer for timer in timers if timer.key not in self._sleeps]
 
+    def sleep_of(self, timer: Timer) -> Task | None:
+        """Returns the task that sleeps for a timeout, if any. The calls need not be parked."""
+        return self._sleeps[timer.key][1] if timer.key in self._sleeps else None
+
     def update(
         self, timers: list[Timer], calls: Collection[Call], created: Mapping[Task, Origin], *, suspends: bool
     ) -> bool:

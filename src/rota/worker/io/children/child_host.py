@@ -74,8 +74,6 @@ class ChildHost(Host):
         self._log_lock = threading.Lock()
         self._log: JobLog | None = None
         self._channel = Channel(self.send)
-        self._replays_steps = False
-        self._compensates = False
         self.logs = ChildLogs(self.send)
         self.runner = asyncio.Runner()
         self.coroutines = ChildCoroutines(self.runner, self._stopping)
@@ -107,8 +105,7 @@ class ChildHost(Host):
         self.reset()
         self._channel.forget()
         self._job_id = request.job.id
-        self._replays_steps = request.replays_steps
-        self._compensates = request.compensates
+        self._request = request
         self._stopping.clear()
         self._guard.set(request.deadline)
         self._schema, self._holder = request.schema, request.holder
@@ -222,7 +219,7 @@ class ChildHost(Host):
         """Returns what the run's steps need."""
         if self._log is None or self._log.lease != job.lease:
             raise LeaseLost(f"Job {job.id} has ended, so its context cannot run a step.")
-        return ChildSteps(self, job, self._channel, replays=self._replays_steps, compensates=self._compensates)
+        return ChildSteps(self, job, self._channel, self._request)
 
     def awaits_steps(self) -> bool:
         """Returns whether the caller is on an event loop, which a plain handler may have started itself."""

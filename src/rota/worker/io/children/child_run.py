@@ -68,7 +68,7 @@ async def _run_once(run: JobRun, pool: ProcessPool, *, replays_steps: bool) -> R
         request = Run(
             target, job, deadline=run.held.deadline, schema=run.schema, holder=run.holder,
             time_limit=None if run.timeout is None else run.timeout.limit, replays_steps=replays_steps,
-            app=run.handler.registry.fingerprint, compensates=kind.compensate,
+            app=run.handler.registry.fingerprint, compensates=kind.compensate, step_threads=kind.step_threads,
             error_rules=error_rules(kind.retry_on, kind.fail_on) if kind.fail_on or kind.retry_on is not None else None,
         )  # fmt: skip
         child.start_run(request)

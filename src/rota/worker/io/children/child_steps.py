@@ -11,6 +11,7 @@ from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Uncommitted
 from rota.steps.idle import Evict, Idle, Resume
+from rota.worker.child_messages import Run
 from rota.worker.child_steps import (
     CancelReason,
     CheckTransactions,
@@ -34,10 +35,11 @@ _RANDOM: Final = SystemRandom()
 class ChildSteps(HostedSteps):
     """The `StepServices` of a run in a child process."""
 
-    def __init__(self, host: Host, job: ClaimedJob, channel: Channel, *, replays: bool, compensates: bool) -> None:
+    def __init__(self, host: Host, job: ClaimedJob, channel: Channel, request: Run) -> None:
         super().__init__(host, job, _RANDOM)
-        self.replays = replays
-        self.compensates = compensates
+        self.replays = request.replays_steps
+        self.compensates = request.compensates
+        self.step_threads = request.step_threads
         self._channel = channel
 
     async def load(self, *, blocking: bool) -> StoredSteps:

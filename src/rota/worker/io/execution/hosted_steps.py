@@ -40,6 +40,7 @@ class HostedSteps:
         self.host = host
         self.job = job
         self.compensates = host.handler.kind.compensate
+        self.step_threads = host.handler.kind.step_threads
         self.random = random
 
     async def backoff(self, tries: int, ancestries: tuple[Ancestry, ...], *, blocking: bool) -> float | None:
