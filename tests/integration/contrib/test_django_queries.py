@@ -25,7 +25,8 @@ TASKS = """
     django.setup()
     from asgiref.sync import sync_to_async
     from django.db import connections, transaction
-    from rota.contrib.django import make_app
+    from rota.contrib.django import make_app, queries
+    queries.SHIELDED_GRACE_S = 1 if os.environ.get("IMPATIENT") else 600
     app = make_app()
     assert (connections["other"].Database.__name__ == "psycopg2") == (os.environ["DRIVER"] == "psycopg2")
     TWICE = {"max_tries": 2, "retry": rota.Fixed(0)}
@@ -77,6 +78,15 @@ TASKS = """
     @app.task(**TWICE)
     async def own_timeout():
         return await asyncio.wait_for(asyncio.to_thread(update, cursor="chunked_cursor"), 2)
+
+    @app.task(timeout_s=1, **TWICE)
+    async def shielded():
+        if rota.current().job.tries == 1:
+            await asyncio.shield(asyncio.to_thread(query, "SELECT pg_sleep(600)"))
+
+    @app.task(timeout_s=2, **TWICE)
+    async def gathered():
+        return sum(await asyncio.gather(rota.current().step("update", update)))
 
     @app.task(**TWICE)
     def plain_step():
@@ -155,8 +165,8 @@ def start(site, *kinds, **environ):
 
 
 def test_the_retry_after_a_timeout_gets_the_lock_and_cleanup_can_query(site):
-    start(site, "plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "autocommit")
-    assert site.outcomes() == [*[("done", 1)] * 6, ("failed", None)]
+    start(site, "plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "gathered", "autocommit")
+    assert site.outcomes() == [*[("done", 1)] * 7, ("failed", None)]
     assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("autocommit",), ("awaiting",), ("plain",)]
     assert site.sql(f"SELECT query {SLEEPING}") == []
 
@@ -173,6 +183,13 @@ def test_a_stopped_job_neither_succeeds_nor_fails_by_its_cancelled_query(site, s
     site.wait_until("bool_and(state <> 'leased') FROM rota.jobs")
     assert site.sql("SELECT state, n FROM rota.jobs JOIN counts USING (kind)") == [(state, 0)] * 3
     assert site.sql("SELECT kind FROM notes") == ([("in_thread",)] if state == "cancelled" else [])
+
+
+@pytest.mark.ci
+def test_a_stuck_query_under_a_shield_ends_later(site):
+    start(site, "shielded", IMPATIENT="1")
+    assert site.outcomes() == [("done", None)]
+    site.wait_until(f"count(*) = 0 {SLEEPING}")
 
 
 def test_the_query_of_a_killed_child_ends(site):

@@ -21,14 +21,21 @@ from django.db.backends.utils import CursorWrapper
 
 from rota.model.lease import Loss
 from rota.steps.io.step_try import CURRENT_STEP, step_should_stop
+from rota.steps.io.threads import abandonment
 from rota.worker.io.execution.current import CURRENT
 
 CHECK_S: Final = 0.1
 """How often this process checks its running queries, and the server checks that their process is alive."""
 STOP_GRACE_S: Final = 2.0
-"""How long a query may continue after its step has timed out or its coroutine was stopped. It may be shielded."""
+"""How long a query may continue after its step has timed out or its coroutine was stopped."""
+SHIELDED_GRACE_S: Final = 30.0
+"""The same if no cancellation has reached its caller. A stuck query would block the thread that async jobs share."""
 _ACTIVE: Final = 1
 """The status of a psycopg connection whose query is running."""
+
+
+class QueryCancelled(asyncio.CancelledError, Exception):
+    """A cancellation that `except Exception` catches. It is not a database error, which callers often retry."""
 
 
 class _Run:
@@ -51,7 +58,8 @@ class _Query:
 
     def __init__(self, run: _Run, host: Any) -> None:
         self.lock = threading.Lock()
-        self.is_cancelled = False
+        self.is_cancelled = self._outlives_handler = False
+        self._abandoned = abandonment()
         self._run, self._step, self._asked_at = run, CURRENT_STEP.get(), inf
         self._is_cleanup = (
             host.stop_seen
@@ -59,13 +67,26 @@ class _Query:
             or (self._step is not None and self._step._stop_seen)
         )
 
+    def is_awaited(self) -> bool:
+        """Returns whether an asyncio task still waits for its thread, as under `asyncio.shield`."""
+        # A plain step asks its thread to stop instead of cancelling the future.
+        is_asked = self._step is not None and self._step._must_stop and not self._step._delegated
+        return self._abandoned is not None and not self._abandoned.is_set() and not is_asked
+
+    def handler_ended(self, run: _Run) -> None:
+        """Notes a step that is shielded or is cleaning up, before the end of the run cancels all steps."""
+        if run is self._run and self._step is not None:
+            self._outlives_handler = self._is_cleanup or self.is_awaited()
+
     def is_overdue(self, now: float) -> bool:
         run, step = self._run, self._step
         if self._is_cleanup and run.host is not None:
             return False
         # The result of a plain step is stored even after its handler was stopped.
-        if (step and step._timed_out) or (run.was_stopped and (step is None or step._delegated)):
+        if run.is_lost() or (step and step._timed_out) or (run.was_stopped and (step is None or step._delegated)):
             self._asked_at = min(self._asked_at, now)
+        if self._outlives_handler or self.is_awaited():
+            return now - self._asked_at >= SHIELDED_GRACE_S
         return run.is_lost() or now - self._asked_at >= STOP_GRACE_S
 
 
@@ -90,6 +111,8 @@ def watching() -> Iterator[None]:
         run.was_lost = True
         raise
     finally:
+        for query in _QUERIES.copy().values():
+            query.handler_ended(run)
         run.was_lost |= run.is_lost()
         run.was_stopped, run.host = run.host.must_stop(), None
         _RUNS.pop(id(context), None)
@@ -133,10 +156,10 @@ def _cancellable(method: Callable[..., Any]) -> Callable[..., Any]:
         except BaseException as error:
             if query.is_cancelled and isinstance(error, OperationalError):
                 # These record that the caller knows, so what it returns afterwards is not a result.
-                step_should_stop()
-                if run.host is not None:
-                    host.should_stop()
-                raise asyncio.CancelledError("The query was cancelled, because its job or step must stop") from error
+                is_recorded = step_should_stop() | (run.host is not None and host.should_stop())
+                # A step that nothing has stopped would store an incomplete result if it caught the error.
+                cancelled = QueryCancelled if is_recorded or CURRENT_STEP.get() is None else asyncio.CancelledError
+                raise cancelled("The query was cancelled, because its job or step must stop") from error
             is_active = hasattr(driver, "pgconn") and driver.pgconn.transaction_status == _ACTIVE
             if is_active and not isinstance(error, Error):
                 # A timeout's signal has interrupted psycopg 3. The handler's cleanup needs the connection.

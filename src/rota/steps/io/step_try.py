@@ -104,21 +104,21 @@ def step_should_stop() -> bool:
 
 
 def watch_executors(loop: asyncio.AbstractEventLoop) -> None:
-    """Lets steps find the threads that they start with `asyncio.to_thread` or `run_in_executor`.
+    """Watches the threads of `asyncio.to_thread` and `run_in_executor`, for their steps and for `abandonment`.
 
     Replacing the default executor instead would discard one that the application has set.
     """
     original = loop.run_in_executor
 
     def run_in_executor(executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        current = CURRENT_STEP.get()
         # Other executors may pickle the function.
-        if current is None or not (executor is None or type(executor) is ThreadPoolExecutor):
+        if not (executor is None or type(executor) is ThreadPoolExecutor):
             return original(executor, func, *args)
         future, ended = start_watched(partial(original, executor), partial(func, *args))
-        current._threads.started(ended, loop)
-        current._delegated[ended] = future
-        ended.add_done_callback(current._delegated.pop)
+        if (current := CURRENT_STEP.get()) is not None:
+            current._threads.started(ended, loop)
+            current._delegated[ended] = future
+            ended.add_done_callback(current._delegated.pop)
         return future
 
     with suppress(AttributeError):

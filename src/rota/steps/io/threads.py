@@ -7,6 +7,7 @@ them. Nothing waits for a read-only step.
 
 import asyncio
 import math
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Collection
@@ -34,6 +35,7 @@ BLOCKED_S: Final = 2.0
 """If none of them returns for this long, `AT_ONCE` more start, because they may be waiting for a later one."""
 CANCELLED_WAIT_S: Final = 120.0
 """The longest time for which later steps wait for a cancelled try."""
+_THREAD: Final = threading.local()
 
 log = get_logger("rota.worker")
 
@@ -204,17 +206,25 @@ def start_watched(
     start: Callable[[Callable[[], Any]], asyncio.Future[Any]], function: Callable[[], Any]
 ) -> tuple[asyncio.Future[Any], Future[None]]:
     """Passes a function to a pool. Returns the pool's future, and one that a cancellation cannot end early."""
-    ended = Future[None]()
+    ended, abandoned = Future[None](), threading.Event()
 
     def watched() -> Any:
         if not ended.set_running_or_notify_cancel():
             return None
+        _THREAD.abandoned = abandoned
         try:
             return function()
         finally:
+            _THREAD.abandoned = None
             ended.set_result(None)
 
     future = start(watched)
     # The pool may never call the function.
     future.add_done_callback(lambda _: ended.cancel())
+    future.add_done_callback(lambda _: abandoned.set())
     return future, ended
+
+
+def abandonment() -> threading.Event | None:
+    """In a function of `start_watched`, returns the event that is set when the pool's future is cancelled."""
+    return getattr(_THREAD, "abandoned", None)
