@@ -39,6 +39,14 @@ TASKS = """
     async def shielded_step():
         await asyncio.shield(rota.current().step("write", note, "step"))
 
+    @app.task(timeout_s=1, max_tries=1, isolation="process")
+    async def shielded_in_child():
+        write = asyncio.create_task(sync_to_async(note)("child", 2))
+        try:
+            await asyncio.shield(write)
+        finally:
+            await write
+
     def records_its_end():
         result = "incomplete"
         with contextlib.suppress(Exception):
@@ -64,28 +72,19 @@ TASKS = """
 """
 
 
-def notes_of_failed(site, *kinds, count):
+@pytest.mark.ci
+@as_on("0.4.0")
+def test_a_shielded_write_commits_and_a_step_records_its_end_after_a_timeout(site):
     site.write(SETTINGS, name="config.py", header="")
     site.write(TASKS, header="")
     site.sql("CREATE TABLE notes (note text)")
-    for kind in kinds:
+    shielding = "shielded", "shielded_from_own_timeout", "shielded_in_step", "shielded_step", "shielded_in_child"
+    recording = "blocking", "awaiting", "whole_job"
+    for kind in *shielding, *recording:
         site.sql("SELECT rota.enqueue(%s)", kind)
-    site.worker(DJANGO_SETTINGS_MODULE="config", DRIVER="psycopg")
-    assert site.outcomes() == [("failed", None)] * len(kinds)
-    site.wait_until(f"count(*) = {count} FROM notes")
-    return {note for (note,) in site.sql("SELECT note FROM notes")}
-
-
-@pytest.mark.ci
-@as_on("0.4.0")
-def test_a_shielded_write_commits_after_a_timeout(site):
-    kinds = "shielded", "shielded_from_own_timeout", "shielded_in_step", "shielded_step"
-    assert notes_of_failed(site, *kinds, count=5) == {"sync_to_async", "to_thread", "own timeout", "in a step", "step"}
-
-
-@pytest.mark.ci
-@as_on("0.4.0")
-def test_a_step_that_has_timed_out_records_its_end(site):
-    kinds = {"blocking", "awaiting", "whole_job"}
-    assert notes_of_failed(site, *kinds, count=3) == kinds
-    assert site.sql("SELECT count(*) FROM rota.steps WHERE result::text LIKE '%incomplete%'") == [(0,)]
+    site.worker(DJANGO_SETTINGS_MODULE="config", DRIVER="psycopg", ROTA_TIMEOUT_GRACE_S="60")
+    assert site.outcomes() == [("failed", None)] * 8
+    site.wait_until("count(*) = 9 FROM notes")
+    notes = {note for (note,) in site.sql("SELECT note FROM notes")}
+    assert notes == {"sync_to_async", "to_thread", "own timeout", "in a step", "step", "child", *recording}
+    assert site.sql("SELECT name FROM rota.steps WHERE result::text LIKE '%incomplete%'") == []

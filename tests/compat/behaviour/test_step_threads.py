@@ -81,16 +81,12 @@ def most_at_once(site, jobs, options=""):
     return counts
 
 
-@as_on("0.4.0")
-def test_a_timeout_that_cancels_no_step_leaves_the_limit(site):
-    ways = ("polls", "shields", "ticks_in_group", "sleeps_beside")
-    assert max(most_at_once(site, [("async", how, 64, 0.5, 0.7) for how in ways])) <= 32
-
-
 @pytest.mark.ci
 @as_on("0.4.0")
-def test_a_timeout_that_can_be_met_leaves_the_limit(site):
-    assert max(most_at_once(site, [("async", "timeout", 40, 2, 25)])) <= 32
+def test_a_timeout_that_cancels_no_step_or_can_be_met_leaves_the_limit(site):
+    jobs = [("async", how, 64, 0.5, 0.7) for how in ("polls", "shields", "ticks_in_group", "sleeps_beside")]
+    counts = most_at_once(site, [*jobs, ("async", "timeout", 40, 1.5, 24)])
+    assert max(counts) <= 32, counts
 
 
 @pytest.mark.ci
