@@ -8,10 +8,11 @@ PROGRAM = """
     import contextlib
     from rota.steps.io import threads
     threads.BLOCKED_S = 1000  # A busy machine must not raise the limit.
+    COUNTS = {}  # A replay runs no step.
 
     async def fans_out(ctx, payload):
         how, count, each_s, timeout_s = payload
-        running, counts = set(), []
+        running, counts = set(), COUNTS.setdefault(ctx.job.id, [])
 
         def work(number):
             running.add(number)
@@ -85,7 +86,7 @@ def most_at_once(site, jobs, options=""):
 @as_on("0.4.0")
 def test_a_timeout_that_cancels_no_step_or_can_be_met_leaves_the_limit(site):
     jobs = [("async", how, 64, 0.5, 0.7) for how in ("polls", "shields", "ticks_in_group", "sleeps_beside")]
-    counts = most_at_once(site, [*jobs, ("async", "timeout", 40, 1.5, 24)])
+    counts = most_at_once(site, [*jobs, ("async", "timeout", 40, 2, 24)])
     assert max(counts) <= 32, counts
 
 
