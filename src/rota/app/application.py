@@ -152,7 +152,7 @@ class App(Declarations):
     """
 
     _join_transaction: "ClassVar[Callable[[Backend], Backend] | None]" = None
-    """A framework's wrapper for the backend of an enqueue, which supplies the framework's open transaction."""
+    """A framework's wrapper for the backend of an enqueue or a signal, which supplies its open transaction."""
 
     def __init__(
         self,
@@ -391,6 +391,13 @@ class App(Declarations):
         if self._replacement is not None:
             return self._replacement
         return self._router if self.settings.databases or self._router.database_of else self._database_backend
+
+    @property
+    def _sender(self) -> "Backend":
+        """The backend for signals, messages and wakes, whose job may be in a framework's open transaction."""
+        if App._join_transaction is None or self._replacement is not None:
+            return self._backend
+        return App._join_transaction(self._backend)
 
     async def store(self) -> "Store":
         """Returns the low-level job store, for tools. Applications do not normally need it."""
@@ -742,7 +749,7 @@ class App(Declarations):
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """
         text = encode_signal(name, value)
-        return await self._backend.signal(await self._recipient(job, conn), name, text, conn=conn)
+        return await self._sender.signal(await self._recipient(job, conn), name, text, conn=conn)
 
     async def send(
         self, job: UUID | str | Enqueued | Dedupe, name: str, value: Any, *, key: str | None = None, conn: Any = None
@@ -765,7 +772,7 @@ class App(Declarations):
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """
         text = encode_message(name, value, key)
-        return await self._backend.send(await self._recipient(job, conn), name, text, key, conn=conn)
+        return await self._sender.send(await self._recipient(job, conn), name, text, key, conn=conn)
 
     async def find(self, key: Dedupe) -> Enqueued | None:
         """Returns the job that holds a unique key, or None: `job = await app.find(rota.open_key("order-7"))`.
@@ -783,7 +790,7 @@ class App(Declarations):
     async def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
         if not isinstance(job, Dedupe):
             return job_id_of(job)
-        if (job_id := await self._backend.find(key_of(job), conn=conn)) is None:
+        if (job_id := await self._sender.find(key_of(job), conn=conn)) is None:
             raise no_holder(job)
         return job_id
 
@@ -803,7 +810,7 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """
-        return await self._backend.end_sleeps(job_id_of(job), checked_sleep_name(name), conn=conn)
+        return await self._sender.end_sleeps(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     async def move(
         self,
@@ -1281,25 +1288,25 @@ class SyncApp:
     def signal(self, job: UUID | str | Enqueued | Dedupe, name: str, value: Any = True, *, conn: Any = None) -> bool:
         """Sends a signal to a job. See `App.signal`."""
         text = encode_signal(name, value)
-        return self._app._backend.signal_sync(self._recipient(job, conn), name, text, conn=conn)
+        return self._app._sender.signal_sync(self._recipient(job, conn), name, text, conn=conn)
 
     def send(
         self, job: UUID | str | Enqueued | Dedupe, name: str, value: Any, *, key: str | None = None, conn: Any = None
     ) -> bool:
         """Sends a message to a job. See `App.send`."""
         text = encode_message(name, value, key)
-        return self._app._backend.send_sync(self._recipient(job, conn), name, text, key, conn=conn)
+        return self._app._sender.send_sync(self._recipient(job, conn), name, text, key, conn=conn)
 
     def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
         if not isinstance(job, Dedupe):
             return job_id_of(job)
-        if (job_id := self._app._backend.find_sync(key_of(job), conn=conn)) is None:
+        if (job_id := self._app._sender.find_sync(key_of(job), conn=conn)) is None:
             raise no_holder(job)
         return job_id
 
     def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's sleep early. See `App.wake`."""
-        return self._app._backend.end_sleeps_sync(job_id_of(job), checked_sleep_name(name), conn=conn)
+        return self._app._sender.end_sleeps_sync(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     @overload
     def result(self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...

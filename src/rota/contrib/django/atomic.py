@@ -1,7 +1,11 @@
-"""ROTA_ATOMIC_ENQUEUE: an enqueue without `conn` joins Django's open transaction, or fails if it cannot."""
+"""ROTA_ATOMIC_ENQUEUE: an enqueue without `conn` joins Django's open transaction, or fails if it cannot.
+
+A signal, message or wake joins it only if its job exists nowhere else. A committed job gets it at once, because the
+caller may wait for the answer inside the transaction.
+"""
 
 import functools
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from asgiref.sync import sync_to_async
@@ -13,7 +17,8 @@ from rota.contrib.django.dsn import project_dsn
 from rota.errors import EnqueueError
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
-from rota.queue.job import NewJob
+from rota.queue.client.io.transactions import is_in_transaction
+from rota.queue.job import Dedupe, JobId, NewJob
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
 _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
@@ -21,7 +26,7 @@ _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
 
 
 class AtomicBackend:
-    """The enqueue methods of a `DatabaseBackend` or a `Router`, with Django's transaction as the default `conn`."""
+    """The enqueue and send methods of a backend, with Django's transaction as the default `conn`."""
 
     def __init__(self, backend: Any) -> None:
         self._backend = backend
@@ -54,6 +59,55 @@ class AtomicBackend:
     enqueue_sync = functools.partialmethod(_add_sync, "enqueue_sync")
     enqueue_many_sync = functools.partialmethod(_add_sync, "enqueue_many_sync")
     enqueue_batch_sync = functools.partialmethod(_add_sync, "enqueue_batch_sync")
+
+    def _send_sync(self, method: str, job_id: JobId, *args: Any, conn: Any) -> Any:
+        if conn is None and _open_transactions() and not self._backend.wait_for(lambda: self._is_committed(job_id)):
+            return self._send_uncommitted(method, job_id, *args)
+        return getattr(self._backend, method)(job_id, *args, conn=conn)
+
+    async def _send(self, method: str, job_id: JobId, *args: Any, conn: Any) -> Any:
+        if conn is None and not await self._is_committed(job_id):
+            return await sync_to_async(self._send_uncommitted)(f"{method}_sync", job_id, *args)
+        return await getattr(self._backend, method)(job_id, *args, conn=conn)
+
+    async def _is_committed(self, job_id: JobId) -> bool:
+        """Simply trying to send could deadlock: a repeated signal waits for the transaction that sent the first."""
+        backend = await self._backend.with_job(job_id) if isinstance(self._backend, Router) else self._backend
+        return bool(await (await backend._database()).fetch(backend._sql("job_exists.sql"), str(job_id)))
+
+    def _send_uncommitted(self, method: str, job_id: JobId, *args: Any) -> Any:
+        for backend, connection in self._usable_transactions():
+            if fetch_on_sync(connection, backend._sql("job_exists.sql"), [str(job_id)], schema=backend._schema()):
+                return getattr(backend, method)(job_id, *args, conn=connection)
+        return getattr(self._backend, method)(job_id, *args, conn=None)
+
+    signal = functools.partialmethod(_send, "signal")
+    send = functools.partialmethod(_send, "send")
+    end_sleeps = functools.partialmethod(_send, "end_sleeps")
+    signal_sync = functools.partialmethod(_send_sync, "signal_sync")
+    send_sync = functools.partialmethod(_send_sync, "send_sync")
+    end_sleeps_sync = functools.partialmethod(_send_sync, "end_sleeps_sync")
+
+    async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
+        """Returns the committed job that holds a key, or else one that this transaction has enqueued."""
+        found = await self._backend.find(key, conn=conn)
+        return await sync_to_async(self._find_uncommitted)(key) if found is None and conn is None else found
+
+    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+        """The synchronous version of `find`."""
+        found = self._backend.find_sync(key, conn=conn)
+        return self._find_uncommitted(key) if found is None and conn is None else found
+
+    def _find_uncommitted(self, key: Dedupe) -> JobId | None:
+        holders = {backend.find_sync(key, conn=conn) for backend, conn in self._usable_transactions()} - {None}
+        return holders.pop() if len(holders) == 1 else None
+
+    def _usable_transactions(self) -> Iterator[tuple[Any, Any]]:
+        """Yields the backend and the connection of each transaction in the app's databases that has not failed."""
+        backends = self._backend.backends() if isinstance(self._backend, Router) else [self._backend]
+        for connection in _open_transactions():
+            if is_in_transaction(connection.connection) and not connection.needs_rollback:
+                yield from ((backend, connection) for backend in backends if _is_same_database(connection, backend))
 
 
 def check_joins(connection: Any) -> None:

@@ -151,6 +151,10 @@ class Router:
 
     # Finding a job
 
+    def backends(self) -> list[DatabaseBackend]:
+        """Returns the backend of each database."""
+        return [self.client(name).backend for name in self._settings().databases] or [self.unnamed.backend]
+
     async def with_job(self, job_id: JobId) -> DatabaseBackend:
         """Returns the backend of the database that has this job, or any backend if none has it."""
 
@@ -173,7 +177,7 @@ class Router:
 
     async def _find(self, is_there: Callable[[Store], Awaitable[bool]]) -> DatabaseBackend:
         """Queries all databases at once, so that one that is down hardly delays the search for a job of another."""
-        backends = [self.client(name).backend for name in self._settings().databases] or [self.unnamed.backend]
+        backends = self.backends()
         if len(backends) == 1:
             return backends[0]
 

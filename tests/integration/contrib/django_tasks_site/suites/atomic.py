@@ -1,7 +1,9 @@
 """ROTA_ATOMIC_ENQUEUE. The alias `other` is a second database, without Rota's tables."""
 
 import asyncio
+import itertools
 import unittest
+import uuid
 from contextlib import contextmanager
 
 import psycopg
@@ -9,7 +11,7 @@ import pytest
 from asgiref.sync import async_to_sync
 from celery import Celery
 from django.core.exceptions import SynchronousOnlyOperation
-from django.db import connection, transaction
+from django.db import connection, connections, transaction
 from django.test import override_settings
 from store.jobs import app
 from store.models import Signal
@@ -50,6 +52,10 @@ WAYS = {
     "async batch": lambda: async_to_sync(app.enqueue_batch)([note.new()], then=note.new()),
     "plain app at another address": lambda: rota.App(dsn=project_dsn(application_name="x")).sync.enqueue("note"),
 }
+SENDERS = {
+    "blocking": (app.sync.signal, app.sync.send, app.sync.wake),
+    "async": tuple(map(async_to_sync, (app.signal, app.send, app.wake))),
+}
 
 
 class Atomic(unittest.TestCase):
@@ -72,6 +78,40 @@ class Atomic(unittest.TestCase):
                     with pytest.raises(rota.EnqueueError, match="on_commit"):
                         enqueue()
                     transaction.on_commit(enqueue, using="other")
+
+    def test_a_new_job_gets_the_signals_and_messages_of_its_transaction(self):
+        own = project.DjangoApp()
+
+        @own.task
+        async def listen():
+            ctx = rota.current()
+            return [await ctx.wait("go"), await ctx.receive("a", "add"), await ctx.receive("b", "add")]
+
+        for (name, (signal, send, wake)), by_key in itertools.product(SENDERS.items(), (False, True)):
+            with self.subTest(name, by_key=by_key):
+                key = rota.open_key(str(uuid.uuid4()))
+                for block in (rolled_back, transaction.atomic):
+                    with self.adds(block is transaction.atomic), block():
+                        job = listen.using(dedupe=key).enqueue()
+                        to = key if by_key else job
+                        assert [signal(to, "go", n) for n in (1, 2)] == [True, False]
+                        assert [send(to, "add", "tea", key="once") for _ in range(2)] == [True, False]
+                        with rolled_back():
+                            send(to, "add", "salt")
+                        send(to, "add", "milk")
+                        assert not wake(job)
+                asyncio.run(drain(own))
+                assert own.sync.result(job, timeout_s=30) == [1, "tea", "milk"]
+
+    def test_an_unknown_job_is_not_found_in_any_transaction(self):
+        for (signal, _, _), to, alias, has_failed in itertools.product(
+            SENDERS.values(), (uuid.uuid4(), rota.open_key("unknown")), ("default", "other"), (False, True)
+        ):
+            with transaction.atomic(using=alias):
+                connections[alias].cursor().execute("SET TRANSACTION READ ONLY")
+                transaction.set_rollback(has_failed, using=alias)
+                with pytest.raises(rota.JobNotFound):
+                    signal(to, "go")
 
     def test_a_job_survives_without_the_setting_or_on_its_own_connection(self):
         with self.adds(1), override_settings(ROTA_ATOMIC_ENQUEUE=False), rolled_back():
@@ -124,7 +164,14 @@ class Atomic(unittest.TestCase):
                 jobs = [several.sync.enqueue("note", tenant="default"), several.on("default").sync.enqueue("note")]
                 added = Job.objects.using("default").filter(id__in=[job.id for job in jobs])
                 assert added.count() == 2
+                assert several.on("default").sync.signal(jobs[0], "go")
         assert added.count() == 0
+
+    def test_a_new_job_is_found_among_several_databases(self):
+        with override_settings(ROTA_DATABASES=["default"]), transaction.atomic(using="other"), rolled_back():
+            several, key = project.DjangoApp(), rota.open_key("routed")
+            job = several.on("default").sync.enqueue("note", dedupe=key)
+            assert [several.sync.signal(key, "go"), async_to_sync(several.signal)(job, "go")] == [True, False]
 
     def test_errors_name_the_fix(self):
         for task, error in ((add, TypeError), (note, rota.PayloadError)):
