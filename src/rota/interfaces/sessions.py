@@ -126,6 +126,7 @@ class SessionRequest:
         spot_checks: See `SessionOptions`.
         step_name: Returns the name of the durable step that the caller is in, if any.
         journal_commands: See `WorkspaceOptions`.
+        log_short_sound: Warns the calling job of an output that has less sound than picture.
     """
 
     job_type: str
@@ -154,6 +155,7 @@ class SessionRequest:
     spot_checks: int = 0
     step_name: Callable[[], str | None] = _no_op
     journal_commands: bool = True
+    log_short_sound: Callable[[str], None] | None = None
 
 
 class OpResult:

@@ -123,17 +123,9 @@ async def test_every_correct_delivery_passes_and_every_truncated_one_fails(app, 
 
 X264 = "-c:v libx264 -preset veryfast -pix_fmt yuv420p -g 10 -c:a aac -fps_mode vfr"
 """Unlike `FAST`, it has B-frames."""
-FILM, STILL_END = f"{picture(20)} {sound(20)}", "-vf tpad=stop_duration=7:stop_mode=clone"
+STILL_END = "-vf tpad=stop_duration=7:stop_mode=clone"
 SHAPES = {
     "upright": (picture(20, "144x256"), "-s 72x128", "-s 54x96", "size is 54x96"),
-    "sound": (FILM, "", "-af atrim=end=2", "its sound lasts 2"),
-    "late sound": (
-        f"{picture(20)} -itsoffset 12 -f lavfi -i sine=duration=8",
-        "",
-        "-af atrim=end=15",
-        "its sound lasts",
-    ),
-    "short sound": (f"{picture(20)} {sound(6)}", "", "-af atrim=end=2", "its sound lasts 2"),
     "late picture": (f"-itsoffset 12 {picture(8)} {sound(20)}", "", "-vf trim=end=16", "its picture lasts"),
     "short picture": (f"{picture(6)} {sound(20)}", "", "-vf trim=end=4", "its picture lasts"),
     "still end": (f"{picture(13)} {STILL_END}", "-vf mpdecimate", "-vf mpdecimate -t 12", "it lasts 12 s"),
@@ -179,23 +171,16 @@ async def check_shape(app, folder, shape, container, *, as_set):
 
     await deliver(correct, "good")
     assert await keys_of(app, "good/") != []
-    if "its sound" in reason and not CONTAINERS[container].endswith((".m3u8", ".mpd")):
-        await deliver(wrong, "edited")
-        assert await keys_of(app, "edited/") != []
-    else:
-        with pytest.raises(rota.VerificationFailed, match=reason):
-            await deliver(wrong, "bad")
-        assert await keys_of(app, "bad/") == []
+    with pytest.raises(rota.VerificationFailed, match=reason):
+        await deliver(wrong, "bad")
+    assert await keys_of(app, "bad/") == []
 
 
 @pytest.mark.parametrize(
     ("shape", "container"),
     [
-        ("late sound", "ts"),
         ("last pauses", "mp4"),
         ("still end", "mkv"),
-        ("sound", "separate sound"),
-        pytest.param("sound", "dash", marks=pytest.mark.soak),
         pytest.param("late picture", "ts", marks=pytest.mark.soak),
         pytest.param("still middle", "hls", marks=pytest.mark.soak),
     ],
@@ -211,19 +196,33 @@ async def test_every_shape_of_upload_is_judged_alike_in_any_container(app, tmp_p
     await check_shape(app, tmp_path, shape, choose.choice(list(CONTAINERS)), as_set=choose.random() < 0.5)
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize("is_staged", [True, False], ids=["staged", "written"])
-async def test_a_jingle_explains_a_short_sound(app, tmp_path, is_staged):
-    await ffmpeg_here(tmp_path, f"{picture()} {sound()} {FAST} in.mp4 -t 2 jingle.wav")
-    async with session_of(app) as session:
-        for name in ("in.mp4", "jingle.wav") if is_staged else ("in.mp4",):
-            await app.objects.put(name, (tmp_path / name).read_bytes())
-            await session.stage(name, source=name)
-        if not is_staged:
-            await session.write("jingle.wav", (tmp_path / "jingle.wav").read_bytes())
-        await encode(session, f"-i in.mp4 -i jingle.wav -map 0:v -map 1 {FAST} {HLS} out/a.m3u8")
-        await session.publish_set("out", to="film")
-    assert "film/a.m3u8" in await keys_of(app)
+@pytest.mark.parametrize(
+    "container",
+    [
+        one if one in ("mp4", "ts", "separate sound") else pytest.param(one, marks=pytest.mark.soak)
+        for one in CONTAINERS
+    ],
+)
+async def test_a_short_sound_is_refused_if_expect_states_another_length(app, container):
+    start_s = 12 if container == "ts" else 0
+    inputs = f"{picture(20)} -itsoffset {start_s} -f lavfi -i sine=duration=6"
+    *argv, output = f"{inputs} {X264} {CONTAINERS[container].format('out/film')}".split()
+    argv += ["-var_stream_map", "v:0,agroup:a a:0,agroup:a"] * (container == "separate sound")
+
+    async def deliver(to, length_s, spec):
+        async with session_of(app, spec) as session:
+            await session.ffmpeg([*argv, output])
+            expect = rota.Media(audio_duration_s=length_s)
+            if output.endswith((".m3u8", ".mpd")):
+                await session.publish_set("out", to=to, expect=expect)
+            else:
+                await session.publish(output, to=f"{to}/{output}", expect=expect)
+
+    await deliver("good", 6, order(seconds=20))
+    assert await keys_of(app, "good/") != []
+    with pytest.raises(rota.VerificationFailed, match=r"its sound lasts [56][.\d]* s, not 20 s"):
+        await deliver("bad", 20, {})
+    assert await keys_of(app, "bad/") == []
 
 
 async def deliver_one(app, command, name, *, spec=None, **options):

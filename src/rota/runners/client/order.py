@@ -39,6 +39,18 @@ class Candidate:
     film: Film | str
     expect: Media | None = None
 
+    def short_sound(self) -> str | None:
+        """Describes a sound that is shorter than its film, unless `expect` states its length or marks a side file."""
+        film, expect = self.film, self.expect
+        if isinstance(film, str) or expect == Media() or (expect is not None and expect.audio_duration_s is not None):
+            return None
+        if film.picture is None or film.sound_s is None or Requested(film.duration_s).is_duration(film.sound_s):
+            return None
+        return (
+            f"The sound of {self.name[:200]!r} lasts {film.sound_s:g} s of {film.duration_s:g} s. "
+            "State its intended length with expect=rota.Media(audio_duration_s=…)."
+        )
+
 
 class Order:
     """What a spec requests, and the candidates that each key holds."""

@@ -44,8 +44,9 @@ class SetRequest:
             return self.expect.get(name)
         describes_video = expect.video or expect.width or expect.height
         if kind == "audio" and describes_video and "video" in map(_kind_of, self.paths):
+            duration_s = expect.audio_duration_s or expect.duration_s
             # `audio=True` also keeps this from being the empty expectation, which marks a side file.
-            return Media(duration_s=expect.duration_s, tolerance_s=expect.tolerance_s, audio=expect.audio or True)
+            return Media(duration_s=duration_s, tolerance_s=expect.tolerance_s, audio=expect.audio or True)
         return expect
 
 

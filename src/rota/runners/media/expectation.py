@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from rota.formats.durations import Duration, convert_fields
-from rota.runners.media.film import Stream, played_streams, seconds, shown_size, span_s
+from rota.runners.media.film import Film, Stream, played_streams, seconds, shown_size, span_s
 
 TOLERANCE_S: Final = 0.5
 """The default tolerance of a duration. It allows for cuts at key frames and for an encoder's padding."""
@@ -34,7 +34,7 @@ class Media:
             span of the streams must match, and the file must not be truncated. Any other file is measured from its
             packets. No packet is decoded. Subtitles may run on for longer, and the picture must last at least half
             as long as the sound.
-        tolerance_s: By how many seconds the length may differ from `duration_s`.
+        tolerance_s: By how many seconds a length may differ from `duration_s` or `audio_duration_s`.
         video: The codec of the first video stream as ffprobe names it, such as `h264`. True accepts any video
             stream, and False requires that there is none but a cover image.
         audio: The same for the first audio stream.
@@ -42,6 +42,8 @@ class Media:
         height: The same for its height.
         format: One of ffprobe's names for the container, such as `mp4`.
         streams: The number of streams of all types.
+        audio_duration_s: The length of the sound in seconds, from its own start to its end. Of several audio streams,
+            the shortest counts.
     """
 
     duration_s: float | None = None
@@ -52,6 +54,7 @@ class Media:
     height: int | None = None
     format: str | None = None
     streams: int | None = None
+    audio_duration_s: float | None = None
 
     if TYPE_CHECKING:
 
@@ -66,10 +69,11 @@ class Media:
             height: int | None = None,
             format: str | None = None,
             streams: int | None = None,
+            audio_duration_s: Duration | None = None,
         ) -> None: ...
 
     def __post_init__(self) -> None:
-        convert_fields(self, "duration_s", "tolerance_s")
+        convert_fields(self, "duration_s", "tolerance_s", "audio_duration_s")
 
 
 def media_of(expect: object) -> Media | None:
@@ -104,6 +108,14 @@ def mismatch(expected: Media, probed: Mapping[str, Any]) -> str | None:
         or _size_mismatch(expected, _first("video", played, streams) or {})
         or _duration_mismatch(expected, container, streams, played)
     )
+
+
+def sound_mismatch(expected: Media, film: Film) -> str | None:
+    """Describes how the length of a measured sound differs from the expectation, or returns None."""
+    wanted_s, sound_s = expected.audio_duration_s, film.sound_s or 0.0
+    if wanted_s is None or film.is_opaque or abs(sound_s - wanted_s) <= expected.tolerance_s:
+        return None
+    return f"its sound lasts {sound_s:g} s, not {wanted_s:g} s"
 
 
 def _codec_mismatch(expected: Media, streams: Sequence[Stream], played: Sequence[Stream]) -> str | None:

@@ -77,7 +77,7 @@ class Film:
         pictures = [film.picture for film in (self, other) if film.picture is not None]
         longest = max(pictures, key=lambda picture: picture.duration_s, default=None)
         joined = longest and replace(longest, duration_s=sum(picture.duration_s for picture in pictures))
-        sound_s = None if self.sound_s is None or other.sound_s is None else self.sound_s + other.sound_s
+        sound_s = other.sound_s if self.sound_s is None else self.sound_s + (other.sound_s or 0)
         return Film(self.duration_s + other.duration_s, self.stated_s + other.stated_s, joined, sound_s=sound_s)
 
 

@@ -22,7 +22,7 @@ SMALL_SHARE: Final = 0.99
 """A source with less than this share of the requested pixels need not be scaled up."""
 
 Sources = Sequence[Film | None]
-"""The videos and sounds that a session has staged. None stands for a video that has been deleted or replaced since."""
+"""The videos that a session has staged. None stands for one that has been deleted or replaced since."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,6 @@ from rota.runners.client.order import Candidate, Order
 from rota.runners.client.output_sets import set_request
 from rota.runners.media.film import Film, Interval, Picture
 from rota.runners.media.playlists.rules import check_hole, inside_of
-from rota.runners.media.sound import lost_sound
 
 SPEC = {"requested": {"durationSec": 60, "width": 1920, "height": 1080}}
 
@@ -108,23 +107,22 @@ def test_an_expectation_replaces_only_what_it_states(output, expect, passes):
 
 
 @pytest.mark.parametrize(
-    ("sound_s", "sources", "is_lost"),
+    ("sound_s", "expect", "warns"),
     [
-        (50, [film(sound_s=60)], True),
-        (59, [film(sound_s=60)], False),
-        (None, [film(sound_s=60)], False),
-        (5, [film(sound_s=5)], False),
-        (5, [film(sound_s=60), Film(5, 5, sound_s=5)], False),
-        (5, [film(sound_s=60), film()], False),
-        (5, [film(sound_s=60), None], False),
-        (5, [], False),
-        (5, [film(200, sound_s=200)], True),
-        (50, [film(200, sound_s=200)], False),
-        (5, [film(200, sound_s=140)], False),
+        (50, None, True),
+        (50, Media(duration_s=60), True),
+        (59, None, False),
+        (None, None, False),
+        (50, Media(), False),
+        (50, Media(audio_duration_s=50), False),
     ],
 )
-def test_a_short_sound_is_refused_only_if_no_source_explains_it(sound_s, sources, is_lost):
-    assert (lost_sound(film(sound_s=sound_s), sources) is not None) == is_lost
+def test_a_short_sound_gets_a_warning_unless_it_is_expected(sound_s, expect, warns):
+    assert (Candidate("a.mp4", "video", film(sound_s=sound_s), expect).short_sound() is not None) == warns
+
+
+def test_a_silent_part_of_a_playlist_adds_no_sound():
+    assert film().followed_by(film(sound_s=60)).followed_by(film()).sound_s == 60
 
 
 def test_a_still_source_explains_a_pause_only_in_a_silent_rendition():

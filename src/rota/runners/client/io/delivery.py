@@ -26,9 +26,7 @@ from rota.runners.client.order import LONE_SEGMENT, Candidate, Order, spec_error
 from rota.runners.client.output_rules import MediaRules, OutputRules, names_playlist
 from rota.runners.client.output_sets import SetRequest, set_request
 from rota.runners.media.expectation import Media, media_of
-from rota.runners.media.film import Film
 from rota.runners.media.requested import Sources
-from rota.runners.media.sound import has_short_sound, lost_sound
 
 log = get_logger("rota.engine")
 
@@ -47,6 +45,8 @@ class Delivery:
         self._stored: list[str] = []
         self._held: list[tuple[OutputSet, int]] = []
         self._held_folders = AsyncExitStack()
+        self._log_short_sound = request.log_short_sound or (lambda reason: log.warning("short sound", reason=reason))
+        self._short_sounds: set[str] = set()
         self._has_segments = False
         self._is_finished = False
 
@@ -89,7 +89,7 @@ class Delivery:
         """Records a measured file before it is stored. Unless the order is met, it is stored provisionally."""
         order = self._order
         was_met = order.is_met(self.sources.known)
-        order.record(note.key, [candidate])
+        self._record(note.key, [candidate])
         judge = partial(order.refusal, candidates=[candidate])
         difference = judge(self.sources.known)
         is_final = (was_met and not order.is_met(self.sources.known)) or (
@@ -151,13 +151,10 @@ class Delivery:
     async def _admit_set(self, channel: SessionChannel, films: Mapping[str, Sequence[Candidate]]) -> str | None:
         """Records the films of a set. Returns their difference from the order, unless an output matches it."""
         candidates = [candidate for found in films.values() for candidate in found]
-        for key, found in films.items():
-            if names_playlist(key, key):
-                await self._check_sounds(channel, found)
         if difference := await self._with_sources(channel, partial(self._order.uneven, candidates), candidates):
             raise spec_error(difference)
         for key, found in films.items():
-            self._order.record(key, found)
+            self._record(key, found)
         return await self._difference(channel, partial(self._order.refusal, candidates=candidates))
 
     async def _note_stored(self, channel: SessionChannel, keys: Sequence[str], step: str | None) -> None:
@@ -261,23 +258,20 @@ class Delivery:
             difference = judge(await self.sources.films(channel, ends))
         return difference
 
-    async def _check_sounds(self, channel: SessionChannel, renditions: Sequence[Candidate]) -> None:
-        """Refuses a playlist that has lost a part of its sound. A single file is often an edit, which may cut it."""
-        if self.sources.has_written_media:
-            return
-        for rendition in renditions:
-            if not isinstance(film := rendition.film, Film) or rendition.expect == Media():
-                continue
-            if has_short_sound(film) and (lost := lost_sound(film, await self.sources.films(channel))):
-                raise VerificationFailed(f"The output {rendition.name[:200]!r} is incomplete: {lost}.")
+    def _record(self, key: str, candidates: Sequence[Candidate]) -> None:
+        """Records the films of an output. A short sound only gets a warning, because an edit may intend it."""
+        self._order.record(key, candidates)
+        for candidate in candidates:
+            if key not in self._short_sounds and (reason := candidate.short_sound()):
+                self._short_sounds.add(key)
+                self._log_short_sound(reason)
 
     async def _check_playlists(self, channel: SessionChannel) -> None:
         if self._playlists.expected:
             self._order.forget_segments()
             sources = partial(self.sources.films, channel)
             for key, found in (await self._playlists.check(channel, self._order.requested, sources)).items():
-                await self._check_sounds(channel, found)
-                self._order.record(key, found)
+                self._record(key, found)
 
     async def _inner_step(self, channel: SessionChannel) -> str | None:
         """Returns the name of the publishing caller's step, if that has begun inside a block that has an order."""

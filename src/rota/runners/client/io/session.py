@@ -97,7 +97,6 @@ class RunnerSession:
 
     async def write(self, path: str, content: str | bytes) -> Transferred:
         """See `Session.write`."""
-        self.delivery.sources.note_written(path)
         async with self.channel.op_queue.take():
             return await session_files.write(self.channel, path, bytes_of(content))
 

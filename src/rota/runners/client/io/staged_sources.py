@@ -1,6 +1,6 @@
-"""Probes the media that a block has staged, to learn whether an output has inherited its difference from the spec.
+"""Probes the videos that a block has staged, to learn whether an output has inherited its difference from the spec.
 
-This downloads them to the worker, so it is done only if an output would be refused otherwise, or has a short sound.
+This downloads them to the worker, so it is done only if an output would be refused otherwise.
 """
 
 import asyncio
@@ -34,8 +34,6 @@ class StagedSources:
         self._films: dict[Transferred, list[Film | None]] = {}
         self._decoded: dict[Transferred, set[Interval]] = {}
         self._lock = asyncio.Lock()
-        self.has_written_media = False
-        """Whether an output may have its sound from a file that cannot be probed, because it is not in the store."""
 
     @property
     def known(self) -> Sources:
@@ -43,16 +41,12 @@ class StagedSources:
         return [film for films in self._films.values() for film in films]
 
     def note(self, key: str, staged: Transferred) -> None:
-        """Records a staged object, unless its name says that it is neither video nor audio."""
-        if extension_of(key) not in DOCUMENTS and kind_of(key) != "image":
+        """Records a staged object, unless its name says that it is no video."""
+        if extension_of(key) not in DOCUMENTS and kind_of(key) in (None, "video"):
             self._staged[key] = staged
 
-    def note_written(self, path: str) -> None:
-        """Records a file that the block has written directly."""
-        self.has_written_media |= kind_of(path) in ("audio", "video")
-
     async def films(self, channel: SessionChannel, pauses: Collection[Interval] = ()) -> Sources:
-        """Returns the staged videos and sounds, and in which of an output's `pauses` each picture is still."""
+        """Returns the staged videos, and in which of an output's `pauses` each picture is still."""
         largest = sorted(self._staged.items(), key=lambda item: -item[1].bytes)[:SOURCES_MAX]
         async with self._lock:
             for key, staged in largest:
@@ -68,19 +62,15 @@ async def _probe(
 ) -> list[Film | None]:
     if (tools := await channel.outputs.tools_for(key, None, MediaRules(".mp4"))) is None:
         return []
-    # A sound that is gone explains nothing about a picture.
-    gone = Film(0, 0) if kind_of(key) == "audio" else None
     async with temporary_folder() as folder:
         try:
             # The size was compared with the store's. The digest is only the runner's claim.
             if (await download(channel.objects, key, folder / "source", bytes_max=staged.bytes)).bytes != staged.bytes:
-                return [gone]
+                return [None]
         except ObjectNotFound:
-            return [gone]
+            return [None]
         film = (await inspect(tools, folder / "source", Media(), timed=True)).film
-        if film is None:
+        if film is None or film.picture is None or film.picture.gap_s == 0:
             return []
-        if film.picture is None or film.picture.gap_s == 0:
-            return [] if film.sound_s is None else [replace(film, picture=None)]
         stills = [pause for pause in pauses if await is_still(tools, folder / "source", pause)]
     return [replace(film, stills=frozenset(stills))]

@@ -28,7 +28,7 @@ from rota.runners.media.duration import (
     is_stored,
     is_truncated,
 )
-from rota.runners.media.expectation import Media, mismatch
+from rota.runners.media.expectation import Media, mismatch, sound_mismatch
 from rota.runners.media.film import Film, Interval, film_of
 from rota.runners.media.io.mp4_boxes import ends_inside_a_box
 from rota.runners.media.io.run import ToolRunner
@@ -117,7 +117,8 @@ async def inspect(
             return Inspection(mismatch(expected, probed), probed)
         has_partial_box = is_mp4(probed) and await asyncio.to_thread(ends_inside_a_box, path)
         film, packets = None, PacketTimes(probed, cuts)
-        if timed or spot_checks or has_partial_box or expected.duration_s is not None:
+        states_length = expected.duration_s is not None or expected.audio_duration_s is not None
+        if timed or spot_checks or has_partial_box or states_length:
             stderr = await _measure(tools, path, packets)
             measured_s, stored = packets.duration_s(), is_stored(probed, warned=is_estimate)
             if has_partial_box or (stored and is_truncated(probed, measured_s, stderr)):
@@ -128,7 +129,7 @@ async def inspect(
             if stored and not cuts and (extended := packets.extended()) != probed:
                 film = replace(film_of(extended, packets.gaps_s()), reported=film)
                 probed = extended if mismatch(expected, probed) else probed
-        difference = mismatch(expected, probed)
+        difference = mismatch(expected, probed) or (film and sound_mismatch(expected, film))
         if film is not None and expected.duration_s is not None:
             difference = difference or film.short_picture()
         difference = difference or await _find_damage(tools, path, probed, spot_checks)

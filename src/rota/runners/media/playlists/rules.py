@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rota.runners.media.duration import HOLE_S
-from rota.runners.media.expectation import Media, mismatch
+from rota.runners.media.expectation import Media, mismatch, sound_mismatch
 from rota.runners.media.film import Film, Interval
 from rota.runners.media.playlists.model import InvalidPlaylist, Playlist, Rendition, Segment, is_absolute
 from rota.runners.media.requested import ROUNDING_S, Requested, Sources
@@ -121,7 +121,10 @@ def films_of(measured: Sequence[tuple[Film, Mapping[str, Any]]], expect: Media |
             "streams": [{**stream, "duration": None} for stream in streams],
         }
         checked = Media(duration_s=expect.duration_s, tolerance_s=expect.tolerance_s) if film.is_opaque else expect
-        if difference := mismatch(checked, described) or (expect.duration_s and film.short_picture()):
+        difference = mismatch(checked, described) or (expect.duration_s and film.short_picture())
+        for rendition in films:
+            difference = difference or sound_mismatch(expect, rendition)
+        if difference:
             raise InvalidPlaylist(f"does not match the expectation: {difference}")
     return films
 
