@@ -42,12 +42,14 @@ async def encode(upload: str, source: Source, folder: str) -> Video:
     ctx, sizes = rota.current(), ladder(source)
     width, height = sizes[0]
     requested = {"durationSec": source.duration_s, "width": width, "height": height}
+    # The order does not cover the length of the sound. This gives it the order's tolerance.
+    sound = rota.Media(audio_duration_s=source.duration_s, tolerance_s=max(1, source.duration_s * 0.02))
     async with ctx.session("video.compile", spec={"requested": requested}) as session:
         await session.stage("upload", source=upload)
         await session.ffmpeg(thumbnail_argv("upload", "out/thumbnail.jpg", size=sizes[1]))
         async for report in session.ffmpeg(hls_argv("upload", "out", source=source, sizes=sizes)):
             ctx.progress(report.fraction)
-        files = await session.publish_set("out", to=folder)
+        files = await session.publish_set("out", to=folder, expect=sound if source.has_sound else None)
     return Video(files["master.m3u8"].key, files["thumbnail.jpg"].key, source.duration_s, sizes)
 
 
