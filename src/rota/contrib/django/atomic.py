@@ -15,10 +15,11 @@ from django.utils.asyncio import async_unsafe
 from rota.contrib.django import conf
 from rota.contrib.django.dsn import project_dsn
 from rota.errors import EnqueueError
+from rota.model.ids import JobId
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
 from rota.queue.client.io.transactions import is_in_transaction
-from rota.queue.job import Dedupe, JobId, NewJob
+from rota.queue.job import Dedupe, NewJob
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
 _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
