@@ -38,7 +38,7 @@ def notes_on(value: Any, text: str, signature: Signature, *, changed: bool) -> s
         if has_local_results(value) and (paths := local_paths(value, signature.decode(text))):
             by_path[_LOCAL] = paths
         if signature.type.runs_code and not are_equal(got := signature.decode(text), value):
-            note = with_snapshot(str(text), got, signature.type.annotation)
+            note = with_snapshot(text, got, signature.type.annotation)
     notes = msgspec.to_builtins(note) | by_path
     return msgspec.json.encode(notes).decode() if notes else None
 

@@ -79,8 +79,9 @@ class Argument:
             # A function that takes `str | Path` can work with either.
             value = str(value)
         text = "null" if value is None else self._type.encode(value)
-        # `PayloadType` does not compare plain JSON values with the type.
-        self._check(text)
+        # `PayloadType` does not compare plain JSON values with the type. A list of records is slow to decode again.
+        if type(text) is not NotedJson or not (text.note.each and text.note.each.type):
+            self._check(text)
         if self._is_untyped and (path := find_non_json(value)) is not None:
             raise PayloadError(
                 f"{short_path(path)} is not a JSON value, and would arrive as another type: annotate the parameter.",

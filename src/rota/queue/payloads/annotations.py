@@ -129,7 +129,8 @@ def of_fields(cls: Any) -> Mapping[str, Any]:
         return {}
 
 
-def is_record(cls: type) -> bool:
+@functools.lru_cache(maxsize=1024)
+def is_record(cls: Any) -> bool:
     """Returns whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
     marks = ("__attrs_attrs__", "__pydantic_fields_set__")
     return dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct) or any(hasattr(cls, each) for each in marks)

@@ -550,19 +550,24 @@ def _is_tree(value: Any) -> bool:
 
 def fields_of(value: Any) -> dict[str, Any] | None:
     """Returns the fields of a dataclass, Struct, attrs or pydantic instance by name, and None for any other value."""
-    cls = type(value)
+    cls: Any = type(value)
+    if (names := _field_names(cls)) is None:
+        return None
     if hasattr(cls, "__pydantic_fields_set__"):
         stored = vars(value)
-        return {name: stored[name] for name in cls.model_fields if name in stored} | (value.model_extra or {})
-    if dataclasses.is_dataclass(cls):
-        names = [field.name for field in dataclasses.fields(cls)]
-    elif issubclass(cls, msgspec.Struct):
-        names = list(cls.__struct_fields__)
-    elif hasattr(cls, "__attrs_attrs__"):
-        names = [field.name for field in cls.__attrs_attrs__]
-    else:
-        return None
+        return {name: stored[name] for name in names if name in stored} | (value.model_extra or {})
     return {name: field for name in names if (field := getattr(value, name, msgspec.UNSET)) is not msgspec.UNSET}
+
+
+@functools.lru_cache(maxsize=1024)
+def _field_names(cls: Any) -> Sequence[str] | None:
+    if hasattr(cls, "__pydantic_fields_set__"):
+        return list(cls.model_fields)
+    if dataclasses.is_dataclass(cls):
+        return [field.name for field in dataclasses.fields(cls)]
+    if issubclass(cls, msgspec.Struct):
+        return list(cls.__struct_fields__)
+    return [field.name for field in cls.__attrs_attrs__] if hasattr(cls, "__attrs_attrs__") else None
 
 
 def children(value: Any) -> Iterator[tuple[str, Any]]:

@@ -40,9 +40,11 @@ def note_on_json(value: Any, depth: int = 0) -> Note:
 
 def text_in_order(text: str, note: Note) -> str:
     """Returns JSON text with its keys in the noted order. Its numbers keep all their digits."""
-    if not (note.order or note.parts or note.each):
-        return text
-    return msgspec.json.encode(in_order(msgspec.Raw(text), note)).decode()
+    return msgspec.json.encode(in_order(msgspec.Raw(text), note)).decode() if _has_order(note) else text
+
+
+def _has_order(note: Note) -> bool:
+    return bool(note.order or (note.each and _has_order(note.each))) or any(map(_has_order, note.parts.values()))
 
 
 def in_order(value: Any, note: Note) -> Any:

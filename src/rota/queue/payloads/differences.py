@@ -20,7 +20,7 @@ from rota.errors import PayloadError
 from rota.queue.payloads import annotations
 from rota.queue.payloads.adapters import instructs_pydantic
 from rota.queue.payloads.codec import MASKED, children, class_decoder, encode, fields_of, is_model, is_secret, key_step
-from rota.queue.payloads.note_writer import note_on
+from rota.queue.payloads.note_writer import Use, note_on
 from rota.queue.payloads.noted import noted
 from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
 
@@ -164,7 +164,7 @@ def _own_differences(model: Any, path: str, *, with_notes: bool) -> list[Differe
     """Compares a pydantic model with what its own class reads from its JSON text."""
     try:
         text = encode(model, as_input=True)
-        got = class_decoder(model.__class__)(noted(text, note_on(model, text, in_jsonb=False)) if with_notes else text)
+        got = class_decoder(model.__class__)(noted(text, note_on(model, text, Use.REPLAYED)) if with_notes else text)
     except PayloadError as error:
         masked = any(is_secret(child) and f"${step}" == error.path for step, child in children(model))
         reason = MASKED if masked else "is stored in a form that its own model refuses"

@@ -28,11 +28,14 @@ class Note(Struct, omit_defaults=True):
         rules: The fields of a record that can be restored without validation, each with a checksum of its rules.
         changed: The fields that another validation would change, each with the checksum of its value.
         unset: The same for the fields of a model that were not given.
+        attributes: Those beside the fields that another validation would change, each with its JSON value and its note,
+            or with None if it is not stored.
+        lacks_hooks: Whether the class had no `__post_init__` or the like, which `rules` does not show.
 
     Attributes of a whole value:
         checksum: That of the value, if it may be restored although its validation fails.
         valid_as: The checksum of the rules of an annotation that has accepted the value.
-        is_final: Whether a run has used the value, so that no validation may change its records.
+        is_final: Whether a run has used the value, so that only a change of its classes may change it.
         is_required: Whether a reader that lacks one of the classes would get a wrong value.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
@@ -46,6 +49,8 @@ class Note(Struct, omit_defaults=True):
     rules: dict[str, int] = field(default={}, name="r")
     changed: dict[str, int] = field(default={}, name="c")
     unset: dict[str, int] = field(default={}, name="u")
+    attributes: dict[str, "tuple[Any, Note] | None"] = field(default={}, name="a")
+    lacks_hooks: bool = field(default=False, name="n")
     checksum: int | None = None
     valid_as: int | None = None
     is_final: bool = False
@@ -138,4 +143,5 @@ def _appended(old: Note, new: Note, start: int) -> Note:
     parts = dict(old.parts)
     if old.each != new.each:
         parts = {str(index): old.part(index) for index in range(start)}
-    return Note(parts=parts | {str(int(index) + start): one for index, one in new.parts.items()}, each=new.each)
+    parts |= {str(int(index) + start): one for index, one in new.parts.items()}
+    return Note(parts=parts, each=new.each, is_required=old.is_required or new.is_required)

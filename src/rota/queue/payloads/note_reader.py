@@ -1,33 +1,31 @@
 """Decodes a stored value as its notes describe it.
 
-The value is validated as usual, and the notes then undo what JSON and that validation have changed. If the validation
-fails, a record that the same rules have accepted before is built without it. Notes choose only among the classes that
-the reader has declared, and their imported subclasses.
+Today's class validates a record, except for the fields that it has converted before. If its hooks would still change
+those, the whole record is restored as it was sent. Notes choose only among the classes that the reader has declared,
+and their imported subclasses. See docs/adr/0029-stored-values.md.
 """
 
-import inspect
 import typing
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
-from datetime import date, datetime, time, timedelta
-from decimal import Decimal
-from pathlib import Path
+from datetime import datetime
 from typing import Any, Final
-from uuid import UUID
 
 import msgspec
 
+from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.adapters import parts_of
-from rota.queue.payloads.codec import INVALID, decode_as, decode_scalar, does_not_fit, fields_of
+from rota.queue.payloads.class_changes import has_new_rules, has_same_rule, keeping_generated
+from rota.queue.payloads.codec import INVALID, decode_as, decode_scalar, does_not_fit, encode, fields_of
 from rota.queue.payloads.dict_order import in_order, text_in_order
-from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note, checksum_of
-from rota.queue.payloads.scalars import ATOMS, are_equal
-from rota.queue.payloads.subclasses import descendants
+from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note, Snapshot, checksum_of
+from rota.queue.payloads.noted_classes import container_class, find_class, takes_only_records
+from rota.queue.payloads.partial_validation import validate_rest
+from rota.queue.payloads.scalars import ATOMS, STANDARD, are_distinct, are_equal
 
-_STANDARD: Final = (int, float, bytes, Decimal, UUID, date, datetime, time, timedelta, type(Path()))
-"""The classes that a constrained type, such as `FutureDatetime`, may stand for."""
+_STANDARD_NAMES: Final = {records.name_of(cls): cls for cls in STANDARD}
 _JSON: Final = ATOMS | {Any, dict, list}
 
 
@@ -44,7 +42,7 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], annotation: Any
         if (got := from_notes(text, note, annotation)) is INVALID:
             raise
         return got
-    return _restored(text, note, got, annotation)
+    return _restored(text, note, got, annotation, lambda: decode(text))
 
 
 @annotations.cached
@@ -62,16 +60,30 @@ def _converts_keys(annotation: Any) -> bool:
 
 def from_notes(text: str, note: Note, annotation: Any) -> Any:
     """Returns what `restore` would if the validation failed, or `INVALID`."""
-    return _restored(text, note, INVALID, annotation)
+    return _restored(text, note, INVALID, annotation, lambda: INVALID)
 
 
-def _restored(text: str, note: Note, got: Any, annotation: Any) -> Any:
-    stored = msgspec.json.decode(text)
-    snapshot = note.snapshot
-    if snapshot and snapshot.source == checksum_of(stored) and not (snapshot.is_partial and got is INVALID):
-        note, stored = snapshot.note, stored if snapshot.text is None else msgspec.json.decode(snapshot.text)
-    reader = _Reader(note, may_construct=note.checksum is not None and note.checksum == checksum_of(stored))
-    was_valid = got is INVALID and reader.may_construct and note.valid_as == records.rules_checksum(annotation)
+def _restored(text: str, note: Note, got: Any, annotation: Any, validate_again: Callable[[], Any]) -> Any:
+    """Applies the sender's note, and then the snapshot of what an earlier run has got."""
+    sent, snapshot = msgspec.json.decode(text), note.snapshot
+    if note.is_final and (_is_stored_as(got, sent) or has_new_rules(got, note, sent, sent)):
+        note = msgspec.structs.replace(note, is_final=False)
+    got = _read(note, sent, got, annotation, None)
+    if not snapshot or snapshot.source != checksum_of(sent) or (snapshot.is_partial and got is INVALID):
+        return got
+    final, used = snapshot.note, msgspec.json.decode(snapshot.text) if snapshot.text else sent
+    if note.checksum is not None and _is_stored_as(got, used):
+        return got
+    if has_new_rules(got, final, used, sent):
+        again = _read(note, sent, validate_again(), annotation, None)
+        final = keeping_generated(final, got, got if again is INVALID else again)
+    return _read(final, used, got, annotation, snapshot)
+
+
+def _read(note: Note, stored: Any, got: Any, annotation: Any, snapshot: Snapshot | None) -> Any:
+    is_unedited = note.checksum is not None and note.checksum == checksum_of(stored)
+    reader = _Reader(note, snapshot, is_unedited=is_unedited)
+    was_valid = got is INVALID and is_unedited and note.valid_as == records.rules_checksum(annotation)
     value = reader.value(note, stored, got, [annotation], keep=was_valid)
     if got is not INVALID or was_valid or reader.has_constructed:
         return value
@@ -79,13 +91,26 @@ def _restored(text: str, note: Note, got: Any, annotation: Any) -> Any:
     return value if note.type and type(value) in annotations.members(annotation) else INVALID
 
 
-class _Reader:
-    """One walk over a stored value. Each method returns `INVALID` for a part that it cannot restore."""
+def _is_stored_as(got: Any, stored: Any) -> bool:
+    with suppress(PayloadError):
+        return bool(msgspec.json.decode(encode(got, as_input=True)) == stored)
+    return False
 
-    def __init__(self, whole: Note, *, may_construct: bool) -> None:
+
+class _Reader:
+    """One walk over a stored value. Each method returns `INVALID` for a part that it cannot restore.
+
+    Attributes:
+        snapshot: The one that is being read. The validated value then comes from its source.
+        corrections: Counts the fields that validation has changed although they must be kept.
+    """
+
+    def __init__(self, whole: Note, snapshot: Snapshot | None, *, is_unedited: bool) -> None:
         self.whole = whole
-        self.may_construct = may_construct
+        self.snapshot = snapshot
+        self.is_unedited = is_unedited
         self.has_constructed = False
+        self.corrections = 0
 
     def value(self, note: Note, stored: Any, got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
         """Restores one part.
@@ -97,10 +122,12 @@ class _Reader:
         """
         if type(stored) in ATOMS and type(got) is type(stored) and got == stored:
             return got
-        if (cls := _find_class(note.type, type(got), tuple(declared))) is not None and annotations.is_record(cls):
-            return self._record(cls, note, stored, got, keep=keep)
+        if type(got) in STANDARD and not keep:
+            return _in_zone(got, note.zone)
+        if (cls := find_class(note.type, type(got), declared)) is not None and annotations.is_record(cls):
+            return self._record(cls, note, stored, got, keep=keep or self.whole.is_final)
         # A dict that was sent for a record is input, which its class has yet to validate.
-        keep = keep and not note.rules and not (type(stored) is dict and _takes_only_records(tuple(declared)))
+        keep = keep and not note.rules and not (type(stored) is dict and takes_only_records(tuple(declared)))
         if got is INVALID and not keep:
             got = decode_as(typing.Union[tuple(declared)], stored)  # noqa: UP007
         if note is NO_NOTE and not keep:
@@ -108,75 +135,156 @@ class _Reader:
         if fields_of(got) is not None:
             if note.type and self.whole.is_required and not _has_same_rules(type(got), note):
                 raise does_not_fit(f"It has a {note.type}, which this process has not imported", below="")
-            return self._corrected(got, note, stored, keep=False, is_same_class=False)
+            # Another class has converted the fields, which counts only where it had the same validators.
+            kept = self._kept(type(got), note, stored, keep=False) & _with_same_rules(type(got), note)
+            return self._settled(got, note, stored, kept)
         if isinstance(stored, dict | list):
             return self._container(note, stored, got, declared, keep=keep)
         return _in_zone(_scalar(cls, note, stored, got, declared) if keep else got, note.zone)
 
-    def _record(self, cls: type, note: Note, stored: Any, got: Any, *, keep: bool) -> Any:
-        record = got if type(got) is cls else decode_as(cls, stored)
+    def _record(self, cls: type, note: Note, json: Any, got: Any, *, keep: bool) -> Any:
+        record = got if type(got) is cls else decode_as(cls, json)
         if record is not INVALID:
-            return self._corrected(record, note, stored, keep=keep or self.whole.is_final, is_same_class=True)
-        if self.may_construct and note.rules:
+            # If the snapshot itself was validated, all its fields have been converted twice.
+            keep = keep or (record is not got and self.snapshot is not None)
+            return self._settled(record, note, json, self._kept(cls, note, json, keep=keep))
+        if self.is_unedited and note.rules:
             with suppress(Exception):
-                return self._constructed(cls, note, records.as_object(cls, stored))
+                return self._constructed(cls, note, json)
         return got
 
-    def _corrected(self, record: Any, note: Note, json: Any, *, keep: bool, is_same_class: bool) -> Any:
+    def _kept(self, cls: Any, note: Note, json: Any, *, keep: bool) -> set[str]:
+        """Returns the fields whose stored value overrides validation. With `keep`, all whose rules are the same do."""
+        kept = _with_same_rules(cls, note) if keep else set()
+        for name, checksum in note.changed.items():
+            stored = records.as_object(cls, json)
+            if _applies(checksum, stored.get(records.key_of(cls, name, stored) or name)):
+                kept.add(name)
+        return kept
+
+    def _settled(self, record: Any, note: Note, json: Any, kept: set[str]) -> Any:
+        """Returns a validated record, or its replacement if the validation has changed a field that must be kept."""
         cls: Any = type(record)
-        if not (note.parts or note.each or note.rules):
-            return _with_unset(record, note, records.as_object(cls, json))
-        stored, declared, is_corrected = records.as_object(cls, json), annotations.of_fields(cls), False
+        validated = (self.snapshot and fields_of(record)) or {}
+        corrected = self._apply(record, note, json, kept)
+        if not corrected or not records.convertible_fields(cls):
+            return record
+        # The class's code has seen wrong values, so nothing that it has derived can be trusted.
+        fields = fields_of(record) or {}
+        given = {name: fields[name] for name in fields if self.snapshot or name in kept | corrected}
+        fresh = self._validated_around(cls, given, note, json)
+        if fresh is not INVALID:
+            altered = _differing(given, fresh)
+            # A snapshot lacks the fields that were added later, which a hook may derive but must not convert.
+            if not altered or not (altered & note.rules.keys() or self._unstable(fresh, given, note, json)):
+                self._apply(fresh, note, json, set())
+                return fresh
+        # A hook converts fields itself, so the record is restored as it was sent.
+        if self.snapshot is not None:
+            # Its source was converted only once, so only the attributes that follow from a generated field are wrong.
+            if fresh is not INVALID and (other := self._validated_around(cls, validated, note, json)) is not INVALID:
+                for name in _differing(records.attributes_of(fresh), other) - _differing(_state(record), other):
+                    records.assign(record, name, getattr(fresh, name))
+            return record
+        derived = set() if fresh is INVALID else self._unstable(fresh, given, note, json)
+        self._apply(record, note, json, _with_same_rules(cls, note) if self.is_unedited else set())
+        stored = {name for name in fields if records.key_of(cls, name, records.as_object(cls, json))}
+        random = _differing(_state(record), fresh) if derived else set()
+        lost = derived - stored - random - note.attributes.keys()
+        if lost := lost | {name for name, noted in note.attributes.items() if noted is None}:
+            raise _not_stored(cls, min(lost))
+        return self._with_attributes(record, note)
+
+    def _apply(self, record: Any, note: Note, json: Any, kept: set[str]) -> set[str]:
+        """Applies a note to the fields of a record, and returns those whose values it had to correct."""
+        cls: Any = type(record)
+        corrected: set[str] = set()
+        if not (kept or note.parts or note.each or note.unset):
+            return corrected
+        stored, declared = records.as_object(cls, json), annotations.of_fields(cls)
         for name, got in (fields_of(record) or {}).items():
-            if (key := records.key_of(cls, name, stored)) is None:
+            if (type(got) in ATOMS and name not in kept) or (key := records.key_of(cls, name, stored)) is None:
                 continue
-            keeps = name in note.rules and (keep or _applies(note.changed.get(name), stored[key]))
-            keeps = keeps and (is_same_class or note.rules[name] == records.field_rules(cls).get(name))
-            value = self.value(note.part(key), stored[key], got, [declared.get(name, Any)], keep=keeps)
+            before = self.corrections
+            value = self.value(note.part(key), stored[key], got, [declared.get(name, Any)], keep=name in kept)
             if value is not got and value is not INVALID:
                 records.assign(record, name, value)
-                is_corrected = is_corrected or keeps
-        if is_corrected and getattr(record, "__pydantic_private__", None):
-            with suppress(Exception):  # `model_post_init` has derived these from the uncorrected fields.
-                record.__pydantic_private__.update(records.construct(cls, dict(record)).__pydantic_private__)
-        return _with_unset(record, note, stored)
+                self.corrections += name in kept and not are_equal(value, got)
+            if self.corrections > before:
+                corrected.add(name)
+        _with_unset(record, note, stored)
+        return corrected
 
-    def _constructed(self, cls: Any, note: Note, stored: Mapping[str, Any]) -> Any:
-        declared, rules, is_model = annotations.of_fields(cls), records.field_rules(cls), records.is_pydantic(cls)
-        values, unchecked = {}, {}
-        extras = note.rules if is_model and cls.model_config.get("extra") == "allow" else {}
-        for name in {**declared, **extras}:
-            if (key := records.key_of(cls, name, stored)) is None:
-                if is_model and cls.model_fields[name].is_required() and name not in note.unset:
-                    raise ValueError(name)
-            elif (keep := note.rules.get(name) == rules.get(name, 0)) or not is_model:
-                values[name] = self.value(note.part(key), stored[key], INVALID, [declared.get(name, Any)], keep=keep)
+    def _validated_around(self, cls: Any, given: dict[str, Any], note: Note, json: Any) -> Any:
+        with suppress(Exception):
+            if not records.is_pydantic(cls):
+                given = self._fields(cls, records.fields(cls).keys() - given.keys(), note, json, set()) | given
+            return validate_rest(cls, given, json)
+        return INVALID
+
+    def _unstable(self, record: Any, given: Iterable[str], note: Note, json: Any) -> set[str]:
+        """Returns the fields and attributes of a record that change each time its hooks run."""
+        state = _state(record)
+        again = self._validated_around(type(record), {name: state.get(name) for name in given}, note, json)
+        return set() if again is INVALID else _differing(state, again)
+
+    def _fields(self, cls: Any, names: Iterable[str], note: Note, json: Any, kept: set[str]) -> dict[str, Any]:
+        """Decodes the stored ones of these fields without their record. Raises `ValueError` if one is invalid."""
+        stored, declared, values = records.as_object(cls, json), annotations.of_fields(cls), {}
+        for name in names:
+            if (key := records.key_of(cls, name, stored)) is not None:
+                annotation = declared.get(name, Any)
+                values[name] = self.value(note.part(key), stored[key], INVALID, [annotation], keep=name in kept)
                 if values[name] is INVALID:
                     raise ValueError(name)
-            else:
-                unchecked[name] = key
-        for name, key in unchecked.items():
-            # This runs the model's own validators too, which must not change the other fields.
-            trial = records.construct(cls, {other: stored[at] for other, at in unchecked.items()} | values)
-            cls.__pydantic_validator__.validate_assignment(trial, name, stored[key])
-            values[name] = self.value(
-                note.part(key), stored[key], getattr(trial, name), [declared.get(name, Any)], keep=False
-            )
+        return values
+
+    def _constructed(self, cls: Any, note: Note, json: Any) -> Any:
+        """Builds a record that fails its validation from the fields that the same rules have accepted before."""
+        stored, declared, is_model = records.as_object(cls, json), records.fields(cls), records.is_pydantic(cls)
+        extras = note.rules if is_model and cls.model_config.get("extra") == "allow" else {}
+        kept = _with_same_rules(cls, note)
+        names = [name for name in {**declared, **extras} if name in kept or not is_model]
+        values = self._fields(cls, names, note, json, kept)
+        rest = {name: field for name, field in declared.items() if name not in values}
+        if any(records.key_of(cls, name, stored) for name in rest) or (note.lacks_hooks and records.has_hooks(cls)):
+            values |= self._fields(cls, self._kept(cls, note, json, keep=False) - kept, note, json, set(rest))
+            record = validate_rest(cls, values, json)
+            self._apply(record, note, json, set())
+        elif any(field.is_required and name not in note.unset for name, field in rest.items()):
+            raise ValueError("A required field is missing")
+        elif is_model and cls.__private_attributes__ and cls.__pydantic_decorators__.model_validators:
+            record = validate_rest(cls, values, json)  # A validator may have to set the private attributes.
+        else:
+            record = records.construct(cls, values)
+        for name, value in values.items():
+            records.assign(record, name, value)
         self.has_constructed = True
-        return _with_unset(records.construct(cls, values), note, stored)
+        return self._with_attributes(_with_unset(record, note, stored), note)
+
+    def _with_attributes(self, record: Any, note: Note) -> Any:
+        for name, noted in note.attributes.items():
+            if noted is not None:
+                stored, part = noted
+                records.assign(record, name, self.value(part, stored, INVALID, STANDARD, keep=True))
+        return record
 
     def _container(self, note: Note, stored: Any, got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
         is_object = isinstance(stored, dict)
         fits = isinstance(got, dict if is_object else list | tuple | deque | Set)
         if not fits and got is not INVALID and not (keep and got is None):
             return got
-        cls = type(got) if fits else _container_class(declared, stored, keep=keep)
+        cls = type(got) if fits else container_class(declared, stored, keep=keep)
         if cls is None:
             return got
         if is_object:
             return self._mapping(cls, note, stored, got if fits else None, declared, keep=keep)
         is_aligned = fits and len(got) == len(stored) and not isinstance(got, Set)
         if fits and not is_aligned and not keep and not isinstance(got, Set):
+            return got
+        if is_aligned and not (keep or self.whole.is_final or note.parts) and _are_right(got, note.part(0)):
+            for record, json in zip(got, stored, strict=True) if (each := note.part(0)).unset else ():
+                _with_unset(record, each, records.as_object(type(record), json))
             return got
         before, of_items = list(got) if is_aligned else [INVALID] * len(stored), annotations.of_items(declared)
         items = [self.value(note.part(n), stored[n], item, of_items, keep=keep) for n, item in enumerate(before)]
@@ -211,10 +319,17 @@ class _Reader:
         return mapping
 
 
+def _are_right(items: Iterable[Any], each: Note) -> bool:
+    """Returns whether validated items need nothing from their common note, except which fields were unset."""
+    if any(part != Note(type=part.type) or part.type not in _STANDARD_NAMES for part in each.parts.values()):
+        return False
+    return not (each.changed or each.zone) and set(map(records.name_of, set(map(type, items)))) == {each.type}
+
+
 def _scalar(cls: type | None, note: Note, stored: Any, got: Any, declared: Sequence[Any]) -> Any:
     """Returns a stored scalar in its noted type, unless its annotation has converted it to another."""
     if cls is None and not annotations.is_untyped(declared):
-        cls = next((one for one in _STANDARD if records.name_of(one) == note.type), None)
+        cls = _STANDARD_NAMES.get(note.type or "")
         if cls is None and note.type is not None:
             return decode_as(typing.Union[tuple(declared)], stored) if got is INVALID else got  # noqa: UP007
     value = stored if cls is None else decode_scalar(cls, stored)
@@ -240,8 +355,29 @@ def _with_unset(record: Any, note: Note, stored: Mapping[str, Any]) -> Any:
     return record
 
 
-def _applies(checksum: int | None, stored: Any) -> bool:
-    return checksum is not None and checksum in (ANY_VALUE, checksum_of(stored))
+def _applies(checksum: int, stored: Any) -> bool:
+    return checksum == ANY_VALUE or checksum == checksum_of(stored)
+
+
+def _with_same_rules(cls: Any, note: Note) -> set[str]:
+    return {name for name in note.rules if has_same_rule(cls, note, name)}
+
+
+def _state(record: Any) -> dict[str, Any]:
+    return records.attributes_of(record) | (fields_of(record) or {})
+
+
+def _differing(expected: Mapping[str, Any], record: Any) -> set[str]:
+    state = _state(record)
+    return {name for name, value in expected.items() if are_distinct(value, state.get(name))}
+
+
+def _not_stored(cls: type, name: str) -> PayloadError:
+    return does_not_fit(
+        f"{cls.__name__} converts its fields whenever it is built, and derives `{name}`, which is not stored. "
+        "Make that a property, or convert the fields in a class method",
+        below="",
+    )
 
 
 def _any_invalid(values: Iterable[Any]) -> bool:
@@ -251,38 +387,3 @@ def _any_invalid(values: Iterable[Any]) -> bool:
 def _has_same_rules(cls: Any, note: Note) -> bool:
     """Returns whether a class has all the noted fields, as it does if it has only been renamed."""
     return bool(note.rules) and note.rules.items() <= records.field_rules(cls).items()
-
-
-def _find_class(name: str | None, decoded_as: type, declared: tuple[Any, ...]) -> type | None:
-    """Returns the noted class. One that is declared may have moved to another module."""
-    if name is None or name == records.name_of(decoded_as):
-        return None if name is None else decoded_as
-    known = [decoded_as, *_classes(declared)]
-    subclasses = [one for cls in known if annotations.is_record(cls) for one in descendants(cls)]
-    # The last subclass of a name counts, because `slots=True` replaces a class.
-    found = [cls for cls in (*known, *reversed(subclasses)) if records.name_of(cls) == name]
-    return next(
-        iter(found or (cls for cls in known if records.bare_name(cls.__name__) == records.bare_name(name))), None
-    )
-
-
-@annotations.cached
-def _classes(declared: tuple[Any, ...]) -> list[type]:
-    classes = [typing.get_origin(one) or one for each in declared for one in annotations.alternatives(each)]
-    return [cls for cls in classes if isinstance(cls, type)]
-
-
-@annotations.cached
-def _takes_only_records(declared: tuple[Any, ...]) -> bool:
-    return any(map(annotations.is_record, _classes(declared))) and _container_class(declared, {}, keep=False) is None
-
-
-def _container_class(declared: Sequence[Any], stored: Any, *, keep: bool) -> Any:
-    """Returns the class that is declared for a JSON array or object. With `keep`, it need not be declared."""
-    for cls in _classes(tuple(declared)):
-        if cls is Any or hasattr(cls, "__required_keys__") or inspect.isabstract(cls):
-            if not annotations.is_record(cls):
-                return type(stored)
-        elif issubclass(cls, dict if isinstance(stored, dict) else list | tuple | deque | Set):
-            return cls
-    return type(stored) if keep else None

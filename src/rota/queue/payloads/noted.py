@@ -1,6 +1,7 @@
 """`NotedJson`, the JSON text of a value together with its notes. Every decoder of `codec` applies them."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Self
 
 import msgspec
@@ -11,7 +12,7 @@ from rota.queue.payloads.codec import SelfDecoding, encode
 from rota.queue.payloads.dict_order import in_order
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
 from rota.queue.payloads.note_reader import from_notes, restore
-from rota.queue.payloads.note_writer import note_on
+from rota.queue.payloads.note_writer import Use, note_on
 from rota.queue.payloads.scalars import are_equal
 
 
@@ -92,23 +93,57 @@ def json_values(text: str) -> Any:
 
 
 def with_snapshot(text: str, value: Any, annotation: Any) -> Note:
-    """Returns the note with which every later run decodes `text` as `value`."""
+    """Returns the note with which every later run decodes `text` as `value`, until its classes change."""
     note = note_of(text)
     if not (records.runs_code(annotation) or records.runs_code(type(value))):
-        return note
-    source, fields = checksum_of(msgspec.json.decode(str(text))), _fields_checksum(annotation)
-    if note.snapshot is not None and (note.snapshot.source, note.snapshot.fields) == (source, fields):
         return note
     try:
         received = encode(value, as_input=True)
     except PayloadError:
         # The value has a part without a JSON form, which only validation can create.
         received = str(text)
-    final = note_on(value, received, in_jsonb=False, valid_as=annotation, is_final=True)
+    source, used = checksum_of(msgspec.json.decode(str(text))), checksum_of(msgspec.json.decode(received))
+    fields, old = _fields_checksum(annotation), note.snapshot
+    if old is not None and (old.source, old.fields, old.note.checksum) == (source, fields, used):
+        return note
+    sent = msgspec.structs.replace(note, snapshot=None)
+    if (
+        sent.checksum == source == used
+        and sent.valid_as == records.rules_checksum(annotation)
+        and _describes(sent, value)
+    ):
+        final = msgspec.structs.replace(sent, is_final=True, merge_rules=None)
+    else:
+        final = note_on(value, received, Use.REPLAYED, again=value, valid_as=annotation)
     snapshot = Snapshot(source, fields, final)
-    if checksum_of(msgspec.json.decode(received)) != source:
-        snapshot.text, snapshot.is_partial = received, not are_equal(value, from_notes(received, final, annotation))
+    if used != source:
+        snapshot.text, snapshot.is_partial = received, not _is_complete(value, received, final, annotation)
     return msgspec.structs.replace(note, snapshot=snapshot)
+
+
+def _describes(note: Note, value: Any) -> bool:
+    """Returns whether a record, or a list of them, was sent as such. Its note then saves a walk over a large value."""
+    if type(value) is list:
+        return all(_describes(note.part(n), item) for n, item in enumerate(value if note.parts else value[:1]))
+    cls = value.__class__
+    return note.type == records.name_of(cls) and note.rules.items() <= records.field_rules(cls).items()
+
+
+def _is_complete(value: Any, text: str, note: Note, annotation: Any) -> bool:
+    """Returns whether a value can be restored from its own text. Trying that is slow and runs its validators again."""
+    classes = filter(annotations.is_record, annotations.classes_in(annotation))
+    if note.valid_as is not None and _has_all_fields(note, {records.name_of(cls): cls for cls in classes}):
+        return True
+    with suppress(PayloadError):
+        return are_equal(value, from_notes(text, note, annotation))
+    return False
+
+
+def _has_all_fields(note: Note, classes: dict[str, Any]) -> bool:
+    cls = classes.get(note.type or "")
+    if note.rules.keys() != (records.fields(cls) if cls else {}).keys():
+        return False
+    return all(_has_all_fields(part, classes) for part in (note.each, *note.parts.values()) if part)
 
 
 @annotations.cached

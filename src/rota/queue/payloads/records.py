@@ -6,8 +6,8 @@ import re
 import sys
 import typing
 import zlib
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -15,7 +15,8 @@ from rota.queue.payloads import annotations
 from rota.queue.payloads.adapters import instructs_pydantic, parts_of
 from rota.queue.payloads.codec import CustomPayload
 
-_CONSTANT_FACTORIES: Final = (None, dataclasses.MISSING, msgspec.NODEFAULT, list, dict, set, tuple, frozenset)
+_ABSENT: Final = (dataclasses.MISSING, msgspec.NODEFAULT)
+_CONSTANT_FACTORIES: Final = (None, *_ABSENT, list, dict, set, tuple, frozenset)
 _CODE_IN_SCHEMA: Final = re.compile(
     r"'function-|'now_op'|'post_init'|'custom_init': True|"
     r"'default_factory': (?!<class '(list|dict|set)'>)|MockCoreSchema"
@@ -23,11 +24,85 @@ _CODE_IN_SCHEMA: Final = re.compile(
 _CONSTRAINTS: Final = ("gt", "ge", "lt", "le", "multiple_of", "min_length", "max_length", "pattern")
 
 
+class Field(NamedTuple):
+    """What a class declares about a field.
+
+    Attributes:
+        is_generated: Whether it has a default factory whose result can vary.
+        is_parameter: Whether the constructor takes it.
+    """
+
+    default: Any
+    is_required: bool
+    is_generated: bool
+    is_parameter: bool
+
+
+@functools.lru_cache(maxsize=1024)
+def fields(cls: Any) -> Mapping[str, Field]:
+    """Returns the fields of a record's class by name."""
+    if is_pydantic(cls):
+        return {
+            name: Field(one.default, one.is_required(), one.default_factory not in _CONSTANT_FACTORIES, True)
+            for name, one in cls.model_fields.items()
+        }
+    if hasattr(cls, "__attrs_attrs__"):
+        nothing = sys.modules["attr"].NOTHING
+        return {
+            one.name: Field(one.default, one.init and one.default is nothing, hasattr(one.default, "factory"), one.init)
+            for one in cls.__attrs_attrs__
+        }
+    found = {}
+    for one in dataclasses.fields(cls) if dataclasses.is_dataclass(cls) else msgspec.structs.fields(cls):
+        is_parameter = getattr(one, "init", True)
+        is_required = is_parameter and one.default_factory in _ABSENT and one.default is one.default_factory
+        found[one.name] = Field(one.default, is_required, one.default_factory not in _CONSTANT_FACTORIES, is_parameter)
+    return found
+
+
+def attributes_of(record: Any) -> dict[str, Any]:
+    """Returns the attributes that a record has beside its fields, including a model's private ones."""
+    declared = fields(record.__class__)
+    own = {name: value for name, value in getattr(record, "__dict__", {}).items() if name not in declared}
+    return own | (getattr(record, "__pydantic_private__", None) or {})
+
+
+@functools.lru_cache(maxsize=1024)
+def has_hooks(cls: Any) -> bool:
+    """Returns whether a class has code that may set any field, such as `__post_init__` or a model validator."""
+    hooks = ("__post_init__", "__attrs_post_init__", "__pydantic_post_init__", "__pydantic_custom_init__")
+    converters = [one for one in getattr(cls, "__attrs_attrs__", ()) if one.converter]
+    return bool(any(getattr(cls, hook, None) for hook in hooks) or converters or _validators(cls, None))
+
+
+@functools.lru_cache(maxsize=1024)
+def convertible_fields(cls: Any) -> frozenset[str]:
+    """Returns the fields that code of the class, or of their own types, may change."""
+    if has_hooks(cls) or (not is_pydantic(cls) and any(map(_is_validator, parts_of(cls)))):
+        return frozenset(fields(cls))
+    return frozenset(
+        name
+        for name, annotation in annotations.of_fields(cls).items()
+        if _validators(cls, name) or runs_code(annotation) or any(map(_is_validator, _metadata(cls, name)))
+    )
+
+
+def skips_validation(model: Any) -> bool:
+    """Returns whether a model is known to be built without validation.
+
+    Either it lacks a required field, or its class has its own `model_construct`, as in the SDKs of OpenAI and others.
+    """
+    cls, given = model.__class__, model.model_fields_set
+    is_incomplete = any(field.is_required and name not in given for name, field in fields(cls).items())
+    return is_incomplete or cls.model_construct.__module__.partition(".")[0] != "pydantic"
+
+
 def is_pydantic(cls: type) -> bool:
     """Returns whether this is a pydantic model."""
     return hasattr(cls, "__pydantic_fields_set__")
 
 
+@functools.lru_cache(maxsize=1024)
 def name_of(cls: type) -> str:
     """Returns the name by which a note refers to a class."""
     # A child process imports the main script under another name, which also has underscores around it.
@@ -60,22 +135,34 @@ def _runs_own_code(part: Any) -> bool:
         return False
     if hasattr(cls, "__post_init__") or hasattr(cls, "__attrs_attrs__"):
         return True
-    fields: Iterable[Any] = dataclasses.fields(cls) if dataclasses.is_dataclass(cls) else msgspec.structs.fields(cls)
-    return any(field.default_factory not in _CONSTANT_FACTORIES for field in fields)
+    return any(field.is_generated for field in fields(cls).values())
 
 
 @functools.lru_cache(maxsize=1024)
 def field_rules(cls: Any) -> Mapping[str, int]:
     """Returns for each field a checksum of its type, its constraints and the names of its validators."""
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    of_fields = {**decorators.validators, **decorators.field_validators} if decorators else {}
-    of_model = [*decorators.root_validators, *decorators.model_validators] if decorators else []
-    rules = {}
-    for name, annotation in annotations.of_fields(cls).items():
-        validators = [key for key, one in of_fields.items() if {name, "*"} & set(one.info.fields)]
-        metadata = cls.model_fields[name].metadata if is_pydantic(cls) else ()
-        rules[name] = rules_checksum(annotation, *metadata, *validators, *of_model)
-    return rules
+    return {
+        name: rules_checksum(annotation, *_metadata(cls, name), *_validators(cls, name), *_validators(cls, None))
+        for name, annotation in annotations.of_fields(cls).items()
+    }
+
+
+def _validators(cls: Any, field: str | None) -> list[str]:
+    """Returns the names of the methods that validate a field, or with None, the whole record."""
+    if (decorators := getattr(cls, "__pydantic_decorators__", None)) is None:
+        return []
+    if field is None:
+        return [*decorators.root_validators, *decorators.model_validators]
+    of_fields = {**decorators.validators, **decorators.field_validators}
+    return [name for name, one in of_fields.items() if {field, "*"} & set(one.info.fields)]
+
+
+def _metadata(cls: Any, field: str) -> list[Any]:
+    return list(cls.model_fields[field].metadata) if is_pydantic(cls) else []
+
+
+def _is_validator(metadata: Any) -> bool:
+    return hasattr(type(metadata), "__get_pydantic_core_schema__")
 
 
 def rules_checksum(*rules: Any) -> int:
@@ -117,26 +204,28 @@ def as_object(cls: type, stored: Any) -> dict[str, Any]:
 
 
 def assign(record: Any, name: str, value: Any) -> None:
-    """Sets a field without validation, also in a frozen record."""
+    """Sets a field or another attribute without validation, also in a frozen record."""
     if isinstance(record, msgspec.Struct):
         msgspec.structs.force_setattr(record, name, value)
     elif name in (getattr(record, "__pydantic_extra__", None) or ()):
         record.model_extra[name] = value
+    elif name in getattr(record, "__private_attributes__", ()):
+        record.__pydantic_private__[name] = value
     else:
         object.__setattr__(record, name, value)
 
 
-def construct(cls: Any, values: Mapping[str, Any]) -> Any:
-    """Builds a record from the values of its fields, without its validators. It may raise any exception."""
+def construct(cls: Any, values: Mapping[str, Any], fields_set: set[str] | None = None) -> Any:
+    """Builds a record from the values of its fields, without its validators. It may raise any exception.
+
+    A model's `model_post_init` and a Struct's `__post_init__` still run.
+    """
     if is_pydantic(cls):
-        if cls.__private_attributes__ and cls.__pydantic_decorators__.model_validators:
-            raise TypeError("A validator may have to set the private attributes")
         # The SDKs of OpenAI and others override this method with one that converts its arguments.
-        record = sys.modules["pydantic"].BaseModel.model_construct.__func__(cls, **values)
-    elif issubclass(cls, msgspec.Struct) or (not hasattr(cls, "__post_init__") and not instructs_pydantic(cls)):
-        record = cls(**values)
-    else:
-        record = object.__new__(cls)
+        return sys.modules["pydantic"].BaseModel.model_construct.__func__(cls, fields_set, **values)
+    if issubclass(cls, msgspec.Struct) or (not hasattr(cls, "__post_init__") and not instructs_pydantic(cls)):
+        return cls(**values)
+    record = object.__new__(cls)
     for name, value in values.items():
         assign(record, name, value)
     return record

@@ -23,7 +23,16 @@ from rota.errors import PayloadError
 from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.changes import warn_once
-from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, needs_adapter, short_path
+from rota.queue.payloads.codec import (
+    INVALID,
+    MASKED,
+    accepts_none,
+    decoder,
+    encode,
+    is_plain,
+    needs_adapter,
+    short_path,
+)
 from rota.queue.payloads.dict_order import note_on_json, note_on_keys
 from rota.queue.payloads.differences import (
     SCALARS,
@@ -34,7 +43,7 @@ from rota.queue.payloads.differences import (
     find_losses,
 )
 from rota.queue.payloads.lost_types import warn_of_lost_types
-from rota.queue.payloads.note_writer import note_on
+from rota.queue.payloads.note_writer import Use, note_on
 from rota.queue.payloads.noted import note_of, noted
 from rota.queue.payloads.records import is_pydantic, runs_code
 from rota.queue.payloads.scalars import ATOMS
@@ -99,7 +108,7 @@ class PayloadType:
             if not (difference.is_base64 and self.takes_base64):
                 raise refusal("payload", difference)
             warn_once(describe("payload", difference))
-        if decoded and self.kind is not None and text in decoded:
+        if decoded and self.kind is not None and decoded.get(text, value) is not value:
             warn_of_lost_types(value, decoded[text], self.annotation, kind=self.kind, root=self.root)
         return text
 
@@ -111,11 +120,12 @@ class PayloadType:
         Args:
             finished: Whether the value is the result of a step, which is stored as text. Minor differences are then
                 left out, except that it does not fit the type.
-            decoded: Receives the handler's value for each JSON text that was tried, unless it is known to be equal.
+            decoded: Receives the handler's value for each JSON text that was tried, or `value` if they are equal.
 
         Raises:
             PayloadError: The value cannot be stored at all.
         """
+        decoded = {} if decoded is None else decoded
         if self._needs_adapter:
             return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
         try:
@@ -125,7 +135,7 @@ class PayloadType:
                 raise
             return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
         if type(value) is dict and self._takes_json and _is_flat(value):
-            if decoded is not None:
+            if not _is_flat(value, ATOMS):
                 decoded[text] = self._decode(text)
             return text if finished else _with_order(value, text), None
         if is_plain(value, text):
@@ -138,27 +148,28 @@ class PayloadType:
                 left = self._difference(value, other, finished=finished, decoded=decoded)
                 is_readable = finished and not self._fits(text) and self._fits(other)
                 if left is None or is_readable or (left.is_base64 and not difference.is_base64):
-                    return self._with_notes(value, other, left, finished=finished)
+                    return self._with_notes(value, other, left, finished=finished, decoded=decoded)
             if not self._fits(text) and self._adapter.fills_gap:
                 return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
-        return self._with_notes(value, text, difference, finished=finished)
+        return self._with_notes(value, text, difference, finished=finished, decoded=decoded)
 
     def _with_notes(
-        self, value: Any, text: str, difference: Difference | None, *, finished: bool
+        self, value: Any, text: str, difference: Difference | None, *, finished: bool, decoded: dict[str, Any]
     ) -> tuple[str, Difference | None]:
         """Adds the notes to a text that has this difference without them, and returns the difference that is left."""
         if self._is_simple and not self.has_subclasses():
             return text, difference
         valid_as = self.annotation if difference is None else Any
-        note = note_on(value, text, in_jsonb=not finished, valid_as=valid_as, is_final=finished)
+        use = Use.REPLAYED if finished else Use.PAYLOAD
+        note = note_on(value, text, use, again=decoded.get(text, INVALID), valid_as=valid_as)
         if difference is None:
             return noted(text, note), None
-        left = self._difference(value, noted(text, note), finished=finished, decoded=None)
+        left = self._difference(value, noted(text, note), finished=finished, decoded={})
         is_required = left is None and not finished
         return noted(text, msgspec.structs.replace(note, is_required=is_required)), left
 
     def _adapted(
-        self, value: Any, write: Write, *, what: str, finished: bool, decoded: dict[str, Any] | None
+        self, value: Any, write: Write, *, what: str, finished: bool, decoded: dict[str, Any]
     ) -> tuple[str, Difference | None]:
         """Returns the valid JSON form from which pydantic restores the most records, or raises `PayloadError`."""
         errors, restorable, records = [], None, count_records(value)
@@ -179,13 +190,15 @@ class PayloadType:
                 if accepted[text] >= records:
                     break
                 continue
-            text, difference = self._with_notes(value, text, difference, finished=finished)
+            text, difference = self._with_notes(value, text, difference, finished=finished, decoded=decoded)
             if difference is None:
                 restorable = restorable or text
             else:
                 errors.append(refusal(what, difference))
         if accepted:
-            return self._with_notes(value, max(accepted, key=accepted.__getitem__), None, finished=finished)
+            return self._with_notes(
+                value, max(accepted, key=accepted.__getitem__), None, finished=finished, decoded=decoded
+            )
         if restorable is None:
             raise errors[0]
         return restorable, None
@@ -217,9 +230,7 @@ class PayloadType:
             return False
         return True
 
-    def _difference(
-        self, value: Any, text: str, *, finished: bool, decoded: dict[str, Any] | None
-    ) -> Difference | None:
+    def _difference(self, value: Any, text: str, *, finished: bool, decoded: dict[str, Any]) -> Difference | None:
         try:
             got = self._decode(text)
         except PayloadError as error:
@@ -234,11 +245,11 @@ class PayloadType:
             return unfit if loss is None or (loss.path == unfit.path and loss.reason != MASKED) else loss
         try:
             if self._trusts_eq and got == value:
+                decoded[text] = value
                 return None
         except (TypeError, ValueError, ArithmeticError, AttributeError, RecursionError):
             pass
-        if decoded is not None:
-            decoded[text] = got
+        decoded[text] = got
         if self.annotation is Any:
             # Of all that a model leaves out, only a masked secret is not minor.
             changes = find_losses(value, in_models=not finished or "*****" in text)
@@ -277,7 +288,7 @@ def encode_job_result(value: Any) -> str:
     if is_plain(value, text):
         return noted(text, note_on_json(value))
     _check_output(value, text, what="result", whole_models=False)
-    return noted(text, note_on(value, text, in_jsonb=True))
+    return noted(text, note_on(value, text, Use.JOB_RESULT))
 
 
 def _with_order(flat: dict[str, Any], text: str) -> str:

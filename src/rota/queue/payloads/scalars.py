@@ -4,12 +4,16 @@ import sys
 from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from pathlib import PurePath
+from enum import Enum
+from pathlib import Path, PurePath
 from typing import Any, Final
+from uuid import UUID
 
 import msgspec
 
 ATOMS: Final = frozenset({str, int, float, bool, type(None)})
+STANDARD: Final = (int, float, bytes, Decimal, UUID, date, datetime, time, timedelta, type(Path()))
+"""The classes that a note can name without an annotation, or for a constrained type such as `FutureDatetime`."""
 
 
 def _datetime(cls: type[datetime], value: datetime) -> datetime:
@@ -99,8 +103,17 @@ def _convert(value: Any, base: type) -> Any:
         raise TypeError(str(error)) from None
 
 
+def are_distinct(one: Any, other: Any) -> bool:
+    """Returns whether two values are known to differ. Objects without `__eq__`, such as two locks, are not."""
+    cls: Any = type(one)
+    has_eq = cls.__eq__ is not object.__eq__ or isinstance(one, Enum) or type(one) is not type(other)
+    return has_eq and not are_equal(one, other)
+
+
 def are_equal(sent: Any, got: Any) -> bool:
     """Like `==`, but NaN equals NaN, and it never raises."""
+    if type(sent) is type(got) and type(sent) in ATOMS and sent == got:
+        return True
     if isinstance(sent, datetime) and isinstance(got, datetime) and sent.tzinfo and got.tzinfo:
         # `==` between two time zones is always false in the hour that repeats when clocks go back.
         return not sent - got

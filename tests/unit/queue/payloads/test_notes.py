@@ -8,7 +8,7 @@ from pydantic import AfterValidator, BaseModel, Field, SecretStr, create_model
 
 import rota
 from rota.queue.payloads.codec import decoder
-from rota.queue.payloads.note import NO_NOTE
+from rota.queue.payloads.note import NO_NOTE, merged_notes
 from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
 from rota.queue.payloads.round_trip import PayloadType
 
@@ -53,6 +53,10 @@ def test_a_subclass_that_the_reader_lacks_is_an_error():
     text = sent(create_model("Offer", __base__=base, discount=(int, ...))(net=9, discount=2), base)
     with pytest.raises(rota.PayloadError, match="Offer, which this process has not imported"):
         decoder(model(net=int))(text)
+    added = sent([create_model("Offer", __base__=base, discount=(int, ...))(net=9, discount=2)], list[base])
+    merged = noted('[{"net": 1}, {"net": 9, "discount": 2}]', merged_notes(None, notes_of(added), [2], [1, 2]))
+    with pytest.raises(rota.PayloadError, match="has not imported"):
+        decoder(list[model(net=int)])(merged)
 
 
 def test_generic_models_unions_and_private_attributes_are_restored():
@@ -66,6 +70,10 @@ def test_generic_models_unions_and_private_attributes_are_restored():
     class Page(BaseModel, Generic[T]):
         first: T
         total: int = 1
+
+        @classmethod
+        def model_construct(cls, **values):  # as in OpenAI's SDK
+            return super().model_construct(**values)
 
     for page in (Page(first=Price(net=1)), Page.model_construct(first=Price(net=1), total=None)):
         got = decoder(Page[Price])(sent(page, Page[Price]))
