@@ -76,6 +76,7 @@ class Memory:
         self._app = app
         self._runs_at_once = runs_at_once
         self._random = Random(0)  # noqa: S311 - jitter, the same each time
+        self._warned: set[Any] = set()
         self._store = MemoryStore(clock=clock, random=self._random)
         self._store.rows.on_run_after = self._on_run_after
         self._picker = JobPicker(self._store, app.handlers, app.settings.roles)
@@ -408,7 +409,7 @@ class Memory:
         moved: Callable[[Any], bool],
     ) -> MemoryHost:
         handler, awaits_middleware = hooks.wrap(handler)
-        return MemoryHost(
+        host = MemoryHost(
             handler,
             self.clock,
             self.answers,
@@ -422,6 +423,8 @@ class Memory:
             active_hooks=hooks.active,
             awaits_middleware=awaits_middleware,
         )
+        host.warned = self._warned
+        return host
 
     def _write(self, write: Finish | Release) -> State:
         if isinstance(write, Finish):

@@ -17,11 +17,12 @@ from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
 from rota.io import tracing
-from rota.io.logs.log import get_logger
+from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.failures import Failure
 from rota.queue.job import Scope
+from rota.queue.mistakes import Mistake
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
 from rota.queue.retry import RetryWaits
@@ -47,8 +48,6 @@ _ROLLED_BACK: Final = "The step rolled its transaction back"
 _TIMED_OUT: Final = "timed out"
 _CANCELLED: Final = "cancelled"
 _PLAIN_VALUES: Final = frozenset({type(None), str, int, float, bool, dict, list})
-
-log = get_logger("rota.worker")
 
 
 class CurrentStep:
@@ -320,7 +319,7 @@ class StepTry(Struct):
             raise value
         if self.services.was_interrupted(in_thread=in_thread):
             raise self.branches.must_stop(name)
-        result, warning = encode_result(name, value, self.signature.type)
+        result, warning = encode_result(name, value, self.signature.type, self._log_change)
         notes = None
         if warning is not None or type(result) is not str or self.signature.type.runs_code or has_local_results(value):
             result, notes = str(result), notes_on(value, result, self.signature, changed=warning is not None)
@@ -334,8 +333,7 @@ class StepTry(Struct):
         )
 
     def _log_change(self, reason: str) -> None:
-        job = self.services.job
-        log.warning("step result changes", job_id=str(job.id), kind=job.kind, step=self.call.name, reason=reason)
+        self.branches.warn(Mistake.RESULT_CHANGES, reason, self.call.name)
 
     async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
@@ -401,8 +399,9 @@ class StepTry(Struct):
                 f"Step {name!r} has both conn and timeout_s, but a plain function cannot be stopped while it uses the "
                 "connection. Set PostgreSQL's statement_timeout instead, or use a coroutine function."
             )
+        warn = partial(self.branches.warn, Mistake.EARLY_COMMIT, early_commits.ADVICE, name)
         if is_async(conn) and not blocking:
-            async with atomic(conn, block=True) as self.commits:
+            async with atomic(conn, block=True, on_commit=warn) as self.commits:
                 return await self._call_and_write_on(conn, blocking=False)
             raise RuntimeError(_ROLLED_BACK)
         if not is_sync(conn) or (self.signature.is_async and not blocking):
@@ -413,7 +412,7 @@ class StepTry(Struct):
             )
 
         def in_transaction() -> Step:
-            with atomic_sync(conn, block=True) as self.commits:
+            with atomic_sync(conn, block=True, on_commit=warn) as self.commits:
                 return without_loop(self._call_and_write_on(conn, blocking=True))
             raise RuntimeError(_ROLLED_BACK)
 

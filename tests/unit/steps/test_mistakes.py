@@ -1,0 +1,99 @@
+"""Which step results and enqueues get a warning."""
+
+import asyncio
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+from uuid import uuid4
+
+import pytest
+from structlog.testing import capture_logs
+
+import rota
+from rota.model.lease import Lease
+from rota.queue.history import LOG_LINES_MAX, JobLog, StoredLogEntry, without_repeated_warnings
+from rota.queue.mistakes import EVENTS, Mistake
+from rota.testing import in_memory
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+@dataclass
+class Price:
+    amount: Decimal
+    extra: dict
+
+
+async def reasons(app, flow):
+    with in_memory(app, replay_steps=True) as queue, capture_logs() as logs:
+        job = await app.enqueue(flow)
+        runs = await queue.drain(for_s=3600)
+        assert (await app.status(job)).state == "done" and not any(run.logs for run in runs)
+    return [line["reason"] for line in logs if line["event"] in EVENTS]
+
+
+@pytest.mark.parametrize(
+    ("value", "declared", "lost"),
+    [
+        (Decimal("12.50"), None, "Decimal result"),
+        (NOW, None, "datetime result"),
+        ({"id": uuid4()}, dict, "UUID at $.id"),
+        ([{"at": NOW}], None, "datetime at $[*].at"),
+        (Price(Decimal(1), {}), None, "Decimal at $.amount"),
+        (Price(Decimal(1), {"tax": Decimal(2)}), Price, "Decimal at $.extra.tax"),
+        (Price(Decimal(1), {}), Price, None),
+        (Decimal("12.50"), Decimal, None),
+        (Decimal("12.50"), str, None),
+        ({"pair": (1, "a")}, None, None),
+    ],
+)
+async def test_a_result_that_loses_its_type(value, declared, lost):
+    app = rota.App()
+
+    @app.job
+    async def flow(ctx):
+        for name in "ab":
+            await ctx.step(name, lambda: value, type=declared)
+
+    assert [f"{lost} as str" in reason for reason in await reasons(app, flow)] == ([True] if lost else [])
+
+
+async def test_only_a_repeated_enqueue_without_a_key_warns():
+    app = rota.App()
+
+    @app.enqueue_middleware
+    def add_key(job):
+        if job.kind == "keyed_later":
+            job.dedupe = rota.open_key("later")
+        yield
+
+    @app.job
+    async def flow(ctx):
+        async def branch():
+            await app.enqueue("in_branch")
+            await ctx.sleep("branch", 1)
+
+        await app.enqueue("first")
+        await app.enqueue("keyed", dedupe=rota.open_key("one"))
+        await app.enqueue("keyed_later")
+        if ctx.job.lease.epoch == 1:
+            await app.enqueue("guarded")
+        ctx.enqueue("follow_up")
+        await ctx.spawn("child", "spawned")
+        await ctx.step("step", app.enqueue, "in_step")
+        await app.enqueue_many([rota.NewJob("between")] * 2)
+        await asyncio.gather(branch(), ctx.sleep("nap", 60))
+        await app.enqueue("last")
+
+    found = await reasons(app, flow)
+    assert [reason.split("'")[1] for reason in found] == ["first", "between", "in_branch"]
+    assert "ctx.spawn" in found[0]
+
+
+def test_a_full_log_stores_each_warning_once():
+    log, event = JobLog(Lease(uuid4(), 2)), Mistake.NOT_COMMITTED.value
+    for _ in range(LOG_LINES_MAX):
+        log.record("info", "line", {}, now=0)
+    new, again, old = (log.record("warning", event, {"reason": reason}, now=0) for reason in "aab")
+    stored = [StoredLogEntry(log.lease.job_id, 1, 1, NOW, "warning", event, old.fields)]
+    assert without_repeated_warnings([new, again, old], stored) == [new]
