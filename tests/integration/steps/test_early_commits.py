@@ -178,6 +178,17 @@ async def test_a_transaction_of_psycopg_stays_with_its_caller(bench, migrated_ds
     assert await outcomes(bench, flow, list(expected)) == expected
 
 
+async def test_a_rollback_is_not_taken_for_a_commit(bench, migrated_dsn):
+    @bench.app.job(retry=RETRY)
+    def flow(ctx, case: list):
+        with closing(SYNC[case[1]](migrated_dsn)) as conn:
+            execute(conn, f"INSERT INTO ledger VALUES ({case[0]})")
+            record(ctx, "finish", conn, conn.rollback)
+
+    expected = {(library,): ("failed", 0, []) for library in ("psycopg", "psycopg2")}
+    assert await outcomes(bench, flow, list(expected)) == expected
+
+
 DJANGO_TASK = """
 @app.task(retry=rota.Fixed(0.01))
 def flow(autocommit: bool):

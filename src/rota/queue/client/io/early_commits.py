@@ -8,6 +8,7 @@ psycopg's `transaction` and Django's `atomic` refuse a commit.
 """
 
 import importlib
+import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final
@@ -19,9 +20,9 @@ ADVICE: Final = (
     "The transaction ended inside a step with conn= or a ctx.finish_with block, before Rota could record the work in "
     "it, so an error or a crash can repeat its changes. Commit afterwards. Inside, use flush() or a savepoint."
 )
-_MARK: Final = "SET LOCAL rota.in_block = on"
-"""Unlike a query, this takes no snapshot, so the block may still set its isolation level."""
-_IS_UNMARKED: Final = "SELECT 1 WHERE current_setting('rota.in_block', true) IS DISTINCT FROM 'on'"
+_MARKS: Final = ("SET rota.block = '{token}'", "SET LOCAL rota.block = 'open'")
+"""Only a commit uncovers the token. Unlike a query, these take no snapshot, so the isolation level can change."""
+_HAS_COMMITTED: Final = "SELECT 1 WHERE current_setting('rota.block', true) = $1::text"
 _NO_TRANSACTION: Final = "25P01"
 
 
@@ -99,31 +100,31 @@ class SqlAlchemyBlock:
 
 
 class PsycopgBlock:
-    """A block in the caller's transaction, on a connection of psycopg or psycopg2 without autocommit.
-
-    It cannot tell a commit from a rollback. After either, the transaction holds only the block's own work.
-    """
+    """A block in the caller's transaction, on a connection of psycopg or psycopg2 without autocommit."""
 
     def __init__(self, conn: Any, on_commit: Callable[[], None]) -> None:
         self._conn = conn
         self._on_commit = on_commit
+        self._token = secrets.token_hex(8)
 
     def __enter__(self) -> None:
         with self._conn.cursor() as cursor:
-            cursor.execute(_MARK)
+            for mark in _MARKS:
+                cursor.execute(mark.format(token=self._token))
 
     def __exit__(self, kind: type[BaseException] | None, *_: Any) -> None:
-        if kind is None and fetch_on_sync(self._conn, _IS_UNMARKED, (), schema="rota"):
+        if kind is None and fetch_on_sync(self._conn, _HAS_COMMITTED, (self._token,), schema="rota"):
             self._on_commit()
             # An enclosing `conn.transaction()` refuses this, and commits at its own end.
             with suppress(self._conn.ProgrammingError):
                 self._conn.commit()
 
     async def __aenter__(self) -> None:
-        await self._conn.execute(_MARK)
+        for mark in _MARKS:
+            await self._conn.execute(mark.format(token=self._token))
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: Any) -> None:
-        if kind is None and await fetch_on(self._conn, _IS_UNMARKED, (), schema="rota"):
+        if kind is None and await fetch_on(self._conn, _HAS_COMMITTED, (self._token,), schema="rota"):
             self._on_commit()
             with suppress(self._conn.ProgrammingError):
                 await self._conn.commit()
