@@ -194,7 +194,7 @@ def encode_result(
     except PayloadError as error:
         raise StepError(str(error)) from None
     if difference is None or difference.minor:
-        if on_lost_type is not None and text in decoded:
+        if on_lost_type is not None and decoded.get(text, value) is not value:
             with suppress(Exception):  # This reads the value's attributes, and a warning must not fail the step.
                 if lost := lost_result_type(value, decoded[text], result_type.annotation):
                     on_lost_type(lost)

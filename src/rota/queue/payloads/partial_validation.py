@@ -23,6 +23,8 @@ def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
     A model validates its other fields from the JSON value `stored`. In other records, they get their defaults.
     """
     given = copy.deepcopy(given) if records.has_hooks(cls) else given  # A hook may change a list in place.
+    if getattr(cls, "__pydantic_root_model__", False) and not given:
+        return cls.model_validate_json(encode(stored))
     if not records.is_pydantic(cls):
         return cls(**{name: value for name, value in given.items() if records.fields(cls)[name].is_parameter})
     token = _given.set(given)
@@ -54,8 +56,10 @@ def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
         match schema["type"]:
             case "definition-ref":
                 return changed(next(one for one in root["definitions"] if one["ref"] == schema["schema_ref"]))
-            case "model" if schema.get("custom_init") or schema.get("root_model"):
+            case "model" if schema.get("custom_init"):
                 raise TypeError(f"{cls.__name__} can only be validated as a whole")
+            case "model" if schema.get("root_model"):
+                return core_schema.no_info_plain_validator_function(lambda _: records.construct(cls, _given.get()))
             case "model":
                 config.update(schema.get("config", {}) | config)
                 return core_schema.no_info_after_validator_function(build, changed(schema["schema"]))
@@ -94,11 +98,18 @@ def _only_checks(schema: Any) -> Any:
         return type(schema)(map(_only_checks, schema))
     if type(schema) is not dict:
         return schema
-    schema = {key: _only_checks(part) for key, part in schema.items() if key != "validation_alias"}
+    schema = {
+        key: _only_checks(part) for key, part in schema.items() if key not in ("validation_alias", "serialization")
+    }
     ref = {"ref": schema["ref"]} if "ref" in schema else {}
-    if (kind := schema.get("type")) in _PARSERS:
+    kind = schema.get("type")
+    # The wrappers of pydantic's own types, such as URLs, accept their results.
+    is_own = kind == "function-wrap" and getattr(schema["function"]["function"], "__module__", "").startswith(
+        "pydantic."
+    )
+    if kind in _PARSERS and not is_own:
         return schema.get("schema", _ANY) | ref
-    if kind == "function-after" and "schema" in schema:
+    if kind == "function-after":
         schema["function"]["function"] = functools.partial(_check_with, schema["function"]["function"])
     elif kind == "model":
         function = {"type": "no-info", "function": functools.partial(_check_model, schema["cls"])}
@@ -115,5 +126,8 @@ def _check_model(cls: Any, model: Any, check_fields: Callable[[Any], Any]) -> An
     if not isinstance(model, cls.__pydantic_generic_metadata__["origin"] or cls):
         raise ValueError(f"Expected {cls.__name__}")
     if not records.skips_validation(model):
-        check_fields(model.root if cls.__pydantic_root_model__ else fields_of(model))
+        # pydantic does not validate defaults, so `name: str = None` is common.
+        defaults = {name for name, field in records.fields(cls).items() if getattr(model, name) is field.default}
+        given = {name: value for name, value in (fields_of(model) or {}).items() if name not in defaults}
+        check_fields(model.root if cls.__pydantic_root_model__ else given)
     return model

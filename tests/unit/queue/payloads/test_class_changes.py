@@ -8,7 +8,16 @@ from uuid import uuid4
 
 import msgspec
 import pytest
-from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, create_model, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    Field,
+    HttpUrl,
+    create_model,
+    field_validator,
+    model_validator,
+)
 
 import rota
 from rota.queue.payloads.note import parse_notes
@@ -186,6 +195,7 @@ class Refund(BaseModel):
     state: Literal["open"] = "open"
     reason: str = "late"
     day: Annotated[date, BeforeValidator(lambda text: date(*map(int, text.split(".")[::-1])))] | None = None
+    receipt: HttpUrl = None
     parts: list["Refund"] = []
 
     @field_validator("reason")
@@ -205,7 +215,7 @@ class Refund(BaseModel):
     ("name", "value"), [("cents", -895), ("cents", None), ("cents", 1000), ("state", "lost"), ("reason", "")]
 )
 def test_a_model_that_was_made_invalid_is_kept_only_as_a_result(name, value):
-    refund = Refund(day="31.12.2026", parts=[Refund()])
+    refund = Refund(day="31.12.2026", receipt="https://shop.example", parts=[Refund()])
     assert payload(Refund, refund)[0] == signal(Refund, refund)[0] == refund
     setattr(refund.parts[0], name, value)
     for one in (refund, refund.parts[0]):
