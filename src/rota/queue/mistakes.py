@@ -16,6 +16,7 @@ class Mistake(StrEnum):
     EARLY_COMMIT = "transaction committed early"
     NOT_COMMITTED = "step not committed"
     REPEATED_ENQUEUE = "replay repeats an enqueue"
+    SHORT_SOUND = "short sound"
 
 
 Warn = Callable[[Mistake, str, str | None], None]

@@ -1,6 +1,6 @@
 """A film whose sound is shorter than its source's on purpose is delivered, with a warning."""
 
-from tests.compat.releases import as_on
+from tests.compat.releases import CURRENT, as_on
 from tests.integration.runners.local_apps import local_environ
 
 EDITS = """
@@ -26,8 +26,10 @@ PLAYLISTS = ["0/fade-out.m3u8", "1/jingle.mpd", "2/end-card.m3u8", "3/slow-motio
 
 
 @as_on("0.4.0")
-def test_playlists_with_an_edited_sound_are_delivered(site):
+def test_playlists_with_an_edited_sound_are_delivered(site, request):
     site.write(EDITS)
     site.sql("SELECT rota.enqueue('edit', max_tries => 1)")
     site.worker("--alone", **local_environ(site.folder))
     assert site.outcomes() == [("done", PLAYLISTS)]
+    if request.node.callspec.params["release"] == CURRENT:
+        site.wait_until("count(*) = 4 FROM rota.job_logs WHERE event = 'short sound'")

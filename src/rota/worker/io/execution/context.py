@@ -542,6 +542,7 @@ class Context(StepCalls):
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None
         defaults["log_output"] = self._command_log.add
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
+        defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)
         return session_request(
             job_type, target, tenant or job.tenant, execution_id=str(job.id), iteration=str(job.lease.epoch),
             moved=lambda: _ignore(host.progressed(None)), **{**defaults, **options},
