@@ -85,6 +85,7 @@ class Step(Struct, frozen=True, gc=False):
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
         notes: The notes on the result, or on those of a join; see `rota.queue.payloads.note`.
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
+        missed_turn: No failure from this turn on had reached the branch that made the call. Only a retry reads it.
     """
 
     name: str
@@ -106,6 +107,7 @@ class Step(Struct, frozen=True, gc=False):
     abandoned: bool = False
     notes: str | None = None
     message_number: int | None = None
+    missed_turn: int | None = None
 
 
 class StoredSteps(Struct, frozen=True):
@@ -129,10 +131,11 @@ class Uncommitted(Struct, frozen=True):
 
 
 class _Ordered(Struct, frozen=True, gc=False, kw_only=True):
-    """`turn` is stored only if the step has ended, and `after_turn` only once."""
+    """`turn` is stored only if the step has ended, `after_turn` only once, and `missed_turn` only with a try."""
 
     turn: int | None = None
     after_turn: int | None = None
+    missed_turn: int | None = None
 
 
 class _Write(_Ordered, frozen=True, gc=False):

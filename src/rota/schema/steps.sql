@@ -28,6 +28,7 @@ CREATE TABLE :"schema".steps (
     xact_id         xid8,  -- the handler's transaction in which the step wrote, until it is known to have ended
     result_notes    text,  -- what the JSON cannot show: see steps/result_notes.py
     watched_epoch   bigint,  -- the last run that has waited for this step in memory
+    missed_turn     bigint,  -- no failure from this turn on had reached the branch that made the call
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor = 90, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 20000);
 -- The receives that a message can wake.

@@ -82,7 +82,7 @@ class SqlSteps:
         common = [
             one for one in writes
             if type(one) is Succeeded and one.tries == 1 and len(one.result) <= _SHORT_RESULT
-            and one.xact is None and one.notes is None
+            and one.xact is None and one.notes is None and one.missed_turn is None
         ]  # fmt: skip
         if common and len({(one.lease.job_id, one.name) for one in common}) == len(writes):
             return await _write_or_reject(self._add, common, now)
@@ -372,6 +372,7 @@ def record_parameters(
         *turn_columns(writes),
         xacts if any(xacts) else None,
         notes if any(notes) else None,
+        [write.missed_turn or 0 for write in writes],
     )
 
 

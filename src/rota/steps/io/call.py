@@ -14,6 +14,7 @@ class Call:
     Attributes:
         number: The step's position, once the stored steps are loaded.
         after_turn: The last turn that the handler had received when it made the call.
+        missed_turn: See `Bystanders`.
         tries: The try of a step's function that this run has begun last, or 0.
         stored: The step as an earlier run has left it.
         cancellation: Set once the handler has cancelled the call.
@@ -43,6 +44,7 @@ class Call:
         "is_received",
         "is_timeout",
         "message_number",
+        "missed_turn",
         "name",
         "number",
         "recheck_at",
@@ -63,6 +65,7 @@ class Call:
         self.task = None if blocking else asyncio.current_task()
         self.thread = threading.get_ident()
         self.number = self.after_turn = self.tries = 0
+        self.missed_turn: int | None = None
         self.stored: Step | None = None
         self.cancellation: asyncio.CancelledError | None = None
         self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
