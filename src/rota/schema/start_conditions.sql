@@ -136,7 +136,7 @@ BEGIN
 END
 $$;
 
--- A job with a key has ended or was deleted. One that has failed holds its order key.
+-- A job with a key has ended or was deleted. One that has failed holds its order key, unless it is a run of a pass.
 CREATE FUNCTION :"schema".keyed_job_ended()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off'
@@ -147,8 +147,8 @@ DECLARE
     free_at  timestamptz;
 BEGIN
     -- Starting these plain statements takes less time than starting one with a join.
-    SELECT e.state = 'failed' AND e.order_key IS NOT NULL, CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END,
-           coalesce(e.runs_until, e.finished_at)
+    SELECT e.state = 'failed' AND e.order_key <> 'pass:' || e.kind,
+           CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END, coalesce(e.runs_until, e.finished_at)
     INTO blocks, stopping, free_at FROM :"schema".ended_jobs AS e WHERE e.id = OLD.id;
     free_at := coalesce(free_at, now());
     IF OLD.limit_key IS NOT NULL THEN
@@ -210,6 +210,35 @@ END
 $function$;
 CREATE TRIGGER blocking_job_removed AFTER DELETE ON :"schema".ended_jobs FOR EACH ROW
     WHEN (OLD.order_key IS NOT NULL AND OLD.state = 'failed') EXECUTE FUNCTION :"schema".blocking_job_removed();
+
+-- While a pass has retried runs, its open run shares their order key, so that no two runs overlap. A run that has
+-- started holds the key. The statement that adds the next run also updates the pass.
+CREATE FUNCTION :"schema".order_open_run() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    UPDATE :"schema".open_jobs AS o
+    SET order_key = o.dedupe_key, key_xact = DEFAULT, has_turn = CASE WHEN o.lease_epoch > 0 THEN true END,
+        key_stage = CASE WHEN o.state = 'leased' THEN 'admitted' END
+    WHERE o.dedupe_scope = 'open' AND o.dedupe_key = 'pass:' || NEW.name AND o.order_key IS NULL
+      AND EXISTS (SELECT FROM :"schema".open_jobs AS retried WHERE retried.order_key = 'pass:' || NEW.name);
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER order_open_run AFTER INSERT OR UPDATE ON :"schema".passes
+    FOR EACH ROW EXECUTE FUNCTION :"schema".order_open_run();
+
+-- Fires that trigger if a run was retried. The update waits for a transaction that is adding the next run.
+CREATE FUNCTION :"schema".pass_run_removed() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    UPDATE :"schema".passes AS p SET extra = p.extra
+    WHERE p.name = OLD.kind AND EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = OLD.id);
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER pass_run_removed AFTER DELETE ON :"schema".ended_jobs FOR EACH ROW
+    WHEN (OLD.state <> 'done' AND coalesce(OLD.dedupe_key, OLD.order_key) = 'pass:' || OLD.kind)
+    EXECUTE FUNCTION :"schema".pass_run_removed();
 
 -- Paused jobs take no place in the limits of their key, so all such keys are examined when a pause begins or ends.
 CREATE FUNCTION :"schema".pause_changed() RETURNS trigger

@@ -158,15 +158,21 @@
     SELECT o.id, o.tenant, o.order_key FROM :"schema".open_jobs AS o
     WHERE e.dedupe_scope = 'queued' AND o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = e.dedupe_key
 
--- That job, if it prevents a retry of e. One with the same order key does not, because it may be waiting for e.
+-- That job, if it prevents a retry of e. One with the same order key does not, because it may be waiting for e. Nor
+-- does the next run of a pass.
 :unique_key_holder =
-    SELECT * FROM (:any_key_holder) AS other WHERE (other.order_key = e.order_key) IS NOT TRUE
+    SELECT * FROM (:any_key_holder) AS other
+    WHERE (other.order_key = e.order_key) IS NOT TRUE AND e.dedupe_key <> 'pass:' || e.kind
 
--- The ended job e as a retry stores it: without its unique key, if a job of the same order key has that.
+-- The ended job e as a retry stores it: without its unique key, if a job of the same order key has that. A run of a
+-- pass exchanges it for an order key: see order_open_run.
 :as_retried =
-    jsonb_populate_record(e, coalesce((
-        SELECT jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL) FROM (:any_key_holder) AS other
-        WHERE e.order_key IS NOT NULL AND (other.order_key = e.order_key) IS TRUE), '{}'))
+    jsonb_populate_record(e, CASE
+        WHEN e.dedupe_key = 'pass:' || e.kind
+        THEN jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL, 'order_key', e.dedupe_key)
+        WHEN e.order_key IS NOT NULL AND e.order_key = (SELECT other.order_key FROM (:any_key_holder) AS other)
+        THEN jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL)
+        ELSE '{}' END)
 
 -- Whether the ended job with this id has no such duplicate.
 :may_retry(id) =

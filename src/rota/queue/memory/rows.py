@@ -163,7 +163,9 @@ class MemoryRows:
 
     def blocks_key(self, row: JobRow) -> bool:
         """Returns whether a job has failed and blocks its order key."""
-        return row.state is State.FAILED and row.order_key is not None and row.id not in self.skipped
+        return (
+            row.state is State.FAILED and row.order_key not in (None, f"pass:{row.kind}") and row.id not in self.skipped
+        )
 
     def leased(self, lease: Lease) -> JobRow | None:
         """Returns the job's row if `lease` is its current lease, and None otherwise."""
