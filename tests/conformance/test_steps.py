@@ -232,6 +232,9 @@ async def test_a_retry_gives_new_tries_to_the_step_that_ended_the_job(queue, met
     await queue.finish_one(lease, Outcome.FAILED, error=error)
     queue.advance(5)
     await getattr(queue, method)(lease.job_id)
+    if undone == "waiting":
+        assert (await queue.retry(lease.job_id)).outcome == "needs_choice"
+        await retry(queue, lease.job_id, keep_steps=True)
     assert await states(queue, lease.job_id) == {"charge": undone, "undo": "done", "ship": "waiting"}
     stored = await load(queue, lease.job_id)
     assert (stored.generation, stored.steps[2].tries, stored.steps[2].due_in_s) == (0, 0, 0)
@@ -248,7 +251,7 @@ async def test_a_retry_finds_any_name_in_the_error_of_the_job(queue, name):
     # The step's own error quotes that of another job.
     error = step_failed(structs.replace(steps[1], error=str(step_failed(steps[0]))))
     await queue.finish_one(lease, Outcome.FAILED, error=describe_error(error))
-    await retry(queue, lease.job_id)
+    await retry(queue, lease.job_id, keep_steps=True)
     assert await states(queue, lease.job_id) == {"handled": "failed", name: "waiting", "undo": "done"}
 
 

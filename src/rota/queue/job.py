@@ -658,7 +658,8 @@ class BatchCounts(Record, frozen=True, gc=False):
 class Retried(Struct, frozen=True, gc=False):
     """The result of a manual retry.
 
-    `outcome` is `queued`, or the reason why not: `leased`, `done`, or `held` if the job `holder` has the same key.
+    `outcome` is `queued`, or the reason why not: `leased`, `done`, `runner`, `held` (the job `holder` has its key),
+    `cancelled` (it runs after a job without success) or `needs_choice` (steps have run after its failure).
     """
 
     id: JobId

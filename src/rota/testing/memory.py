@@ -158,20 +158,28 @@ class Memory:
             yield_asked=yield_asked, stop_asked=stop_asked, reraise=reraise,
         )  # fmt: skip
 
-    def retry(self, job: JobId | Enqueued, *, from_step: str | None = None, restart: bool = False) -> None:
+    def retry(
+        self, job: JobId | Enqueued, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False
+    ) -> None:
         """Queues a job again, like `rota jobs retry`. A job with steps continues where it stopped.
 
         Args:
             job: The job's ID, or the value that `enqueue` returned.
             from_step: Runs this step and all later ones again.
             restart: Runs all steps again.
+            keep_steps: Continues even if steps have run after the failure.
 
         Raises:
-            AssertionError: The job is done or running, or another job has its key.
+            AssertionError: The job is done or running, another job has its key, or steps have run after its failure
+                and no option says what becomes of them.
             JobNotFound: The queue has no such job.
             StepError: The job has no step `from_step`.
         """
-        retried = self._store.retry(job_id_of(job), from_step=from_step, restart=restart)
+        retried = self._store.retry(job_id_of(job), from_step=from_step, restart=restart, keep_steps=keep_steps)
+        if retried.outcome == "needs_choice":
+            raise AssertionError(
+                f"Job {retried.id} ran steps after its failure: pass restart, from_step or keep_steps."
+            )
         if retried.outcome != State.QUEUED:
             reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
             raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")

@@ -4,13 +4,14 @@ import json
 import signal
 from fractions import Fraction
 
+import celery
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 import rota
 from tests.integration.celery_apps.rig import Shop, outcome
 from tests.integration.console.sites import check_page, serving
-from tests.integration.programs import until
+from tests.integration.programs import run_rota, until
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 DJANGO_TASKS = """
@@ -143,6 +144,16 @@ async def test_the_console_neither_shows_nor_accepts_a_pickle(tmp_path, migrated
             copy = await client.post("/api/jobs", json=fields)
             assert copy.is_success, copy.text
             assert outcome(shop.app.AsyncResult(copy.json()["id"])) == "((Fraction(1, 3),), {})"
+
+
+@pytest.mark.ci
+def test_a_retry_names_the_chord_of_a_task(tmp_path, migrated_dsn):
+    with Shop(tmp_path, migrated_dsn) as shop, shop.worker():
+        part = shop.s("early", "fail")
+        header = celery.chord([part, part.clone()], shop.s("early"), app=shop.app).delay().parent
+        job = shop.ended(header.results[0])
+    done = run_rota(["jobs", "retry", str(job.id)], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
+    assert f"Celery group {header.id}" in done.out
 
 
 @pytest.mark.soak

@@ -71,7 +71,7 @@ async def test_a_retry_from_a_step_checks_every_job_first(jobs, rota):
     assert "Did you mean ship?" in rota("jobs", "retry", run.id, "--from-step", "shipp", status=1)
     assert "Its steps: charge, approval" in rota("jobs", "retry", run.id, other, "--from-step", "ship", status=1)
     assert "not both" in rota("jobs", "retry", run.id, "--from-step", "ship", "--restart", status=2)
-    assert "need job ids" in rota("jobs", "retry", "--failed", "--restart", status=2)
+    assert "Every job runs again from its first step" in rota("jobs", "retry", "--failed", "--restart", status=2)
     assert len(await jobs.step_names(run.id)) == 3
     assert "from step ship" in rota("jobs", "retry", run.id, "--from-step", "ship")
     assert "from its first step" in rota("jobs", "retry", other, "--restart")

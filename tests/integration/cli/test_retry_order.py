@@ -87,7 +87,7 @@ async def test_a_child_that_runs_after_its_parent_is_retried_after_it(jobs, retr
 @pytest.mark.ci
 async def test_the_command_retries_by_filter(jobs, rota):
     await failed_with_dependents(jobs, [500], tenant="acme")
-    assert "first: 1 failed\nDry run" in rota("jobs", "retry", "--failed", "--tenant", "acme", "--dry-run")
+    assert "first: 1 failed\nDependents" in rota("jobs", "retry", "--failed", "--tenant", "acme", "--dry-run")
     assert "No matching" in rota("jobs", "retry", "--failed", "--tenant", "acme ", "--yes")
     assert "No matching" in rota("jobs", "retry", "--failed", "--payload", "a=1", "--yes")
     report = json.loads(rota("jobs", "retry", "--state", "failed,cancelled", "--yes", "--json"))

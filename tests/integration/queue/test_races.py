@@ -57,7 +57,7 @@ class Held(Store):
         if name == "apply_dependency_changes.sql":  # It precedes sweep.sql, and these jobs have no dependencies.
             return text
         held = text.replace(*FIRST.get(name, CLOCK), 1)
-        assert held != text, f"{name} cannot be held"
+        assert held != text or name == "retry_facts.sql", f"{name} cannot be held"
         return held
 
 

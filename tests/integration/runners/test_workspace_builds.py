@@ -9,6 +9,7 @@ import pytest
 import rota
 from rota.queue.admin.actions import Actor
 from rota.queue.admin.io.actions import JobActions
+from rota.queue.retry_plan import StepChoice
 from tests.integration.runners.local_apps import WAIT_S, local_app, runtime_settings
 from tests.workspace_image import environ_for
 
@@ -150,7 +151,9 @@ async def test_a_manual_retry_undoes_the_commands_of_the_steps_that_it_clears(ap
         with pytest.raises(rota.JobFailed, match="ConnectionError"):
             await app.result(job, timeout_s=WAIT_S)
         retried = True
-        await JobActions(await app.database()).retry_from(job.id, step, actor=Actor("ann", "acme"))
+        await JobActions(await app.database()).retry(
+            job.id, StepChoice(step, restart=step is None), actor=Actor("ann", "acme")
+        )
         assert await app.result(job, timeout_s=WAIT_S) == files
 
 

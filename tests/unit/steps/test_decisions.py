@@ -295,7 +295,7 @@ async def test_a_step_that_a_task_group_cancelled_is_not_tried_again_until_an_op
         await queue.drain(for_s=2000)
         assert (queue.job(job.id).state, trail) == ("failed", ["flight", "hotel", "hotel", "refund"])
         works.add("hotel")
-        queue.retry(job)
+        queue.retry(job, keep_steps=True)
         await finish(app, queue, job)
     assert sorted(trail[4:]) == ["flight", "hotel"]
 

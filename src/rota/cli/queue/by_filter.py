@@ -27,6 +27,7 @@ from rota.queue.admin.bulk import selection
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
+from rota.queue.retry_plan import NO_CHOICE, StepChoice
 from rota.settings import Settings
 
 INTERRUPTED: Final = 130
@@ -50,6 +51,7 @@ class FilterCommand:
     as_json: bool
     reason: str | None = None
     to_queue: str | None = None
+    choice: StepChoice = NO_CHOICE
 
     def run(self, *, yes: bool, dry_run: bool) -> None:
         """Carries out the command.
@@ -63,6 +65,7 @@ class FilterCommand:
         total = counts.total()
         if not self.as_json:
             self._print_counts(counts)
+            self._print_plan()
         if dry_run or not total:
             self._report(counts, Counter(), dry_run=dry_run)
             return
@@ -114,6 +117,12 @@ class FilterCommand:
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         return len(ids)
 
+    def _print_plan(self) -> None:
+        """Prints what the user should know besides the counts."""
+
+    async def _finish(self, database: Database, actor: Actor, outcomes: Counter[ActionOutcome]) -> None:
+        """Runs after the last matching job."""
+
     def _tally(self, outcomes: Counter[ActionOutcome], results: list[ActionResult]) -> None:
         outcomes.update(result.outcome for result in results)
 
@@ -151,17 +160,21 @@ class FilterCommand:
         try:
             async with App(settings=self.settings) as app:
                 jobs = MatchingJobs(await app.database(), selected, actor=actor, excluded=excluded)
+                chunks = jobs.apply(self.action, reason=self.reason, to_queue=self.to_queue, choice=self.choice)
                 with progress_bar(_LABELS[self.action], total=total, hidden=self.as_json) as advance:
-                    async for results in jobs.apply(self.action, reason=self.reason, to_queue=self.to_queue):
+                    async for results in chunks:
                         self._tally(outcomes, results)
                         advance(len(results))
                         if stopping.is_set():
                             return False
+                await self._finish(await app.database(), actor, outcomes)
         except asyncio.CancelledError:
             return False
         return True
 
-    def _summary(self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool) -> object:
+    def _summary(
+        self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool
+    ) -> dict[str, object]:
         return {"matched": sum(counts.values()), "states": counts, "outcomes": outcomes, **flags}
 
     def _print_outcomes(self, outcomes: Counter[ActionOutcome]) -> None:

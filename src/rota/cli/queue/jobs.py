@@ -10,7 +10,6 @@ from rich.text import Text
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.queue import filters, history, job_ids, moving, retries, signals, streams, timeline
-from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.running import run_on_store
@@ -33,6 +32,7 @@ from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import check_text, readable
+from rota.queue.retry_plan import StepChoice
 
 app = typer.Typer(
     help="Add, list, inspect, retry, cancel and delete jobs.",
@@ -207,34 +207,41 @@ def retry(  # noqa: PLR0917 - the options of a command
         typer.Option("--since", help="Only jobs that ended within 90s, 15m, 2h, 3d.", metavar="AGE"),
     ] = None,
     yes: filters.Yes = False,
-    dry_run: filters.DryRun = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")] = False,
     from_step: Annotated[
         str | None, typer.Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
     ] = None,
     restart: Annotated[bool, typer.Option("--restart", help="Run all steps again.")] = False,
+    keep_steps: Annotated[
+        bool, typer.Option("--keep-steps", help="Continue even if steps have run after the failure.")
+    ] = False,
+    dependents: Annotated[
+        bool, typer.Option("--dependents", help="Also retry cancelled dependents and failed parents.")
+    ] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
     """Run failed or cancelled jobs again, with their tries reset to 0. A job scheduled for later becomes due at once.
 
-    A job with steps continues: its finished steps do not run again, unless --from-step or --restart clears them.
+    A job with steps continues: its finished steps do not run again, unless --from-step or --restart clears them. If
+    steps have run after its failure, such as a refund, it needs one of those options or --keep-steps.
 
-    With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation. To include the
-    jobs that were cancelled because they were to run after a failed one, use --state failed,cancelled.
+    With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation.
     """
     fingerprint = filters.parse_error_group(error_group)
     if fingerprint is not None and not state:
         failed = True
-    many = any((failed, state, kind, queue, tenant, payload, worker, dry_run, since is not None))
+    many = any((failed, state, kind, queue, tenant, payload, worker, since is not None))
     if many == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
     if many and failed == bool(state):
         raise SettingsError("A filter needs the state of the jobs: add --failed or --state, but not both.")
     if from_step is not None and restart:
         raise SettingsError("Give either --from-step or --restart, not both.")
-    if many and (from_step is not None or restart):
-        raise SettingsError("--from-step and --restart need job ids, and do not work with --failed.")
+    choice = StepChoice(from_step, restart, keep_steps)
+    if keep_steps and choice.clears:
+        raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
     check_text("--from-step", from_step)
     if many:
         wanted = filters.parse_filter(
@@ -250,13 +257,14 @@ def retry(  # noqa: PLR0917 - the options of a command
         recent = dataclasses.replace(wanted.jobs, newer_s=filters.parse_age(since, "--since"))
         wanted = dataclasses.replace(wanted, jobs=recent, fingerprint=fingerprint)
         settings = read_settings(dsn=dsn, schema=schema)
-        command = retries.RetryFailed if failed else FilterCommand
-        command(Action.RETRY, wanted, settings, as_json).run(yes=yes, dry_run=dry_run)
+        command = retries.RetryFailed if failed else retries.RetryMatching
+        matching = command(Action.RETRY, wanted, settings, as_json, choice=choice, with_dependents=dependents)
+        matching.run(yes=yes, dry_run=dry_run)
         return
 
     async def work(store: Store) -> None:
         found = [(await find(store, job_id)).id for job_id in ids or ()]
-        await retries.retry_each(store, found, from_step=from_step, restart=restart, as_json=as_json)
+        await retries.retry_each(store, found, choice, with_dependents=dependents, dry_run=dry_run, as_json=as_json)
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids or ())
 

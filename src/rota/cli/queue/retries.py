@@ -1,7 +1,7 @@
 """`rota jobs retry`: requeues ended jobs, either by ID or all failed jobs that match a filter."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import msgspec
@@ -12,41 +12,71 @@ from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.names import suggestion
 from rota.errors import StepError
 from rota.io import terminal
+from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.admin.actions import REFUSALS, ActionOutcome, ActionResult, outlasts_run_now
-from rota.queue.admin.io.retries import cancelled_again, read_awaited
+from rota.queue.admin.actions import REFUSALS, ActionOutcome, ActionResult, Actor, outlasts_run_now
+from rota.queue.admin.io.actions import JobActions
+from rota.queue.admin.io.retries import cancelled_again, read_awaited, read_dependents, read_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.retry_order import awaited_first
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
+from rota.queue.retry_plan import NO_CHOICE, RetryPlan, StepChoice, listed
 from rota.settings import shortened
 
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
+CHOOSE = "Choose --restart, or --from-step with the first step that was undone. If none was, use --keep-steps."
+JOBS_SHOWN = 20
+"""The most jobs in each list of a plan. The JSON output has all of them."""
+_SKIPS = (ActionOutcome.LOCKED, ActionOutcome.NEEDS_CHOICE, ActionOutcome.NO_SUCH_STEP)
 
 
 async def retry_each(
-    store: Store, ids: Sequence[JobId], *, from_step: str | None = None, restart: bool = False, as_json: bool
-) -> None:
-    """Retries the given jobs and prints the outcome for each. Exits with status 1 if any was not requeued.
+    store: Store, ids: Sequence[JobId], choice: StepChoice = NO_CHOICE, *, with_dependents: bool = False,
+    dry_run: bool = False, as_json: bool,
+) -> None:  # fmt: skip
+    """Retries the given jobs and prints the plan for each. Exits with status 1 if any was not requeued.
 
     Raises:
-        StepError: One of the jobs has no step `from_step`. No job was changed.
+        StepError: One of the jobs lacks the chosen step. No job was changed.
     """
-    if from_step is not None:
+    if choice.from_step is not None:
         for job_id in ids:
-            await _require_step(store, job_id, from_step)
-    order = awaited_first(ids, await read_awaited(store.database, ids))
-    by_id = {job_id: await _retry(store, job_id, from_step=from_step, restart=restart) for job_id in order}
-    reports = [by_id[job_id] for job_id in ids]
+            await _require_step(store, job_id, choice.from_step)
+    database = store.database
+    others = await read_dependents(database, ids)
+    plans = await read_plans(database, ids, choice, dependents=others)
+    own = {job_id: await read_dependents(database, [job_id]) if as_json and others else [] for job_id in ids}
+    reports = {}
+    for job_id in awaited_first(ids, await read_awaited(database, ids)):
+        if not dry_run:
+            reports[job_id] = await _retry(store, job_id, choice)
+        elif plan := plans.get(job_id):
+            reports[job_id] = Retried(job_id, plan.outcome, plan.holder), _predict(plan)
+    if with_dependents and not dry_run:
+        plans |= await JobActions(database).retry_dependents(others, actor=Actor(current_actor(), None))
+    dependents = [plans[job_id] for job_id in others if job_id in plans]
+    results = [reports[job_id] for job_id in ids if job_id in reports]
     if as_json:
-        terminal.print_json([_as_json(result) for result, _ in reports])
+        terminal.print_json(
+            [_as_json(result) | _details_json(result.id, own[result.id], plans) for result, _ in results]
+        )
     else:
-        for result, words in reports:
+        for result, words in results:
             _print(f"{result.id} {words}")
-    if any(result.outcome != "queued" for result, _ in reports):
+            _print_details(plans.get(result.id))
+        title = "Dependents" if with_dependents else "Dependents, if you add --dependents"
+        _print_plans(title, dependents, _describe if with_dependents and not dry_run else _predict)
+        if dry_run:
+            _print("Dry run: nothing was changed.")
+    outcomes = {result.outcome for result, _ in results}
+    if with_dependents and dependents:
+        # An earlier command may have retried the job itself.
+        outcomes = (outcomes - {"leased", "done"}) | {plan.outcome for plan in dependents}
+    if outcomes - {"queued"} and not dry_run:
         raise typer.Exit(1)
 
 
@@ -57,11 +87,12 @@ async def _require_step(store: Store, job_id: JobId, name: str) -> None:
         raise StepError(f"Job {job_id} has no step {shortened(name)!r}.{suggestion(name, names) or known}")
 
 
-async def _retry(store: Store, job_id: JobId, *, from_step: str | None, restart: bool) -> tuple[Retried, str]:
+async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[Retried, str]:
     """Retries one job. Returns the outcome and its description, which says so if the job still cannot continue."""
+    from_step, restart = choice.from_step, choice.restart
     queries = WaitQueries(store.database)
     before = (await queries.waits_by_id([job_id])).get(job_id, [])
-    result = await store.retry(job_id, from_step=from_step, restart=restart)
+    result = await store.retry(job_id, from_step=from_step, restart=restart, keep_steps=choice.keep_steps)
     rows = await store.show(job_id) if result.outcome == "queued" else []
     if not rows:
         return result, _describe(result)
@@ -69,7 +100,7 @@ async def _retry(store: Store, job_id: JobId, *, from_step: str | None, restart:
     if await cancelled_again(store.database, [job_id]):
         return Retried(job_id, "cancelled"), f"was cancelled again: {row.last_error}"
     waits = (await queries.waits(rows)).get(job_id, [])
-    if not waits and (restart or from_step is not None):
+    if not waits and choice.clears:
         return result, f"is queued, and runs again from {'its first step' if restart else f'step {from_step}'}"
     # A retry cuts short only the backoff of a step. At any other wait, the job is suspended again.
     if not waits and outlasts_run_now(before):
@@ -78,7 +109,58 @@ async def _retry(store: Store, job_id: JobId, *, from_step: str | None, restart:
 
 
 @dataclass(frozen=True)
-class RetryFailed(FilterCommand):
+class RetryMatching(FilterCommand):
+    """`rota jobs retry` with a filter. Its plan names the jobs that need attention, and the dependents."""
+
+    with_dependents: bool = False
+    matching: set[JobId] = field(default_factory=set)
+    noted: list[RetryPlan] = field(default_factory=list)
+    dependents: set[JobId] = field(default_factory=set)
+    left: list[RetryPlan] = field(default_factory=list)
+    """The dependents that could not be retried."""
+
+    async def _count_page(self, database: Database, ids: list[JobId]) -> int:
+        self.matching.update(ids)
+        plans = await read_plans(database, ids, self.choice)
+        self.noted.extend(plan for plan in plans.values() if plan.notes)
+        self.dependents.update(set(await read_dependents(database, ids)) - self.matching)
+        self.dependents.difference_update(ids)
+        return len(ids)
+
+    def _print_plan(self) -> None:
+        _print_plans("Jobs to check", sorted(self.noted, key=lambda plan: plan.outcome == "queued"), _predict)
+        if self.choice.clears and self.matching:
+            start = "its first step" if self.choice.restart else f"step {self.choice.from_step}"
+            _print(f"Every job runs again from {start}, and repeats the effects of its finished steps.")
+        if self.dependents:
+            verb = "are retried too if they can continue" if self.with_dependents else "need --dependents"
+            _print(f"Dependents that {verb}: {listed('job', sorted(self.dependents))}")
+
+    async def _finish(self, database: Database, actor: Actor, outcomes: Counter[ActionOutcome]) -> None:
+        if self.with_dependents:
+            plans = (await JobActions(database).retry_dependents(sorted(self.dependents), actor=actor)).values()
+            outcomes.update(ActionOutcome.RETRIED for plan in plans if plan.outcome == "queued")
+            self.left.extend(plan for plan in plans if plan.outcome != "queued")
+
+    def _report(self, counts: Counter[State], outcomes: Counter[ActionOutcome], **flags: bool) -> None:
+        super()._report(counts, outcomes, **flags)
+        if not self.as_json:
+            _print_plans("Dependents", self.left, _describe)
+        if self.left:
+            raise typer.Exit(1)
+
+    def _summary(
+        self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool
+    ) -> dict[str, object]:
+        return super()._summary(counts, outcomes, **flags) | self._plan_json()
+
+    def _plan_json(self) -> dict[str, object]:
+        plan = {"plans": [*self.noted, *self.left], "dependents": sorted(self.dependents)}
+        return {name: msgspec.to_builtins(value) for name, value in plan.items() if value}
+
+
+@dataclass(frozen=True)
+class RetryFailed(RetryMatching):
     """`rota jobs retry --failed`, which reports by kind. Runner jobs are skipped without making it fail."""
 
     failed: Counter[str] = field(default_factory=Counter)
@@ -86,6 +168,7 @@ class RetryFailed(FilterCommand):
     held: list[Retried] = field(default_factory=list)
 
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
+        await super()._count_page(database, ids)
         rows = await admin_statements(database).fetch("kinds.sql", ids)
         for kind, for_runner, jobs in rows:
             (self.skipped if for_runner else self.failed)[kind] += jobs
@@ -109,9 +192,11 @@ class RetryFailed(FilterCommand):
         unconfirmed = f"{total:,} failed jobs would run again: add --yes to retry them."
         confirm(f"Retry {total:,} jobs?", unconfirmed=unconfirmed, as_json=self.as_json)
 
-    def _summary(self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool) -> object:
+    def _summary(
+        self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool
+    ) -> dict[str, object]:
         skipped = [{"kind": kind, "count": n, "reason": RUNNER_REASON} for kind, n in sorted(self.skipped.items())]
-        optional = {"skipped": skipped, "locked": outcomes[ActionOutcome.LOCKED], **flags}
+        optional = {"skipped": skipped, **{one.value: outcomes[one] for one in _SKIPS}, **self._plan_json(), **flags}
         return {
             "failed": dict(sorted(self.failed.items())),
             "queued": outcomes[ActionOutcome.RETRIED],
@@ -122,19 +207,51 @@ class RetryFailed(FilterCommand):
         _print(f"{outcomes[ActionOutcome.RETRIED]:,} queued")
         for result in reversed(self.held):
             _print(f"{result.id} {_describe(result)}")
-        if locked := outcomes[ActionOutcome.LOCKED]:
-            _print(f"{locked:,} skipped: {REFUSALS[ActionOutcome.LOCKED]}")
+        for outcome in _SKIPS:
+            if outcomes[outcome]:
+                _print(f"{outcomes[outcome]:,} skipped: {REFUSALS[outcome]}")
 
 
-def _print(line: str) -> None:
-    terminal.out.print(terminal.plain(line), soft_wrap=True)
+def _print(line: str, indent: int = 0) -> None:
+    terminal.out.print(" " * indent, terminal.plain(line), sep="", soft_wrap=True)
+
+
+def _print_plans(title: str, plans: Sequence[RetryPlan], describe: Callable[[RetryPlan], str]) -> None:
+    if plans:
+        _print(f"{title}:")
+    for plan in plans[:JOBS_SHOWN]:
+        _print(f"{plan.id} ({plan.kind}) {describe(plan)}", 2)
+        _print_details(plan, indent=4)
+    if len(plans) > JOBS_SHOWN:
+        _print(f"and {len(plans) - JOBS_SHOWN:,} more, which --json lists", 2)
+
+
+def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
+    if plan is None:
+        return
+    if plan.outcome == "queued" and plan.repeats:
+        _print(f"It continues at {listed('step', plan.repeats)}.", indent)
+    if plan.awaited:
+        _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
+    for line in [*plan.notes, CHOOSE] if plan.outcome == "needs_choice" else plan.notes:
+        _print(line, indent)
+
+
+def _details_json(job_id: JobId, dependents: Sequence[JobId], plans: Mapping[JobId, RetryPlan]) -> dict[str, object]:
+    notes = plans[job_id].notes if job_id in plans else []
+    details = {"notes": notes, "dependents": [plans[other] for other in dependents if other in plans]}
+    return {name: msgspec.to_builtins(value) for name, value in details.items() if value}
+
+
+def _predict(plan: RetryPlan) -> str:
+    return _describe(plan).replace("is queued", "would be queued").replace("was not", "would not be")
 
 
 def _as_json(result: Retried) -> dict[str, object]:
     return msgspec.structs.asdict(result) | ({"reason": RUNNER_REASON} if result.outcome == "runner" else {})
 
 
-def _describe(result: Retried) -> str:
+def _describe(result: Retried | RetryPlan) -> str:
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
         "queued": "is queued",
@@ -142,4 +259,5 @@ def _describe(result: Retried) -> str:
         "done": "is done; enqueue a new job to do it again",
         "held": f"was not retried: {holder} holds its key",
         "runner": f"was not retried: {RUNNER_REASON}",
-    }[result.outcome]
+        "needs_choice": "was not retried: later steps may have undone earlier ones",
+    }.get(result.outcome, "was not retried")

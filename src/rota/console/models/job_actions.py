@@ -14,6 +14,7 @@ from rota.console.problems import Problem, invalid
 from rota.errors import EnqueueError
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
+from rota.queue.retry_plan import listed
 from rota.queue.validation import checked_option
 
 LABELS: Final = {
@@ -45,10 +46,11 @@ class JobOutcome(Struct, frozen=True):
     holder: UUID | None
 
 
-class JobOutcomes(Struct, frozen=True):
-    """The outcome for each job."""
+class JobOutcomes(Struct, frozen=True, omit_defaults=True):
+    """The outcome for each job. `dependents` have ended because of the retried jobs, and were not retried."""
 
     results: list[JobOutcome]
+    dependents: list[UUID] = []
 
 
 class OutcomeCount(Struct, frozen=True):
@@ -133,6 +135,11 @@ def summary(results: Sequence[JobOutcome]) -> str:
         if counts[outcome]
     ]
     return " ".join(parts)
+
+
+def not_retried(dependents: Sequence[UUID]) -> str:
+    """Returns the sentence to append about the dependents that a retry has left, if any."""
+    return f" Dependents not retried: {listed('job', dependents)}." if dependents else ""
 
 
 def bulk_report(bulk: BulkAction, *, payloads: bool) -> BulkActionReport:

@@ -10,12 +10,14 @@ from rota.contrib.django.models import Job
 from rota.queue.admin.io.retries import retry_sync
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
+from rota.queue.retry_plan import listed
 from rota.queue.steps import NEVER
 
 _NOT_RETRIED = {
     "held": "another job holds their key",
     "runner": "a runner job has one terminal state",
     "cancelled": "they depend on a job that did not succeed, so select that job too",
+    "needs_choice": "steps have run after their failure, so use rota jobs retry with --restart or --from-step",
 }
 
 
@@ -63,12 +65,14 @@ class JobAdmin(admin.ModelAdmin):
     @admin.action(description="Retry, with the tries reset", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: Any) -> None:
         """Requeues the selected ended jobs, and reports how many were requeued."""
-        outcomes = retry_sync(_fetch, [job.pk for job in queryset], schema=conf.schema())
+        outcomes, dependents = retry_sync(_fetch, [job.pk for job in queryset], schema=conf.schema())
         requeued = outcomes.count("queued")
         self.message_user(request, f"{requeued} of {len(queryset)} jobs are back in the queue.")
         for outcome, reason in _NOT_RETRIED.items():
             if outcome in outcomes:
                 self.message_user(request, f"Some were not retried: {reason}.", messages.WARNING)
+        if dependents:
+            self.message_user(request, f"Dependents were not retried: {listed('job', dependents)}.", messages.WARNING)
 
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: Any) -> None:

@@ -67,6 +67,7 @@ class ActionOutcome(StrEnum):
     WAITING = "waiting"
     NO_SUCH_STEP = "no_such_step"
     CANCELLED_AGAIN = "cancelled_again"
+    NEEDS_CHOICE = "needs_choice"
 
 
 CHANGES: Final = {
@@ -98,6 +99,9 @@ REFUSALS: Final = {
     ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
     ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",
+    ActionOutcome.NEEDS_CHOICE: (
+        "Steps that ran after the failure may have undone earlier ones. Retry the job from the start or from a step."
+    ),
 }
 """The outcomes that left the job unchanged, each with its reason."""
 

@@ -17,6 +17,7 @@ from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.noted import noted
+from rota.queue.retry_plan import RetryFacts, StepChoice, plan_retry
 from rota.queue.steps import NEVER
 
 
@@ -157,11 +158,12 @@ class MemoryJobs:
         }
 
     def retry(
-        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, now: datetime | None = None
-    ) -> Retried:
+        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False,
+        now: datetime | None = None,
+    ) -> Retried:  # fmt: skip
         """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
 
-        `from_step` clears that step and all later ones, and `restart` clears all.
+        The options are those of `StepChoice`.
 
         Raises:
             JobNotFound: The job does not exist.
@@ -171,25 +173,29 @@ class MemoryJobs:
         row = self._rows.open.get(job_id) or self._rows.ended.get(job_id)
         if row is None:
             raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
-        if row.state in (State.LEASED, State.DONE):
-            return Retried(job_id, row.state.value)
+        holder = None
+        if row.state in ENDED and row.dedupe_key == f"pass:{row.kind}":
+            row = replace(row, dedupe_key=None, dedupe_scope=None, order_key=row.dedupe_key)
         if row.state in ENDED and row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
             holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
             if holder is not None and row.order_key and row.order_key == self._rows.open[holder].order_key:
-                row = replace(row, dedupe_key=None, dedupe_scope=None)
-            elif holder is not None:
-                return Retried(job_id, "held", holder)
-        first = 0 if restart or from_step is None else self._steps.number_of(job_id, from_step)
-        if first is None:
+                row, holder = replace(row, dedupe_key=None, dedupe_scope=None), None
+        steps = [step for step in self._steps.load(job_id).steps if step.number is not None]
+        choice = StepChoice(None if restart else from_step, restart, keep_steps)
+        plan = plan_retry(RetryFacts(job_id, row.kind, row.state, row.last_error, steps, holder), choice)
+        if plan.outcome == "no_such_step":
             raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
+        if plan.outcome != "queued":
+            return Retried(job_id, plan.outcome, plan.holder)
         if row.state is State.QUEUED:
             run_after = min(self._dependencies.run_after(row), self._rows.parked_at.get(job_id, at), at)
             self._rows.write(row, run_after=self._dependencies.reschedule(job_id, run_after))
             self._steps.retry_now(job_id, at)
         else:
             self._reopen(row, max(at, self._leases.runs_until.pop(job_id, at)), at)
-        if restart or from_step is not None:
-            self._steps.clear(job_id, from_number=first)
+        if choice.clears:
+            first = None if choice.from_step is None else self._steps.number_of(job_id, choice.from_step)
+            self._steps.clear(job_id, from_number=first or 0)
         self._rows.wake([row.kind], at)
         return Retried(job_id, State.QUEUED.value)
 

@@ -1,6 +1,5 @@
 """Steps and signals in memory: the equivalent of the table `steps`, its statements and the function `rota.signal`."""
 
-import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
@@ -18,6 +17,7 @@ from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.streams import MemoryStreams
 from rota.queue.payloads.noted import noted, notes_of
+from rota.queue.retry_plan import last_steps, stopped_at
 from rota.queue.signals import unread_problem
 from rota.queue.steps import (
     LOST_WRITE,
@@ -448,8 +448,7 @@ class MemorySteps:
         self.resume(job_id)
         self.streams.retried(job_id)
         steps = self._steps.get(job_id, {})
-        in_use = [step for step in steps.values() if not step.abandoned]
-        reopened = [step for step in in_use if _stopped_at(step, in_use, error or "")]
+        reopened = stopped_at(steps.values(), error)
         for step in reopened:
             steps[step.name] = structs.replace(
                 step, state=StepState.WAITING, result=None, tries=0, ended_at=None, due_at=due_at
@@ -464,7 +463,7 @@ class MemorySteps:
         # A join that returned a failure is reopened, like in the SQL function `reopen_last_joins`.
         for name, joined in self._joins.get(job_id, {}).items():
             has_failure = steps[name].state is StepState.DONE and any(one.state is not State.DONE for one in joined)
-            if has_failure and _is_last(steps[name], steps.values()):
+            if has_failure and steps[name] in last_steps(steps.values()):
                 steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None)
 
     def delete_job(self, job_id: JobId) -> None:
@@ -504,36 +503,20 @@ def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
     if not step.abandoned:
         step = structs.replace(step, turn=None)
     started_at = step.started_at or after(at, -write.ran_s)
-    step = structs.replace(step, tries=write.tries, epoch=write.lease.epoch, started_at=started_at, due_at=None)
+    step = structs.replace(
+        step,
+        tries=write.tries,
+        epoch=write.lease.epoch,
+        started_at=started_at,
+        due_at=None,
+        missed_turn=write.missed_turn,
+    )
     if isinstance(write, Succeeded):
         return structs.replace(step, state=StepState.DONE, result=write.result, notes=write.notes, ended_at=at)
     step = structs.replace(step, error_class=write.error_class, error=write.error, result=write.result)
     if write.retry_in_s is None:
         return structs.replace(step, state=StepState.FAILED, ended_at=at)
     return structs.replace(step, due_at=after(at, write.retry_in_s))
-
-
-def _stopped_at(step: Step, steps: Iterable[Step], error: str) -> bool:
-    """Returns whether a job that ended with `error` stopped at this step, and did not deal with its failure."""
-    if step.type is not StepType.STEP or step.state in (StepState.DONE, StepState.CANCELLED):
-        return False
-    named = re.search(r"""[Ss]tep ["'](.*?)["'] failed""", error)
-    if named is not None and _without_escapes(named[1]) == _without_escapes(step.name):
-        return True
-    return step.result is None and _is_last(step, steps)
-
-
-def _without_escapes(name: str) -> str:
-    """Removes the differences between a name and its Python literal in a one-line error."""
-    return re.sub(r"(\\[nrt]|[\\\s'])+", " ", name)
-
-
-def _is_last(step: Step, steps: Iterable[Step]) -> bool:
-    """Returns whether no other step has begun since this one ended."""
-    if step.ended_at is None:
-        return True
-    later = (other.started_at for other in steps if (other.number or 0) > (step.number or 0))
-    return not any(started_at is not None and started_at >= step.ended_at for started_at in later)
 
 
 def _due_at(write: StepWrite, at: datetime) -> datetime | None:

@@ -10,6 +10,7 @@ from rota.queue.monitor.explain import explain
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.waits import is_deferred
+from rota.queue.retry_plan import StepChoice
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
 
 # ruff: noqa: F811
@@ -98,18 +99,22 @@ async def test_a_retry_from_a_step_clears_it_and_the_later_ones(jobs):
     run, actions = await jobs.start(tenant="acme"), JobActions(jobs.database)
     for name in "abc":
         await run.step(name)
-    assert (await actions.retry_from(run.id, "b", actor=ROOT)).outcome is ActionOutcome.RUNNING
+    assert (await actions.retry(run.id, StepChoice("b"), actor=ROOT)).outcome is ActionOutcome.RUNNING
     await run.end(Outcome.FAILED)
-    assert (await actions.retry_from(run.id, "x", actor=ROOT)).outcome is ActionOutcome.NO_SUCH_STEP
-    assert (await actions.retry_from(run.id, "b", actor=Actor("eve", "globex"))).outcome is ActionOutcome.NOT_FOUND
+    assert (await actions.retry(run.id, StepChoice("x"), actor=ROOT)).outcome is ActionOutcome.NO_SUCH_STEP
+    assert (
+        await actions.retry(run.id, StepChoice("b"), actor=Actor("eve", "globex"))
+    ).outcome is ActionOutcome.NOT_FOUND
     assert ((await jobs.row(run.id)).state, await jobs.step_names(run.id)) == (State.FAILED, ["a", "b", "c"])
-    assert (await actions.retry_from(run.id, "b", actor=Actor("ann", "acme"))).outcome is ActionOutcome.RETRIED
+    assert (await actions.retry(run.id, StepChoice("b"), actor=Actor("ann", "acme"))).outcome is ActionOutcome.RETRIED
     assert ((await jobs.row(run.id)).state, await jobs.step_names(run.id)) == (State.QUEUED, ["a"])
 
 
 async def test_a_waiting_job_can_be_restarted(jobs):
     job_id = await jobs.awaiting_approval()
-    assert (await JobActions(jobs.database).retry_from(job_id, None, actor=ROOT)).outcome is ActionOutcome.RETRIED
+    assert (
+        await JobActions(jobs.database).retry(job_id, StepChoice(restart=True), actor=ROOT)
+    ).outcome is ActionOutcome.RETRIED
     assert (is_deferred(await jobs.row(job_id)), await jobs.step_names(job_id)) == (False, [])
 
 

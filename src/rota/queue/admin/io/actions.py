@@ -10,10 +10,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.errors import DatabaseAway, StepError
 from rota.io.postgres.database import Connection, Database
 from rota.model.ids import BatchId, JobId
 from rota.queue.admin.actions import (
+    REFUSALS,
     Action,
     ActionOutcome,
     ActionResult,
@@ -24,7 +27,7 @@ from rota.queue.admin.actions import (
     outlasts_run_now,
     refusal,
 )
-from rota.queue.admin.io.retries import cancelled_again
+from rota.queue.admin.io.retries import cancelled_again, read_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.io.enqueue import close_batches
 from rota.queue.io.rows import STATES
@@ -33,6 +36,7 @@ from rota.queue.job import State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import cut_text
+from rota.queue.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
 """The pause before each attempt to lock the jobs. Workers hold a row for milliseconds.
@@ -41,6 +45,8 @@ Waiting inside PostgreSQL instead could deadlock with an enqueue, which locks ro
 """
 KEY_WAIT_MS: Final = 1000
 """How long a retry waits for an uncommitted job with the same key. Other keys stay locked meanwhile."""
+CHUNK_MAX: Final = 500
+"""The most jobs in one transaction, which then takes tens of milliseconds."""
 
 
 @dataclass(slots=True)
@@ -49,10 +55,6 @@ class ActionTransaction:
 
     conn: Connection
     batches: set[BatchId] = field(default_factory=set)
-
-
-class _NoSuchStep(Exception):
-    """Rolls a correction back."""
 
 
 class JobActions:
@@ -81,16 +83,28 @@ class JobActions:
         async with self.transaction() as transaction:
             return (await self.apply_in(transaction, Action.CANCEL, [job_id], actor=actor, force=True))[0]
 
-    async def retry_from(self, job_id: JobId, step: str | None, *, actor: Actor) -> ActionResult:
-        """Retries a job after clearing the step `step` and all later ones, or with None all its steps.
+    async def retry(self, job_id: JobId, choice: StepChoice, *, actor: Actor) -> ActionResult:
+        """Retries one job. A choice that clears steps also applies to a queued job, such as one that is suspended."""
+        async with self.transaction() as transaction:
+            (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=choice)
+            if result.outcome is not ActionOutcome.QUEUED or not choice.clears:
+                return result
+            # `apply_in` has locked the job, and has checked that the actor may change it.
+            if not await self._queue_sql.fetch("clear_steps.sql", job_id, choice.from_step, conn=transaction.conn):
+                return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
+            await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
+            return ActionResult(job_id, ActionOutcome.RETRIED)
 
-        Unlike `Action.RETRY`, it also applies to a queued job, such as one that waits at a step.
-        """
-        try:
-            async with self.transaction() as transaction:
-                return await self._retry_from(job_id, step, actor, transaction)
-        except StepError:
-            return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
+    async def retry_dependents(self, ids: Sequence[JobId], *, actor: Actor) -> dict[JobId, RetryPlan]:
+        """Retries those jobs from `read_dependents` that can continue. Returns the plans with the actual outcomes."""
+        plans = await read_plans(self._database, [], dependents=ids)
+        ready = [plan.id for plan in plans.values() if plan.outcome == "queued"]
+        for start in range(0, len(ready), CHUNK_MAX):
+            for result in await self.apply(Action.RETRY, ready[start : start + CHUNK_MAX], actor=actor):
+                if result.outcome in REFUSALS:
+                    reason = REFUSALS[result.outcome]
+                    plans[result.id] = structs.replace(plans[result.id], outcome="blocked", notes=[reason])
+        return plans
 
     async def correct(
         self, job_id: JobId, payload: str, *, restart: bool, from_step: str | None, keep_steps: bool, actor: Actor
@@ -108,35 +122,14 @@ class JobActions:
         Raises:
             StepError: The job has steps, and no argument says what becomes of them. Nothing was changed.
         """
-        with contextlib.suppress(_NoSuchStep):
-            async with self.transaction() as transaction:
-                conn = transaction.conn
-                (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor)
-                if result.outcome is not ActionOutcome.RETRIED:
-                    return result
-                (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, conn=conn)
-                if restart or from_step is not None:
-                    if not await self._queue_sql.fetch("clear_steps.sql", job_id, from_step, conn=conn):
-                        raise _NoSuchStep
-                elif row["has_steps"] and not keep_steps:
+        choice = StepChoice(from_step, restart, keep_steps=True)
+        async with self.transaction() as transaction:
+            (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=choice)
+            if result.outcome is ActionOutcome.RETRIED:
+                (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, conn=transaction.conn)
+                if row["has_steps"] and not (keep_steps or choice.clears):
                     raise StepError("The job has steps that ran with the old payload.")
-                return result
-        return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
-
-    async def _retry_from(
-        self, job_id: JobId, step: str | None, actor: Actor, transaction: ActionTransaction
-    ) -> ActionResult:
-        (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor)
-        if result.outcome not in (ActionOutcome.RETRIED, ActionOutcome.QUEUED):
             return result
-        if result.outcome is ActionOutcome.QUEUED:
-            # `apply_in` has locked the job, and has checked that the actor may change it.
-            (row,) = await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
-            if row["outcome"] != State.QUEUED:
-                return ActionResult(job_id, ActionOutcome.RUNNER_JOB)
-        if not await self._queue_sql.fetch("clear_steps.sql", job_id, step, conn=transaction.conn):
-            raise StepError(f"Job {job_id} has no step {step!r}.")
-        return ActionResult(job_id, ActionOutcome.RETRIED)
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[ActionTransaction]:
@@ -161,11 +154,12 @@ class JobActions:
         reason: str | None = None,
         force: bool = False,
         to_queue: str | None = None,
+        choice: StepChoice = NO_CHOICE,
     ) -> list[ActionResult]:
         """Like `apply`, within a transaction. It skips jobs that are not in `states`, or that ended after `as_of`.
 
         `reason` is stored with a cancelled job. By default it names the actor. `force` skips its compensation.
-        `to_queue` is the destination of a move.
+        `to_queue` is the destination of a move, and `choice` applies to a retry.
         """
         outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
         accepted = []
@@ -183,7 +177,9 @@ class JobActions:
         for job_id in sorted(waits.keys() & accepted):
             # This also ends the backoff of the job's steps.
             await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
-        if accepted:
+        if accepted and action is Action.RETRY:
+            outcomes |= await self._retry(sorted(accepted), choice, transaction.conn)
+        elif accepted:
             outcomes |= await self._change(
                 action,
                 sorted(accepted),
@@ -211,16 +207,26 @@ class JobActions:
                 break
         return settled + contended
 
+    async def _retry(self, ids: Sequence[JobId], choice: StepChoice, conn: Connection) -> dict[JobId, ActionOutcome]:
+        plans = (await read_plans(self._database, ids, choice, conn=conn)).values()
+        # Other transactions can change keys and dependencies, so the statements have the last word on those.
+        refused = {
+            one.id: ActionOutcome(one.outcome) for one in plans if one.outcome in ("needs_choice", "no_such_step")
+        }
+        ids = [job_id for job_id in ids if job_id not in refused]
+        # Within one statement, the order of the jobs does not matter.
+        retried = [row["id"] for row in await self._sql.fetch("retry_locked.sql", ids, conn=conn)]
+        for job_id in retried if choice.clears else ():
+            await self._queue_sql.fetch("clear_steps.sql", job_id, choice.from_step, conn=conn)
+        outcomes = dict.fromkeys(ids, ActionOutcome.KEY_HELD) | dict.fromkeys(retried, ActionOutcome.RETRIED)
+        cancelled = await cancelled_again(self._database, retried, conn)
+        return refused | outcomes | dict.fromkeys(cancelled, ActionOutcome.CANCELLED_AGAIN)
+
     async def _change(
         self, action: Action, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool, to_queue: str | None
     ) -> dict[JobId, ActionOutcome]:
+        assert action is not Action.RETRY
         match action:
-            case Action.RETRY:
-                # Within one statement, the order of the jobs does not matter.
-                retried = [row["id"] for row in await self._sql.fetch("retry_locked.sql", ids, conn=conn)]
-                outcomes = dict.fromkeys(ids, ActionOutcome.KEY_HELD) | dict.fromkeys(retried, ActionOutcome.RETRIED)
-                cancelled = await cancelled_again(self._database, retried, conn)
-                return outcomes | dict.fromkeys(cancelled, ActionOutcome.CANCELLED_AGAIN)
             case Action.RUN_NOW:
                 rows = await self._queue_sql.fetch("move.sql", ids, None, None, 0.0, None, None, conn=conn)
                 return {row["id"]: ActionOutcome.MADE_DUE for row in rows}

@@ -12,13 +12,16 @@ import msgspec
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
+from rota.queue.admin.io.actions import CHUNK_MAX
+from rota.queue.admin.io.retries import read_dependents, read_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.overview import Viewer
-from rota.queue.monitor.search import SearchFilter
+from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.payloads.codec import cut_text
+from rota.queue.retry_plan import RetryPlan
 
 COUNT_S: Final = 2.0
 """How long jobs are counted while a user waits. After that, the count is a lower bound."""
@@ -57,6 +60,19 @@ class BulkActions:
         if ended:
             others, others_exact = await self._count(search, replace(selected, states=ended), now)
         return BulkPreview(queued + others, queued_exact and others_exact, as_of, queued)
+
+    async def retry_plans(
+        self, wanted: SearchFilter, *, actor: Actor, as_of: datetime
+    ) -> tuple[list[RetryPlan], list[RetryPlan]]:
+        """Returns the plans of the first chunk of a retry, and those of its dependents that the filter leaves out."""
+        if (selected := selection(Action.RETRY, wanted, actor=actor, as_of=as_of)) is None:
+            return [], []
+        search = JobSearch(self._database, Viewer(actor.tenant))
+        ids = (await search.ids(selected, limit=CHUNK_MAX, below=HIGHEST_ID)).ids
+        found = await read_dependents(self._database, ids, tenant=actor.tenant, limit=CHUNK_MAX)
+        left = set(found).difference(await search.matches(selected, found, CHUNK_MAX))
+        plans = (await read_plans(self._database, ids, dependents=sorted(left))).values()
+        return [plan for plan in plans if plan.id not in left], [plan for plan in plans if plan.id in left]
 
     async def _count(self, search: JobSearch, selected: SearchFilter, now: datetime) -> tuple[int, bool]:
         """Returns the number of selected jobs, and whether it is exact."""

@@ -15,9 +15,9 @@ from rota.errors import DatabaseAway, RotaError
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.queue.admin.bulk import BulkAction, BulkState, selection, tally
-from rota.queue.admin.io.actions import JobActions
+from rota.queue.admin.io.actions import CHUNK_MAX, JobActions
 from rota.queue.admin.io.bulk import bulk_from_row
-from rota.queue.admin.io.matching import CHUNK_MAX, MatchingJobs
+from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.monitor.search import HIGHEST_ID
 from rota.queue.payloads.codec import cut_text

@@ -2,21 +2,18 @@
 
 from collections.abc import AsyncIterator, Set
 from dataclasses import dataclass, replace
-from typing import Final
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.io.actions import ActionTransaction, JobActions
+from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
 from rota.queue.admin.io.retries import read_awaited
 from rota.queue.admin.retry_order import awaited_first
 from rota.queue.job import State
 from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
-
-CHUNK_MAX: Final = 500
-"""The most jobs in one transaction, which then takes tens of milliseconds."""
+from rota.queue.retry_plan import NO_CHOICE, StepChoice
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +54,16 @@ class MatchingJobs:
                 below = page.next
 
     async def apply(
-        self, action: Action, *, reason: str | None = None, to_queue: str | None = None
+        self, action: Action, *, reason: str | None = None, to_queue: str | None = None, choice: StepChoice = NO_CHOICE
     ) -> AsyncIterator[list[ActionResult]]:
         """Applies an action to all jobs, and yields the results of each transaction after it has committed."""
         below: JobId | None = HIGHEST_ID
         while below is not None:
             async for chunk in self.next_chunks(action, size=CHUNK_MAX, below=below):
                 async with self._actions.transaction() as transaction:
-                    results = await self.apply_in(transaction, action, chunk, reason=reason, to_queue=to_queue)
+                    results = await self.apply_in(
+                        transaction, action, chunk, reason=reason, to_queue=to_queue, choice=choice
+                    )
                 yield results
                 below = chunk.next
 
@@ -92,11 +91,12 @@ class MatchingJobs:
         *,
         reason: str | None = None,
         to_queue: str | None = None,
+        choice: StepChoice = NO_CHOICE,
     ) -> list[ActionResult]:
         """Applies an action to a chunk, and returns the results that count."""
         results = await self._actions.apply_in(
             transaction, action, chunk.ids, actor=self._actor, states=self._selected.states,
-            as_of=self._selected.as_of, reason=reason, to_queue=to_queue,
+            as_of=self._selected.as_of, reason=reason, to_queue=to_queue, choice=choice,
         )  # fmt: skip
         # An early job that was left unchanged still matches, and is reported in its turn.
         moved = (ActionOutcome.RETRIED, ActionOutcome.CANCELLED_AGAIN)

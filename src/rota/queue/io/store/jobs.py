@@ -3,12 +3,18 @@
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
+import msgspec
+
 from rota.errors import JobNotFound, StepError
 from rota.io.postgres.database import Connection
 from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State
+from rota.queue.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
+
+_REFUSED = ("needs_choice", "leased")
+"""The statements decide the other outcomes under a lock. A running job may fail before they start."""
 
 
 class Jobs(StorePart):
@@ -85,17 +91,20 @@ class Jobs(StorePart):
 
     async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
         """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
+        ids = [plan.id for plan in await self._plans(ids, NO_CHOICE) if plan.outcome not in _REFUSED]
         return sorted(JobId(row["id"]) for row in await self._sql.fetch("retry_many.sql", sorted(ids), now))
 
     async def retry(
-        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, now: datetime | None = None
-    ) -> Retried:
+        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False,
+        now: datetime | None = None,
+    ) -> Retried:  # fmt: skip
         """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
 
         Args:
             job_id: The job.
             from_step: Clears this step and all later ones, so that they run again.
             restart: Clears all steps.
+            keep_steps: Continues even if steps have run after the failure.
             now: For tests.
 
         Raises:
@@ -103,6 +112,9 @@ class Jobs(StorePart):
             StepError: The job has no step `from_step`. Nothing was changed.
         """
         if from_step is None and not restart:
+            for plan in await self._plans([job_id], StepChoice(keep_steps=keep_steps)):
+                if plan.outcome in _REFUSED:
+                    return Retried(job_id, plan.outcome)
             return await self._retry(job_id, now=now)
         async with self.database.transaction() as conn:
             retried = await self._retry(job_id, now=now, conn=conn)
@@ -110,6 +122,10 @@ class Jobs(StorePart):
             if retried.outcome == "queued" and not await self._sql.fetch("clear_steps.sql", job_id, first, conn=conn):
                 raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
         return retried
+
+    async def _plans(self, ids: Iterable[JobId], choice: StepChoice) -> list[RetryPlan]:
+        rows = await self._sql.fetch("retry_facts.sql", [*map(str, ids)], choice.from_step)
+        return [plan_retry(msgspec.json.decode(row["facts"], type=RetryFacts), choice) for row in rows]
 
     async def _retry(self, job_id: JobId, *, now: datetime | None, conn: Connection | None = None) -> Retried:
         rows = await self._sql.fetch("retry.sql", job_id, now, conn=conn)

@@ -4,19 +4,21 @@ from collections import Counter
 from typing import Annotated, Final
 from uuid import UUID
 
-from msgspec import Meta
+from msgspec import Meta, structs
 
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
-from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, summary
+from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, not_retried, summary
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import Redirect
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.io.actions import JobActions
+from rota.queue.admin.io.retries import read_dependents
+from rota.queue.retry_plan import StepChoice
 
 IDS_MAX: Final = 500
 """The most jobs in one request. They are changed in one transaction."""
@@ -43,10 +45,14 @@ class RetryParams(JobRef, frozen=True, kw_only=True):
 
     from_step: StepName | None = None
     restart: bool = False
+    keep_steps: bool = False
+    dependents: bool = False
 
     def __post_init__(self) -> None:
         if self.restart and self.from_step is not None:
             raise invalid("restart", "give either from_step or restart, not both")
+        if self.keep_steps and (self.restart or self.from_step is not None):
+            raise invalid("keep_steps", "give only one of from_step, restart and keep_steps")
 
 
 class CancelParams(JobRef, frozen=True, kw_only=True):
@@ -60,14 +66,22 @@ async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
     """Queue a failed, cancelled or expired job again, with its tries reset to 0.
 
     A job with steps continues, and its finished steps do not run again. `from_step` and `restart` clear steps first,
-    and also apply to a queued job.
+    and also apply to a queued job. If steps have run after the failure, the job needs one of those or `keep_steps`.
+
+    `dependents` also retries its cancelled dependents and failed parents, if they can continue.
     """
-    if params.from_step is None and not params.restart:
-        return await _apply_to_one(call, Action.RETRY, params)
-    result = await JobActions(call.database).retry_from(JobId(params.id), params.from_step, actor=actor_of(call))
+    actions, actor = JobActions(call.database), actor_of(call)
+    choice = StepChoice(params.from_step, params.restart, params.keep_steps)
+    result = await actions.retry(JobId(params.id), choice, actor=actor)
     if result.outcome is ActionOutcome.NO_SUCH_STEP:
         raise invalid("from_step", f"the job has no step {params.from_step!r}")
-    return reported(call, result)
+    outcome = reported(call, result)
+    message, left = outcome.message, await read_dependents(call.database, [result.id], tenant=actor.tenant)
+    if params.dependents and left:
+        plans = await actions.retry_dependents(left, actor=actor)
+        left = [plan.id for plan in plans.values() if plan.outcome != "queued"]
+        message += f" Dependents queued again: {len(plans) - len(left):,}."
+    return structs.replace(outcome, message=message + not_retried(left))
 
 
 @section.operation("POST", "/jobs/{id}/run-now", role=Role.OPERATOR)
@@ -110,7 +124,9 @@ async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
         params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue
     )
     call.audit["outcomes"] = dict(Counter(result.outcome.value for result in results))
-    return JobOutcomes([job_outcome(result) for result in results])
+    retried = [result.id for result in results if result.outcome is ActionOutcome.RETRIED]
+    dependents = await read_dependents(call.database, retried, tenant=call.user.tenant) if retried else []
+    return JobOutcomes([job_outcome(result) for result in results], list(dependents))
 
 
 @section.form(retry_job)
@@ -136,7 +152,7 @@ def _deleted(params: JobRef, result: JobOutcome) -> Redirect:
 
 @section.form(act_on_jobs)
 def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
-    return Redirect(message=summary(result.results))
+    return Redirect(message=summary(result.results) + not_retried(result.dependents))
 
 
 async def _apply_to_one(call: Call, action: Action, params: JobRef, to_queue: str | None = None) -> JobOutcome:

@@ -118,13 +118,18 @@ def _aborted(params: BulkActionRef, result: BulkActionReport) -> Redirect:
 @section.page("/bulk-actions/new", role=Role.OPERATOR)
 async def confirmation_page(call: Call, params: NewBulkAction) -> Page:
     """Shows how many jobs match, and asks for confirmation."""
+    preview = await preview_bulk_action(call, params)
     values = {
         "action": params.action,
-        "preview": await preview_bulk_action(call, params),
+        "preview": preview,
         "query": query_of(params),
         "conditions": list(conditions_of(params)),
         "effect": EFFECTS[params.action],
     }
+    if params.action is Action.RETRY:
+        values["plans"], values["dependents"] = await BulkActions(call.database).retry_plans(
+            _filter(call, params), actor=actor_of(call), as_of=preview.as_of
+        )
     return Page("jobs/bulk_confirm.html", values)
 
 

@@ -30,8 +30,9 @@ from rota.console.views import LIVE_S, Page
 from rota.errors import JobNotFound
 from rota.model.ids import JobId
 from rota.model.stored_options import LABELLED, labelled
-from rota.queue.admin.actions import is_built_in
+from rota.queue.admin.actions import Action, is_built_in
 from rota.queue.admin.details import JobDetails, Relative
+from rota.queue.admin.io.retries import read_dependents, read_plans
 from rota.queue.admin.manual import is_ordinary
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.history import LOG_LINES_KEPT
@@ -44,6 +45,7 @@ from rota.queue.monitor.io.conditions import end_facts
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.search import SearchFilter
+from rota.queue.retry_plan import StepChoice, listed
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.executions import ExecutionJob, with_workspaces
 from rota.runners.monitor.explain import explain_runner
@@ -54,6 +56,8 @@ STEPS_SHOWN: Final = 25
 """The page of a job shows the steps that wait or have failed and then the latest, and links to all of them."""
 RELATED_JOBS_READ: Final = 20
 """How many jobs of each group the graph chooses its single nodes from."""
+DEPENDENTS_READ: Final = 100
+"""The most dependents that the plan of a retry examines for the page."""
 RUNS_SHOWN: Final = 10
 """The page of a job shows only the latest runs at first, because each may have a long traceback."""
 LOG_LINES_SHOWN: Final = 100
@@ -146,6 +150,7 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "device_names": await _device_names(call, runner_jobs),
         "opened_by": await _opened_by(call, details.job, runner_jobs),
     }
+    values |= await _retry_plan(call, details.job.id) if Action.RETRY in job.actions else {"plan": None}
     # A done job cannot change, but its batch, its related jobs and its runner jobs can.
     settled = job.state is State.DONE and job.batch is None and not related
     settled = settled and all(one.state in ENDED for one in runner_jobs)
@@ -160,6 +165,14 @@ async def job_log_page(call: Call, params: JobLogParams) -> Page:
     log = await _log(call, details.job, params.limit)
     values = {"job": details.job, "log": [log_row(line) for line in log.lines]}
     return Page("jobs/log.html", values, live_s=None if details.job.state in ENDED else LIVE_S)
+
+
+async def _retry_plan(call: Call, job_id: JobId) -> dict[str, object]:
+    dependents = await read_dependents(call.database, [job_id], tenant=call.user.tenant, limit=DEPENDENTS_READ)
+    plan = (await read_plans(call.database, [job_id])).get(job_id)
+    # What the dependents can do does not depend on the user's choice.
+    others = await read_plans(call.database, [job_id], StepChoice(restart=True), dependents=dependents)
+    return {"plan": plan, "dependents": [one for one in others.values() if one.id != job_id], "listed": listed}
 
 
 def _may_signal(call: Call, job: JobRow) -> bool:
