@@ -1,5 +1,5 @@
 -- Records that a step was called by a branch which a failure had not reached.
 -- oldest program: 74
--- routines: 0000000000
+-- routines: 85319d2471
 
 ALTER TABLE :"schema".steps ADD COLUMN missed_turn bigint;
