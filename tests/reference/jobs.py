@@ -118,9 +118,8 @@ class ReferenceJobs(MemoryJobs):
             row = self._rows.ended.get(job_id)
             if row is None or row.state is not State.FAILED or row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
                 continue
-            self._reopen(row, at, at)
-            self._rows.wake([row.kind], at)
-            queued.append(job_id)
+            if self.retry(job_id, now=at).outcome == "queued":
+                queued.append(job_id)
         return queued
 
     def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:

@@ -46,6 +46,7 @@ from rota.queue.steps import (
 from rota.steps import arguments
 from rota.steps.cancellation import own_cancellation
 from rota.steps.io.branches import Branches
+from rota.steps.io.bystanders import Bystanders
 from rota.steps.io.call import Call
 from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
@@ -91,6 +92,7 @@ class StepRun:
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
         self._threads = StepThreads(services, self.branches)
+        self._bystanders = Bystanders()
         self._markers: dict[str, Marker] = {}
         self._marking: Succeeded | None = None
         """The latest write of a marker, while it is in progress."""
@@ -181,6 +183,8 @@ class StepRun:
 
         async def advance(call: Call, replay: Replay) -> Step:
             nonlocal error
+            if self._bystanders and call.task is not None:
+                call.missed_turn = self._bystanders.missed_turn(call.task)
             step = call.stored
             if step is not None and action_for(step) is Action.SUSPEND:
                 await branches.wait_for_event(call, step)
@@ -205,6 +209,8 @@ class StepRun:
 
         step = await self._call(name, STEP, advance, blocking=blocking)
         if step.state is FAILED:
+            task = None if blocking else asyncio.current_task()
+            self._bystanders.step_failed(task, branches.scheduler.turns.received, self.services.created_tasks(()))
             if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
                 raise raised.with_traceback(None if error is None else error.__traceback__)
             raise step_failed(step) from error

@@ -329,8 +329,9 @@ class StepTry(Struct):
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place
         return Succeeded(
-            lease, name, place.number, result, self.current.tries, ran_s, notes=notes, after_turn=place.after_turn
-        )
+            lease, name, place.number, result, self.current.tries, ran_s, notes=notes, after_turn=place.after_turn,
+            missed_turn=place.missed_turn,
+        )  # fmt: skip
 
     def _log_change(self, reason: str) -> None:
         self.branches.warn(Mistake.RESULT_CHANGES, reason, self.call.name)
@@ -443,6 +444,7 @@ class StepTry(Struct):
         write = Failed(
             services.job.lease, name, place.number, failed.failure.error_class or "", failed.error, None,
             self.current.tries, time.monotonic() - self.began, text, after_turn=place.after_turn,
+            missed_turn=place.missed_turn,
         )  # fmt: skip
         written = await services.write(self._in_turn(write), blocking=blocking)
         return Tried(self.branches.accepted(name, StepType.STEP, written), services.replays or not self.commits, error)
@@ -477,7 +479,7 @@ class StepTry(Struct):
         )  # fmt: skip
         write = Failed(
             services.job.lease, name, self.place.number, failed.failure.error_class or "", failed.error, wait_s,
-            tries - failed.is_postponed, ran_s, after_turn=self.place.after_turn,
+            tries - failed.is_postponed, ran_s, after_turn=self.place.after_turn, missed_turn=self.place.missed_turn,
         )  # fmt: skip
         step = self.branches.accepted(
             name, StepType.STEP, await services.write(self._in_turn(write), blocking=blocking)
