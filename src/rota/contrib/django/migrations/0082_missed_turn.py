@@ -2,4 +2,4 @@
 
 from rota.contrib.django.operations import migration
 
-Migration = migration(82, after="0081_routines")
+Migration = migration(82, after="0081_checked_roles")

@@ -1,6 +1,5 @@
 -- Records the roles whose grants are complete, so that a revoked privilege stays revoked.
 -- oldest program: 74
--- routines: 631cc1e220
 
 ALTER TABLE :"schema".migrations ADD COLUMN checked_roles oid[];
 

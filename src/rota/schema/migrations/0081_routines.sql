@@ -1,3 +1,0 @@
--- Changes only routines.
--- oldest program: 74
--- routines: a48311b4c4
