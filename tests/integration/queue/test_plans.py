@@ -60,7 +60,7 @@ ARGUMENTS = {
     "results": "{ids}",
     "retry_many": "{ids}, NULL",
     "log": "{ids}, {ones}, {ones}::integer[], {floats}, {nulls}, {nulls}, NULL, 3, 3000, NULL",
-    "logs": "{ids}, 100",
+    "logs": "{ids}, 100, NULL",
     "orphan_kinds": "60.0, NULL",
     "passes": "NULL, NULL",
     "put_pass": "'p', 'every 60 s', 0, now(), false, NULL, NULL, NULL, NULL",
