@@ -74,7 +74,8 @@ def _restored(text: str, note: Note, got: Any, annotation: Any, validate_again: 
     final, used = snapshot.note, msgspec.json.decode(snapshot.text) if snapshot.text else sent
     if note.checksum is not None and _is_stored_as(got, used):
         return got
-    if has_new_rules(got, final, used, sent):
+    # Without the sender's note, a second conversion would look like an edited validator.
+    if has_new_rules(got, final, used, sent if snapshot.has_source_note or note.checksum else None):
         again = _read(note, sent, validate_again(), annotation, None)
         final = keeping_generated(final, got, got if again is INVALID else again)
     return _read(final, used, got, annotation, snapshot)
@@ -253,8 +254,8 @@ class _Reader:
             self._apply(record, note, json, set())
         elif any(field.is_required and name not in note.unset for name, field in rest.items()):
             raise ValueError("A required field is missing")
-        elif is_model and cls.__private_attributes__ and cls.__pydantic_decorators__.model_validators:
-            record = validate_rest(cls, values, json)  # A validator may have to set the private attributes.
+        elif records.validators_set_private(cls):
+            record = validate_rest(cls, values, json)
         else:
             record = records.construct(cls, values)
         for name, value in values.items():

@@ -129,6 +129,8 @@ class _Writer:
             note.rules, note.changed = {}, {}
         if note.changed and facts.has_hooks:
             note.attributes = self._attributes(value, again)
+            if self.use is Use.PAYLOAD and note.attributes and records.validators_set_private(cls):
+                note.changed = {}  # This refuses the payload, which a worker of release 0.5.0 would misread.
         if facts.is_model:
             note.unset = _unset_fields(value, cls, stored)
             note.order = self._on_keys(stored).order if value.model_extra else ()

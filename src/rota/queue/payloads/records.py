@@ -87,6 +87,11 @@ def convertible_fields(cls: Any) -> frozenset[str]:
     )
 
 
+def validators_set_private(cls: Any) -> bool:
+    """Returns whether a model has private attributes that its model validators may have to set."""
+    return bool(getattr(cls, "__private_attributes__", None) and _validators(cls, None))
+
+
 def skips_validation(model: Any) -> bool:
     """Returns whether a model is known to be built without validation.
 

@@ -20,7 +20,7 @@ from pydantic import (
 )
 
 import rota
-from rota.queue.payloads.note import parse_notes
+from rota.queue.payloads.note import Note, parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
 from rota.queue.payloads.round_trip import PayloadType, encode_job_result
 from rota.queue.signals import encode_signal
@@ -188,6 +188,29 @@ def test_a_first_run_builds_its_argument_once(make):
     built = []
     read(make(lambda order: built.append(order.plan), plan=str), '{"plan": "gold"}')
     assert built == ["gold"]
+
+
+def test_a_snapshot_of_release_0_5_is_not_converted_again():
+    cls = model(cents=Cents)
+    first, text = step(list[cls], (cls(cents=1),))
+    snapshot = msgspec.structs.replace(text.note.snapshot, has_source_note=False)
+    snapshot.note.part(0).changed.clear()
+    assert read(list[cls], noted(text, Note(snapshot=snapshot)))[0] == first
+
+
+def test_a_private_attribute_that_release_0_5_would_misread_is_kept_only_in_a_step():
+    class Price(BaseModel):
+        cents: Cents
+        _fee: int
+
+        @model_validator(mode="after")
+        def set_fee(self):
+            self._fee = self.cents // 100
+            return self
+
+    assert step(Price, Price(cents=50))[0]._fee == 50
+    with pytest.raises(rota.PayloadError):
+        payload(Price, Price(cents=50))
 
 
 class Refund(BaseModel):
