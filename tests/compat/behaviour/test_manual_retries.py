@@ -185,8 +185,9 @@ def test_scheduled_runs_are_retried_one_at_a_time_with_their_own_times(site, env
     site.wait_until("count(*) >= 2 FROM rota.jobs WHERE state = 'failed' AND lease_epoch = 2")
     (site.folder / "repaired").touch()
     site.wait_until("count(*) > 0 FROM rota.jobs WHERE state = 'done'")
-    failed = site.sql("SELECT (payload ->> 'due_at')::timestamptz FROM rota.jobs WHERE state = 'failed' ORDER BY id")
+    site.sql("CREATE TABLE failed AS SELECT id, payload FROM rota.jobs WHERE state = 'failed'")
+    failed = site.sql("SELECT (payload ->> 'due_at')::timestamptz FROM failed ORDER BY id")
     assert site.rota("jobs", "retry", "--failed", "--yes").status == 0
-    assert site.outcomes("lease_epoch > 1") == [("done", due_at.timestamp()) for (due_at,) in failed]
+    assert site.outcomes("id IN (SELECT id FROM failed)") == [("done", due_at.timestamp()) for (due_at,) in failed]
     site.wait_until("array_agg(order_key IS NULL) = '{t}' FROM rota.open_jobs")
     assert site.sql("SELECT last_error FROM rota.jobs WHERE state = 'failed'") == []
