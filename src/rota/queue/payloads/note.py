@@ -71,7 +71,6 @@ class Snapshot(Struct, omit_defaults=True):
         fields: The checksum of the fields that the reader's type had.
         text: The JSON text of the received value, or None if it equals the stored value.
         is_partial: Whether that text lacks data, such as a secret, so that the stored value must still be valid.
-        has_source_note: Whether the stored value still has its own note. Release 0.5.0 drops that of a step's result.
     """
 
     source: int
@@ -79,7 +78,6 @@ class Snapshot(Struct, omit_defaults=True):
     note: Note
     text: str | None = None
     is_partial: bool = False
-    has_source_note: bool = False
 
 
 NO_NOTE: Final = Note()

@@ -66,7 +66,7 @@ def from_notes(text: str, note: Note, annotation: Any) -> Any:
 def _restored(text: str, note: Note, got: Any, annotation: Any, validate_again: Callable[[], Any]) -> Any:
     """Applies the sender's note, and then the snapshot of what an earlier run has got."""
     sent, snapshot = msgspec.json.decode(text), note.snapshot
-    if note.is_final and (_is_stored_as(got, sent) or has_new_rules(got, note, sent, sent)):
+    if note.is_final and (_is_stored_as(got, sent) or has_new_rules(got, note, sent)):
         note = msgspec.structs.replace(note, is_final=False)
     got = _read(note, sent, got, annotation, None)
     if not snapshot or snapshot.source != checksum_of(sent) or (snapshot.is_partial and got is INVALID):
@@ -74,8 +74,7 @@ def _restored(text: str, note: Note, got: Any, annotation: Any, validate_again: 
     final, used = snapshot.note, msgspec.json.decode(snapshot.text) if snapshot.text else sent
     if note.checksum is not None and _is_stored_as(got, used):
         return got
-    # Without the sender's note, a second conversion would look like an edited validator.
-    if has_new_rules(got, final, used, sent if snapshot.has_source_note or note.checksum else None):
+    if has_new_rules(got, final, used):
         again = _read(note, sent, validate_again(), annotation, None)
         final = keeping_generated(final, got, got if again is INVALID else again)
     return _read(final, used, got, annotation, snapshot)

@@ -115,7 +115,7 @@ def with_snapshot(text: str, value: Any, annotation: Any) -> Note:
         final = msgspec.structs.replace(sent, is_final=True, merge_rules=None)
     else:
         final = note_on(value, received, Use.REPLAYED, again=value, valid_as=annotation)
-    snapshot = Snapshot(source, fields, final, has_source_note=old is None or old.has_source_note)
+    snapshot = Snapshot(source, fields, final)
     if used != source:
         snapshot.text, snapshot.is_partial = received, not _is_complete(value, received, final, annotation)
     return msgspec.structs.replace(note, snapshot=snapshot)

@@ -119,7 +119,7 @@ def test_a_new_validator_of_an_inner_model_converts_no_other_field_again(route, 
 @libraries
 @pytest.mark.parametrize("route", [payload, signal, step])
 @forms
-def test_an_edited_hook_applies_to_a_required_field_but_a_lookup_changes_no_replay(make, route, as_dict):
+def test_a_lookup_changes_no_replay_until_the_class_changes(make, route, as_dict):
     names, prices = {}, {"gold": 10, "business": 30}
 
     def look_up(order):
@@ -128,10 +128,9 @@ def test_an_edited_hook_applies_to_a_required_field_but_a_lookup_changes_no_repl
 
     cls = make(look_up, plan=str, price=(int, 0), token=(str, ""))
     first, text = route(cls, (dict if as_dict else cls)(plan="gold"))
-    prices["gold"] = 20
-    assert read(cls, text)[0] == first
     names["gold"] = "business"
-    order = read(cls, text)[0]
+    assert read(cls, text)[0] == first
+    order = read(make(look_up, plan=str | None, price=(int, 0), token=(str, "")), text)[0]
     assert (order.plan, order.price, order.id, order.token) == ("business", 30, first.id, first.token)
 
 
@@ -193,7 +192,7 @@ def test_a_first_run_builds_its_argument_once(make):
 def test_a_snapshot_of_release_0_5_is_not_converted_again():
     cls = model(cents=Cents)
     first, text = step(list[cls], (cls(cents=1),))
-    snapshot = msgspec.structs.replace(text.note.snapshot, has_source_note=False)
+    snapshot = text.note.snapshot
     snapshot.note.part(0).changed.clear()
     assert read(list[cls], noted(text, Note(snapshot=snapshot)))[0] == first
 
