@@ -35,9 +35,14 @@ _SKIPS = (ActionOutcome.LOCKED, ActionOutcome.NEEDS_CHOICE, ActionOutcome.NO_SUC
 
 
 async def retry_each(
-    store: Store, ids: Sequence[JobId], choice: StepChoice = NO_CHOICE, *, with_dependents: bool = False,
-    dry_run: bool = False, as_json: bool,
-) -> None:  # fmt: skip
+    store: Store,
+    ids: Sequence[JobId],
+    choice: StepChoice = NO_CHOICE,
+    *,
+    with_dependents: bool = False,
+    dry_run: bool = False,
+    as_json: bool,
+) -> None:
     """Retries the given jobs and prints the plan for each. Exits with status 1 if any was not requeued.
 
     Raises:

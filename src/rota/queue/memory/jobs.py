@@ -158,9 +158,14 @@ class MemoryJobs:
         }
 
     def retry(
-        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False,
+        self,
+        job_id: JobId,
+        *,
+        from_step: str | None = None,
+        restart: bool = False,
+        keep_steps: bool = False,
         now: datetime | None = None,
-    ) -> Retried:  # fmt: skip
+    ) -> Retried:
         """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
 
         The options are those of `StepChoice`.

@@ -329,9 +329,16 @@ class StepTry(Struct):
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place
         return Succeeded(
-            lease, name, place.number, result, self.current.tries, ran_s, notes=notes, after_turn=place.after_turn,
+            lease,
+            name,
+            place.number,
+            result,
+            self.current.tries,
+            ran_s,
+            notes=notes,
+            after_turn=place.after_turn,
             missed_turn=place.missed_turn,
-        )  # fmt: skip
+        )
 
     def _log_change(self, reason: str) -> None:
         self.branches.warn(Mistake.RESULT_CHANGES, reason, self.call.name)

@@ -19,9 +19,13 @@ from rota.queue.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, 
 
 
 async def read_plans(
-    database: Database, ids: Sequence[JobId], choice: StepChoice = NO_CHOICE, *, dependents: Sequence[JobId] = (),
+    database: Database,
+    ids: Sequence[JobId],
+    choice: StepChoice = NO_CHOICE,
+    *,
+    dependents: Sequence[JobId] = (),
     conn: Connection | None = None,
-) -> dict[JobId, RetryPlan]:  # fmt: skip
+) -> dict[JobId, RetryPlan]:
     """Plans the retry of these jobs and their `dependents`, in its order. `choice` applies only to the former."""
     if not await WaitQueries(database, conn=conn).allowed():
         return {}

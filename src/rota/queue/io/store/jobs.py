@@ -95,9 +95,14 @@ class Jobs(StorePart):
         return sorted(JobId(row["id"]) for row in await self._sql.fetch("retry_many.sql", sorted(ids), now))
 
     async def retry(
-        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False,
+        self,
+        job_id: JobId,
+        *,
+        from_step: str | None = None,
+        restart: bool = False,
+        keep_steps: bool = False,
         now: datetime | None = None,
-    ) -> Retried:  # fmt: skip
+    ) -> Retried:
         """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
 
         Args:
