@@ -42,7 +42,7 @@ def test_neither_a_start_nor_a_migration_changes_a_privilege(site):
     assert table_privileges(site) == before
 
 
-@pytest.mark.soak
+@pytest.mark.ci
 @pytest.mark.parametrize("release", ["0.5.0"], indirect=True)
 @pytest.mark.parametrize("grants", ["0.4.0", "0.5.0"])
 def test_nor_does_an_upgrade_or_a_process_of_the_previous_release(site, grants):
