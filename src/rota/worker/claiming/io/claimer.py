@@ -69,14 +69,10 @@ class Claimer:
         self._in_flight: tuple[Claim, float] | None = None
         self._sweeps_at: float | None = None
         self.on_due: Callable[[list[str]], None] = lambda _: None
-        self._queues = queues or ()
-        self._queue_turns = QueueTurns(roles or {}, queues)
         self._numbers = count(secrets.randbits(62))
         """The numbers of refills. A requeued job keeps its number, so no two workers may use the same."""
         self._lost: dict[int, float] = {}
         """The refills that may have recorded starts although they failed, and the time of each failure."""
-        self._cursors = ClaimCursors(always=() if queues is None else (0,))
-        self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
         self._last_tenant: dict[str, str | None] = {}
         self._full_scans = FullScans()
         self._surveys = FullScans()
@@ -88,6 +84,14 @@ class Claimer:
         """For each kind with newly admitted jobs, the time at which the first of them was due."""
         self._uncounted: set[str] = set()
         """The kinds whose running jobs may have been claimed before the kind had a concurrency limit."""
+        self.serve(queues, roles or {})
+
+    def serve(self, queues: Sequence[str] | None, roles: Mapping[str, str]) -> None:
+        """Sets the worker's queues and kinds. It resets the cursors, behind which a new queue's jobs may lie."""
+        self._queues = queues or ()
+        self._queue_turns = QueueTurns(roles, queues)
+        self._cursors = ClaimCursors(always=() if queues is None else (0,))
+        self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
 
     async def run(self, claim: Claim, successes: Sequence[Finish] = ()) -> SharedClaim | list[ClaimedJob]:
         """Runs a claim with the statement that its kinds need. The jobs are in queue order."""
