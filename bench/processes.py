@@ -8,6 +8,10 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+import psutil
+
+from bench.fleet import usage
+
 REPOSITORY: Final = Path(__file__).parents[1]
 
 
@@ -44,3 +48,11 @@ async def running(
 def tail(log: Path) -> str:
     """Returns the end of a log, for an error message."""
     return log.read_text(errors="replace").strip()[-600:]
+
+
+def kill_tree(pid: int) -> None:
+    """Kills a process and its descendants, including those in process groups of their own."""
+    with contextlib.suppress(psutil.NoSuchProcess):
+        for process in usage.trees([pid]):
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.kill()

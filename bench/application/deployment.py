@@ -124,7 +124,7 @@ class Deployment:
                 yield process
             finally:
                 if process.returncode is None:
-                    _kill_tree(process.pid)
+                    processes.kill_tree(process.pid)
 
 
 async def _watch(
@@ -158,11 +158,3 @@ async def _has_ended(system: System, connection: asyncpg.Connection, folder: Pat
 
 def _read(path: Path) -> list[Run]:
     return [Run(*record) for record in RECORD.iter_unpack(path.read_bytes())]
-
-
-def _kill_tree(pid: int) -> None:
-    """Kills a process and its descendants, including those in process groups of their own."""
-    with contextlib.suppress(psutil.NoSuchProcess):
-        for process in usage.trees([pid]):
-            with contextlib.suppress(psutil.NoSuchProcess):
-                process.kill()

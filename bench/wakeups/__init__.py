@@ -1,0 +1,1 @@
+"""What idle workers add to the cost of a job."""
