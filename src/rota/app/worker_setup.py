@@ -1,7 +1,7 @@
 """Builds the worker of an app from its handlers, its settings and its clients."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
@@ -16,9 +16,9 @@ from rota.io.postgres import served
 from rota.io.postgres.database import Target
 from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
-from rota.queue.declared_kinds import declared_kinds
+from rota.queue.declared_kinds import DeclaredKind, declared_kinds
 from rota.queue.monitor.io.recorder import StatsRecorder
-from rota.queue.role import roles_of
+from rota.queue.role import WEBHOOK_ROLE, roles_of
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.settings import Settings
 from rota.settings.shared import shared_values
@@ -26,7 +26,9 @@ from rota.settings.unread import unread_settings
 from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
+from rota.worker.handler import Handler
 from rota.worker.io.children.pooling import in_children
+from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
@@ -54,16 +56,17 @@ def new_worker(
     clients: _Clients,
     ends_process: bool,
     metering: StatsRecorder | None,
-    make: Callable[..., Worker] = Worker,
+    consumer: Consumer | None = None,
 ) -> Worker:
     """Returns a worker for the app's database. `App.worker` describes the options."""
     settings = app.settings
     for advice in unread_settings():
         log.warning("some settings are not read", advice=advice)
     served.only_jobs |= ends_process
-    handlers = in_children(app.taken(), app=app) if settings.pool == "process" else app.taken()
-    worker = make(
-        {name: with_recovery_time(handler, settings.recovery_s) for name, handler in handlers.items()},
+    # A consumer delivers webhooks whatever its queues. With theirs among them, it would claim that queue's tasks too.
+    webhook_settings = replace(settings, queue=(WEBHOOK_ROLE,)) if consumer else settings
+    worker = Worker(
+        _handlers_of(app),
         target=replace(clients.target, application="rota worker"),
         options=WorkerOptions(
             poll_s=settings.poll_s,
@@ -87,11 +90,12 @@ def new_worker(
             fork=settings.fork,
             process_pool=settings.pool == "process",
             prefetch=settings.prefetch,
-            declared=declared_kinds([handler.kind for handler in app.handlers.values()], table=settings.roles),
+            declared=_declared_by(app),
+            consumer=consumer,
         ),
         commands=lambda: clients.exec_servers,
         sessions=lambda: clients.sessions,
-        built_in=None if settings_module.WEBHOOK_KIND in app.handlers else WebhookKind.of(settings),
+        built_in=None if settings_module.WEBHOOK_KIND in app.handlers else WebhookKind.of(webhook_settings),
         journals=_journals_of(settings, has_own_sessions=clients._compute.sessions.replacement is not None),
     )
     if metering is not None:
@@ -99,6 +103,20 @@ def new_worker(
         metering.exec_stats = lambda: _exec_stats(clients._compute, worker.loop)
     _bind_to_exec_servers(app, clients, worker)
     return worker
+
+
+def update_worker(worker: WorkerHandle, app: Declarations) -> None:
+    """Gives a consumer's worker the queues and the tasks of another app."""
+    worker.serve(_handlers_of(app), app._served(), _declared_by(app))
+
+
+def _handlers_of(app: Declarations) -> dict[str, Handler]:
+    handlers = in_children(app.taken(), app=app) if app.settings.pool == "process" else app.taken()
+    return {name: with_recovery_time(handler, app.settings.recovery_s) for name, handler in handlers.items()}
+
+
+def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
+    return declared_kinds([handler.kind for handler in app.handlers.values()], table=app.settings.roles)
 
 
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:

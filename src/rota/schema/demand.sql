@@ -37,6 +37,8 @@ END
 $function$;
 CREATE TRIGGER worker_registered AFTER INSERT ON :"schema".servers
     FOR EACH ROW EXECUTE FUNCTION :"schema".worker_registered();
+CREATE TRIGGER worker_changed AFTER UPDATE ON :"schema".servers
+    FOR EACH ROW WHEN (OLD.declared <> NEW.declared) EXECUTE FUNCTION :"schema".worker_registered();
 
 -- The priorities of a kind's queued jobs, highest first, at one index lookup each.
 CREATE FUNCTION :"schema".queued_priorities(of_kind text) RETURNS SETOF integer LANGUAGE sql STABLE AS $$
@@ -458,11 +460,11 @@ BEGIN
     RETURN NULL;
 END
 $function$;
--- Last, so that registrations wait only for the commit. A running worker can add the kind of webhook deliveries.
+-- Last, so that registrations wait only for the commit. A running worker can add kinds and change its queues.
 CREATE TRIGGER capacity_reported AFTER INSERT ON :"schema".servers
     FOR EACH ROW EXECUTE FUNCTION :"schema".keep_capacity();
 CREATE TRIGGER capacity_changed AFTER UPDATE ON :"schema".servers
-    FOR EACH ROW WHEN (OLD.kinds <> NEW.kinds) EXECUTE FUNCTION :"schema".keep_capacity();
+    FOR EACH ROW WHEN (OLD.kinds <> NEW.kinds OR OLD.role <> NEW.role) EXECUTE FUNCTION :"schema".keep_capacity();
 
 -- Returns how many worker processes of a role it takes to run all jobs that demand counts at once, up to `cap`:
 -- SELECT workers_needed(role => 'media'). Like demand, it needs no access to the jobs and works on a standby.

@@ -23,6 +23,7 @@ OF_WORKERS: Final = {
     "celery.beat:Scheduler": "apply_async apply_entry",
     "celery.worker.request:Request": "_announce_revoked _context _terminate_on_ack "
     "on_accepted on_failure on_success on_timeout",
+    "kombu.asynchronous:Hub": "_pop_ready",
     "multiprocessing.util": "_run_after_forkers",
 }
 

@@ -66,7 +66,7 @@ class Slots:
     def __post_init__(self) -> None:
         self.line = dict.fromkeys(sorted(self.kinds.keys() - self.line.keys()), -inf) | self.line
         self.cpu_bound = tuple(name for name, kind in self.kinds.items() if kind.cpu_bound)
-        if not self.sharing and sum(self.kinds[name].limit for name in self.budget.kinds) > self.budget.size:
+        if self.sharing or sum(self.kinds[name].limit for name in self.budget.kinds) > self.budget.size:
             self.sharing = self.budget.kinds
             self._occupied = sum(self.running.get(name, 0) for name in self.sharing)
 

@@ -38,7 +38,12 @@ class LimitOverrides:
         self._claim_loop = claim_loop
         # A kind with a limit of 0 stays off on this worker.
         self._declared = {name: handler.kind for name, handler in handlers.items() if handler.kind.limit}
-        self._applied: Mapping[str, Override] = {}
+        self._applied: Mapping[str, Override] | None = {}
+
+    def add(self, handler: Handler) -> None:
+        """Adds a handler to the worker. The next poll applies its override."""
+        self._handlers[handler.kind.name], self._declared[handler.kind.name] = handler, handler.kind
+        self._applied = None
 
     def apply(self, overrides: Mapping[str, Override]) -> None:
         """Puts the overrides that a poll has returned into effect. Any other kind returns to the code's limits."""

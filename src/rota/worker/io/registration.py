@@ -16,6 +16,7 @@ from rota.io.logs.log import get_logger
 from rota.queue.capacity_report import NO_FACTS, ServerFacts, change_key
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.io.store import Store
+from rota.queue.kind import Kind
 from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
 from rota.queue.servers import SEEN_EVERY_S, ClockReading, Server, set_back_between
 
@@ -106,6 +107,12 @@ class Registration:
     def add_kind(self, kind: str, limit: int) -> None:
         """Adds a kind to the row or changes its limit there, with the next refresh."""
         self._server = replace(self._server, kinds={**self._server.kinds, kind: limit})
+
+    def change(self, role: str, added: Collection[Kind], declared: Mapping[str, DeclaredKind]) -> None:
+        """Changes the row's queues and adds kinds to it, with the next refresh."""
+        kinds = {**self._server.kinds, **{kind.name: kind.limit for kind in added}}
+        limits = {**self._server.limits, **{kind.name: kind.limits.as_dict() for kind in added if kind.limits}}
+        self._server, self._declared = replace(self._server, role=role, kinds=kinds, limits=limits), declared
 
     async def _write_row(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:
         server = self._server

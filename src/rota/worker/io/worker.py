@@ -70,6 +70,7 @@ from rota.worker.import_paths import CHILD_MAIN
 from rota.worker.io.built_in import BuiltIn
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
+from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
@@ -153,6 +154,8 @@ class WorkerOptions:
     fork: ForkMode = True
     served: Served = ALL_QUEUES
     process_pool: bool = False
+    consumer: Consumer | None = None
+    """Runs the jobs in place of their handlers."""
 
 
 class Worker:
@@ -180,9 +183,7 @@ class Worker:
         stops: Reports when runs that lost their lease really stopped. Its `overlap_seconds_total` must stay 0.
     """
 
-    _executor_class: Callable[..., Executor] = Executor
-
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only builds and connects the parts
         self,
         handlers: Mapping[str, Handler],
         *,
@@ -206,7 +207,8 @@ class Worker:
         self._journals = journals
         self._random = random or Random()  # noqa: S311 - jitter
         self._target = target
-        self._database = Database(target, size=self._options.job_pool_size)
+        self._consumer = consumer = options.consumer
+        self._database = consumer.database if consumer else Database(target, size=options.job_pool_size)
         self._store = Store(self._database, holder=self.holder, served=options.served)
         self._leases = LockedLeaseTable()
         self._lock_file = LockFile(target, self.holder)
@@ -233,7 +235,7 @@ class Worker:
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
-        self._executor = self._executor_class(
+        self._executor: Executor = (partial(ConsumerExecutor, consumer) if consumer else Executor)(
             handlers,
             leases=self._leases,
             log_writer=self._log_writer,
@@ -287,14 +289,15 @@ class Worker:
             recorder=self._recorder,
         )
         self._muting_loop = MutingLoop(planner.muting, claimer=self._claimer, on_due=self._claim_loop.notify_due)
+        overrides = LimitOverrides(
+            handlers, executor=self._executor, registration=self._registration, claim_loop=self._claim_loop
+        )
         self._poll_loop = PollLoop(
             handlers,
             executor=self._executor,
             registration=self._registration,
             claim_loop=self._claim_loop,
-            overrides=LimitOverrides(
-                handlers, executor=self._executor, registration=self._registration, claim_loop=self._claim_loop
-            ),
+            overrides=overrides,
             facts=self._facts,
             poll_s=self._options.poll_s,
             cancel_grace_s=self._options.cancel_grace_s,
@@ -323,6 +326,18 @@ class Worker:
         self._claim_loop.conditions.on_expired = self._registration.jobs_expired
         self._completer.on_written = self._pending.confirm
         self.ends: Counter[TryEnd] = self._pending.counts
+        if consumer and isinstance(self._executor, ConsumerExecutor):
+            self._registration.started = lambda _: consumer.started()
+            consumer.worker = WorkerHandle(
+                self._slots,
+                self._claim_loop,
+                self._completer,
+                self._change_readiness,
+                self._executor,
+                self._pending,
+                overrides,
+                self._registration,
+            )
 
     def _job_sessions(self, sessions: Sessions) -> Sessions:
         return sessions if self._journals is None else self._journals.sessions(sessions, self._database)
@@ -661,11 +676,12 @@ class Worker:
         cpu_bound_kinds = {
             name: handler.kind.urgent_priority for name, handler in self._handlers.items() if handler.kind.cpu_bound
         }
+        concurrency = self._consumer.concurrency if self._consumer else self._slots.budget.size
         return ServerFacts(
             self._slots.cpus if cpu_bound_kinds else 0, self._slots.cpus_reserved, cpu_bound_kinds,
             None if self._exec_capacity is None else self._exec_capacity(),
-            self._slots.budget.size, tuple(sorted(self._slots.budget.kinds)), self._slots.lent, follows_overrides=True,
-            guest_kinds=self._options.served.guests or (), connections=self._connections_max(),
+            concurrency, tuple(sorted(self._slots.budget.kinds)), self._slots.lent, follows_overrides=True,
+            guest_kinds=self._store.served.guests or (), connections=self._connections_max(),
         )  # fmt: skip
 
     def _connections_max(self) -> int:
@@ -706,11 +722,13 @@ class Worker:
         if message == f"!{self.holder}":
             self._background.start(self._poll_loop.poll())
         elif message in self._handlers:
-            if message not in (self._options.served.guests or ()):
+            if message not in (self._store.served.guests or ()):
                 self._muting_loop.notified(message)
             self._claim_loop.handle(Notified(message))
         elif message.startswith("?"):
             self._executor.idle_runs.notified(message[1:])
+        elif self._consumer:
+            self._consumer.notified(message)
 
     def _count_overlap(self, overlap_s: float) -> None:
         if self._recorder is not None:

@@ -1,24 +1,26 @@
-"""The sidecar's executor: passes each claimed job to Celery's worker, and holds its lease until that reports back."""
+"""Passes each claimed job to Celery's worker, and holds its lease until that reports back."""
 
 import asyncio
 import os
 import secrets
 import signal
+from collections import Counter
+from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from math import inf
-from typing import Any
+from dataclasses import dataclass, field
+from random import Random
 
 from msgspec import structs
 
+from rota.contrib.celery import bus
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.messages import ID
+from rota.io.postgres.database import Database
 from rota.queue.metadata import REVOKED, metadata_of
 from rota.queue.new_job import payload_of
-from rota.settings import WEBHOOK_KIND
 from rota.worker import transitions
 from rota.worker.io.children.child_socket import ChildSocket
-from rota.worker.io.execution.executor import Executor
+from rota.worker.io.consumer import WorkerHandle, unstarted
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.transitions import Write
 
@@ -28,7 +30,7 @@ class Forwarded:
     """A job in Celery's worker. `ended` gets None if that worker dies."""
 
     run: JobRun
-    forwarder: "Forwarder"
+    queue: str
     claimed_at: float
     ended: asyncio.Future[protocol.Ended | None]
     start: protocol.Start | None = None
@@ -50,27 +52,43 @@ class CeleryWorker:
     jobs: dict[str, Forwarded] = field(default_factory=dict)
 
 
-class Forwarder(Executor):
-    """Webhook deliveries run here as in any worker."""
+class Forwarder:
+    """The `Consumer` of the sidecar's worker. It calls `on_command` when a remote control command has arrived."""
 
-    def __init__(self, celery: CeleryWorker, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        self._celery = celery
-        self.is_open, self.has_lost_jobs = True, False
+    worker: WorkerHandle
 
-    async def _outcome(self, run: JobRun, now: float) -> Write | None:
-        job, kind = run.job, run.handler.kind
-        if job.kind == WEBHOOK_KIND:
-            return await super()._outcome(run, now)
-        self._add_task()
-        # Only Celery's own time limits apply.
-        run.held.quiet_s = inf
-        held_back = job.crashes and await self._admission.enter(run, on_suspend=self._add_task)
-        if held_back or run.must_stop() or not self.is_open:
-            return _unstarted(run)
+    def __init__(
+        self, celery: CeleryWorker, database: Database, *, on_command: Callable[[], None], cancel_grace_s: float
+    ) -> None:
+        self._celery, self._on_command, self._cancel_grace_s = celery, on_command, cancel_grace_s
+        self._random = Random()  # noqa: S311 - jitter
+        self._queues: Collection[str] = ()
+        self.database, self.concurrency, self.has_lost_jobs = database, 0, False
+
+    def accept(self, queues: Collection[str]) -> None:
+        """Gives back the unstarted jobs of all other queues, including those of a claim in flight."""
+        self._queues = queues
+        for one in self._celery.jobs.values():
+            if one.queue not in queues and not one.run.started:
+                one.end(None)
+
+    def started(self) -> Counter[str]:
+        """Counts the jobs that have started, by kind."""
+        return Counter(one.run.job.kind for one in self._celery.jobs.values() if one.run.started)
+
+    def notified(self, message: str) -> None:
+        """Passes on the notification of a command."""
+        if message == bus.NOTIFICATION:
+            self._on_command()
+
+    async def run(self, run: JobRun, now: float) -> Write | None:
+        """Delivers a job, and returns its completion."""
+        job = run.job
+        if (queue := job._queue or run.handler.kind.role) not in self._queues:
+            return unstarted(run)
         tag, metadata, loop = secrets.token_hex(16), metadata_of(job.trace), asyncio.get_running_loop()
-        one = self._celery.jobs[tag] = Forwarded(run, self, now, loop.create_future())
-        task_id, queue = metadata.get(ID) or str(job.id), job._queue or kind.role
+        one = self._celery.jobs[tag] = Forwarded(run, queue, now, loop.create_future())
+        task_id = metadata.get(ID) or str(job.id)
         self._celery.tasks.send(
             protocol.Deliver(tag, job.kind, task_id, queue, job.payload, job.tries, REVOKED in metadata)
         )
@@ -102,18 +120,13 @@ class Forwarder(Executor):
             job = structs.replace(run.job, max_tries=0) if one.start and one.start.once else run.job
             return transitions.settle_child(job, kind=run.handler.kind, ended=report, random=self._random)
         if one.start is None or (ended is not None and not ended.started):
-            return _unstarted(run)
+            return unstarted(run)
         if ended is None and one.start.pid != self._celery.pid:
             run.killed = True
             with suppress(OSError):
                 os.kill(one.start.pid, signal.SIGKILL)
         if run.must_stop():
-            return self._on_stopped(run)
+            return self.worker.executor.stopped(run)
         # After the worker's death, the sweep decides which job is to blame.
         self.has_lost_jobs |= ended is None
         return None if ended is None else transitions.give_back(run.job)
-
-
-def _unstarted(run: JobRun) -> Write:
-    """Gives back a job whose task was not called, and withdraws its start if that was stored."""
-    return transitions.give_back_unstarted(run.job, kind=replace(run.handler.kind, at_most_once=True))

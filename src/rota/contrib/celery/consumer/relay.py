@@ -8,7 +8,6 @@ from uuid import uuid4
 
 from msgspec import structs
 
-from rota.app import App
 from rota.contrib.celery import bus
 from rota.contrib.celery.broker import SQL
 from rota.contrib.celery.consumer import protocol
@@ -26,18 +25,19 @@ PUBLISH_EVERY_S: Final = 0.02
 class Relay:
     """It ignores database errors, which the sidecar's worker logs."""
 
-    def __init__(self, app: App, setup: protocol.Setup, control: ChildSocket) -> None:
-        self._setup, self._control, self._address, self._target = setup, control, str(uuid4()), app.target
-        self._sql = Statements(Database(app.target, size=1), SQL)
+    def __init__(self, database: Database, setup: protocol.Setup, control: ChildSocket) -> None:
+        self._setup, self._control, self._address, self._target = setup, control, str(uuid4()), database.target
+        self._sql = Statements(database, SQL)
         self._queues: Sequence[str] = ()
-        self._workers: Sequence[Worker] = ()
+        self._holders: Sequence[str] = ()
         self._outbox: list[protocol.Publish] = []
         self._has_output, self._has_input = asyncio.Event(), asyncio.Event()
 
-    def announce(self, queues: Sequence[str], workers: Sequence[Worker]) -> None:
+    def announce(self, queues: Sequence[str]) -> None:
         """Updates the subscription, from which senders learn of this worker."""
-        self._queues, self._workers = queues, workers
-        self.wake()
+        if queues != self._queues:
+            self._queues = queues
+            self.wake()
 
     def wake(self) -> None:
         """Looks for commands at once."""
@@ -48,11 +48,11 @@ class Relay:
         self._outbox.append(message)
         self._has_output.set()
 
-    async def run(self) -> None:
+    async def run(self, worker: Worker) -> None:
         """Runs until it is cancelled. Events wait for the subscription, because monitors answer them with commands."""
-        await self._has_input.wait()
-        while not (await self._receive() and self._workers[-1].ready.is_set()):
-            await is_set_within(self._workers[-1].ready, bus.POLL_S)
+        self._holders = [worker.holder]
+        while not (await self._receive() and worker.ready.is_set()):
+            await is_set_within(worker.ready, bus.POLL_S)
             await asyncio.sleep(PUBLISH_EVERY_S)
         self._control.send(protocol.Ready())
         await asyncio.gather(self._keep_receiving(), self._keep_sending())
@@ -65,16 +65,16 @@ class Relay:
         await self._sql.database.stop()
 
     async def _keep_receiving(self) -> None:
-        was_woken = True
+        # The listener may still be connecting.
+        wait_s = bus.POLL_S
         while True:
-            # A command can replace the sidecar's worker, and with it the connection that listens.
-            polls = was_woken or not self._target.listens or not self._workers[-1].ready.is_set()
-            was_woken = await is_set_within(self._has_input, bus.POLL_S if polls else bus.RENEW_S)
+            await is_set_within(self._has_input, wait_s)
             await self._receive()
+            wait_s = bus.RENEW_S if self._target.listens else bus.POLL_S
 
     async def _receive(self) -> bool:
         self._has_input.clear()
-        setup, holders = self._setup, [worker.holder for worker in self._workers]
+        setup, holders = self._setup, self._holders
         with suppress(RotaError, OSError):
             await self._sql.fetch("subscribe.sql", self._address, setup.exchange, "", setup.node, self._queues, holders)
             for row in await self._sql.fetch("receive.sql", self._address):

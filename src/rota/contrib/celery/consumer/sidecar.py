@@ -9,23 +9,28 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from rota.app import App
-from rota.app.worker_setup import new_worker
+from rota.app.worker_setup import new_worker, update_worker
+from rota.contrib.celery.broker import OUTAGE_S
 from rota.contrib.celery.consumer import protocol
-from rota.contrib.celery.consumer.forwarder import CeleryWorker
+from rota.contrib.celery.consumer.forwarder import CeleryWorker, Forwarder
 from rota.contrib.celery.consumer.relay import Relay
-from rota.contrib.celery.consumer.worker import MARK_AFTER_S, WINDOW_MAX, SidecarWorker
-from rota.io.health.state import DRAINING, STARTING
+from rota.contrib.celery.consumer.window import MARK_AFTER_S, WINDOW_MAX, Window
+from rota.errors import RotaError
+from rota.io.clock import lease_clock
+from rota.io.health.state import STARTING
+from rota.io.postgres.database import Database
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
-from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE
+from rota.queue.role import ALL_ROLES
 from rota.settings import Settings
 from rota.settings.fields import LIMIT_TABLES, unknown_limits
-from rota.webhooks.io.kind import WebhookKind
 from rota.worker.handler import PREFORK
 from rota.worker.io.children.child_socket import ChildSocket
+from rota.worker.io.leases.watchdog_release import expire
+from rota.worker.io.worker import Worker
 
 START_BYTES_MAX: Final = 64 * WINDOW_MAX
 NO_QUEUE: Final = "rota-none"
@@ -47,37 +52,42 @@ class Sidecar:
         self._settings: Settings = pickle.loads(setup.pickled_settings)  # noqa: S301 - from the parent process
         self.app = App(settings=self._settings)
         self.recorder: StatsRecorder | None = None
-        self._workers: list[SidecarWorker] = []
-        self._current: SidecarWorker | None = None
-        self._wanted = protocol.Consume([], {}, 0, 0)
-        self._relay = Relay(self.app, setup, celery.control)
+        database = Database(replace(self.app.target, application="rota worker"), size=self._settings.job_pool_size)
+        self._relay = Relay(database, setup, celery.control)
+        self._forwarder = Forwarder(
+            celery, database, on_command=self._relay.wake, cancel_grace_s=self._settings.cancel_grace_s
+        )
+        self._worker: Worker | None = None
+        self._wanted: protocol.Consume | None = None
+        """None while Celery's consumer is stopped."""
+        self._loops: list[asyncio.Task[None]] = []
         self._group = asyncio.TaskGroup()
 
     def unready(self) -> str | None:
         """Returns why Celery's worker is not ready, or None if it is. Any thread may call it."""
-        if (worker := self._current) is not None:
-            return worker.unready
-        return DRAINING if self._wanted.roles else STARTING
+        return STARTING if self._worker is None else self._worker.unready
 
     async def run(self, messages: AsyncIterator[Any]) -> None:
         """Returns when Celery's worker has shut down or died, and its jobs are settled."""
-        logging.root.addHandler(_LogForwarder(self._celery.control, is_read=lambda: self._current is not None))
+        logging.root.addHandler(_LogForwarder(self._celery.control, is_read=lambda: self._wanted is not None))
         loop, address = asyncio.get_running_loop(), self._setup.address
         server = await loop.create_unix_server(partial(_PoolConnection, self._start), address, backlog=socket.SOMAXCONN)
         async with self._group as group:
             reading = group.create_task(self._read(messages))
-            loops = [reading, group.create_task(self._relay.run())]
             # The worker's forks may keep its sockets open.
             while not reading.done() and os.getppid() == self._celery.pid:
                 await asyncio.wait([reading], timeout=MARK_AFTER_S)
-                for worker in self._workers:
-                    worker.tick()
+                if self._worker is not None:
+                    self._window.tick()
             await asyncio.wait([reading], timeout=MARK_AFTER_S)
-            for task in loops:
-                task.cancel()
+            reading.cancel()
             self._drain()
             for job in self._celery.jobs.values():
                 job.end(None)
+            if self._worker is not None:
+                await self._stop_when_written(self._worker)
+            for task in self._loops:
+                task.cancel()
         server.close()
         await self._relay.close()
         if not address.startswith("\0"):
@@ -100,17 +110,25 @@ class Sidecar:
                     return
 
     def _consume(self, wanted: protocol.Consume) -> None:
-        if self._current is None or (wanted.queues, wanted.roles) != (self._wanted.queues, self._wanted.roles):
-            if self._current is not None:
-                self._current.drain()
-            self._current = self._new_worker(wanted)
-            self._workers.append(self._current)
-            self._group.create_task(self._run_worker(self._current))
-            self._relay.announce(wanted.queues, list(self._workers))
-        self._wanted = wanted
-        self._current.resize(wanted.window, wanted.concurrency)
+        before, self._wanted = self._wanted, wanted
+        if self._worker is None:
+            self._start_worker(self._app_for(wanted))
+        elif before is None or (wanted.queues, wanted.roles) != (before.queues, before.roles):
+            update_worker(self._forwarder.worker, self._app_for(wanted))
+            self._forwarder.worker.change_readiness("resume")
+        self._forwarder.accept(wanted.queues)
+        self._relay.announce(wanted.queues)
+        self._window.resize(wanted.window, wanted.concurrency)
 
-    def _new_worker(self, wanted: protocol.Consume) -> SidecarWorker:
+    def _start_worker(self, app: App) -> None:
+        self._worker = new_worker(
+            app, clients=app, ends_process=False, metering=self.recorder, consumer=self._forwarder
+        )
+        self._window = Window(self._celery, self._forwarder)
+        self._group.create_task(self._worker.run(wait_for_database=True))
+        self._loops = [self._group.create_task(loop) for loop in (self._window.run(), self._relay.run(self._worker))]
+
+    def _app_for(self, wanted: protocol.Consume) -> App:
         queues = tuple(wanted.queues) or (NO_QUEUE,)
         # The settings may also limit the program's own Rota tasks.
         others = unknown_limits(self._settings, list(wanted.roles))
@@ -135,27 +153,27 @@ class Sidecar:
         )
         for kind, role in wanted.roles.items():
             app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
-        # With this among its queues, the worker would also claim the tasks in a Celery queue of that name.
-        webhooks = WebhookKind.of(replace(app.settings, queue=(WEBHOOK_ROLE,)))
-
-        def make(*args: Any, **options: Any) -> SidecarWorker:
-            return SidecarWorker(self._celery, self._relay.wake, *args, **options | {"built_in": webhooks})
-
-        return cast(
-            "SidecarWorker", new_worker(app, clients=app, ends_process=False, metering=self.recorder, make=make)
-        )
-
-    async def _run_worker(self, worker: SidecarWorker) -> None:
-        await worker.run(wait_for_database=True)
-        self._workers.remove(worker)
+        return app
 
     def _drain(self) -> None:
-        self._current = None
-        for worker in self._workers:
-            worker.drain()
-        for job in self._celery.jobs.values():
-            if not job.run.started:
-                job.end(None)
+        if self._wanted is not None:
+            self._wanted = None
+            self._forwarder.worker.change_readiness("drain")
+            self._forwarder.accept(())
+
+    async def _stop_when_written(self, worker: Worker) -> None:
+        handle = self._forwarder.worker
+        # A finished task must not run again only because the database was restarting.
+        await handle.flush(timeout_s=OUTAGE_S)
+        gives_up_at = lease_clock() + OUTAGE_S
+        while self._forwarder.has_lost_jobs and lease_clock() < gives_up_at:
+            try:
+                await expire(self.app.target, worker.holder)
+                await handle.claim_loop.claimer.store.sweep(grace_s=OUTAGE_S, takes=list(handle.slots.kinds))
+                break
+            except (RotaError, OSError):
+                await asyncio.sleep(1)
+        worker.stop()
 
     def _start(self, start: protocol.Start, reply: Callable[[bytes], None]) -> None:
         """Starts all jobs of a call, or none."""
@@ -173,7 +191,7 @@ class Sidecar:
             reply(protocol.REFUSED)
             return
         for job in jobs:
-            next(one for one in self._workers if one.holds(job)).start(job, on_stored, once=start.once)
+            self._window.start(job, on_stored, once=start.once)
 
 
 class _PoolConnection(asyncio.Protocol):

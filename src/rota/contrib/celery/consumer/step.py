@@ -51,8 +51,13 @@ class Rota(bootsteps.StartStopStep):
         self._queues: dict[str, str] = {}
         self._roles: dict[str, str] = {}
         self._commands: list[str] = []
+        self._replies: list[protocol.Publish] | None = None
         self._is_ready, self._stopping = False, threading.Event()
-        bus.RELAYS[os.getpid(), self._broker] = lambda *message: link.send(protocol.Publish(*message))
+        bus.RELAYS[os.getpid(), self._broker] = self._publish
+
+    def _publish(self, exchange: str | None, key: str, envelope: str) -> None:
+        send = self._link.send if exchange or self._replies is None else self._replies.append
+        send(protocol.Publish(exchange, key, envelope))
 
     def _select_queues(self, celery: Any) -> None:
         queues, names = celery.amqp.queues, chart.queues(celery, self._broker.app.settings)
@@ -181,4 +186,19 @@ class Rota(bootsteps.StartStopStep):
 
     def _run_commands(self) -> None:
         while self._commands and (channel := transport.MAILBOXES.get(self._mailbox)) and channel.consumed:
-            channel.deliver(kombu_json.loads(self._commands.pop(0)), self._mailbox)
+            self._replies = replies = list[protocol.Publish]()
+            try:
+                channel.deliver(kombu_json.loads(self._commands.pop(0)), self._mailbox)
+                self._apply_deferred()
+            finally:
+                self._replies = None
+                for reply in replies:
+                    self._link.send(reply)
+
+    def _apply_deferred(self) -> None:
+        """Puts a command into effect before its reply. `cancel_consumer` leaves that to the loop, which may be busy."""
+        self._consumer.perform_pending_operations()
+        for call in filter(None, self._consumer.hub._pop_ready() if self._consumer.hub else ()):
+            call()
+        if self._channel is not None:
+            self._update(self._channel.consumed)

@@ -7,5 +7,5 @@
 INSERT INTO :"schema".celery_subscriptions (address, exchange, pattern, node, queues, holders, expires_at)
 SELECT $1::text, $2::text, $3::text, $4::text, $5::text[], $6::text[], now() + interval '60 seconds'
 WHERE NOT EXISTS (SELECT FROM :"schema".celery_subscriptions AS s
-                  WHERE s.address = $1 AND s.holders IS NOT DISTINCT FROM $6 AND s.expires_at > now() + interval '45 seconds')
+                  WHERE s.address = $1 AND s.queues IS NOT DISTINCT FROM $5 AND s.expires_at > now() + interval '45 seconds')
 ON CONFLICT (address) DO UPDATE SET queues = excluded.queues, holders = excluded.holders, expires_at = excluded.expires_at

@@ -13,10 +13,14 @@ class StorePart:
     """The base of each part. `Store` describes the arguments."""
 
     def __init__(self, database: Database, *, holder: Holder | None = None, served: Served = ALL_QUEUES) -> None:
-        self._served = (served.queues, served.guests)
+        self.served = served
         self.database = database
         self.holder = holder
         self._sql = queue_statements(database)
         self.schedules = SqlSchedules(self._sql)
         self.steps = SqlSteps(self._sql, holder)
         self.streams = SqlStreams(self._sql, holder)
+
+    @property
+    def _served(self) -> tuple[tuple[str, ...] | None, tuple[str, ...] | None]:
+        return self.served.queues, self.served.guests

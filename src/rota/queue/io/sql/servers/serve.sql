@@ -6,7 +6,7 @@
 --   rota.queue.capacity_report), $14 all kinds of its program jsonb (a trigger copies them to declared_kinds), $15 now
 --   timestamptz or null, $16 shared settings jsonb or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
--- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED; the first time, its rows of declared_kinds.
+-- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED; if $14 is new, its rows of declared_kinds.
 -- Index: servers_pkey. Stale rows are found by a scan of the table, which has one row per worker.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($15::timestamptz, now()) AS now
@@ -29,5 +29,5 @@ SELECT $1, $2, $3, $4, $5, $6, $7::jsonb, $8::jsonb, passes.plain, $10, $11::jso
 FROM clock CROSS JOIN passes
 ON CONFLICT (holder) DO UPDATE
     SET kinds = EXCLUDED.kinds, running = EXCLUDED.running, draining = EXCLUDED.draining, facts = EXCLUDED.facts,
-        seen_at = EXCLUDED.seen_at
+        role = EXCLUDED.role, limits = EXCLUDED.limits, declared = EXCLUDED.declared, seen_at = EXCLUDED.seen_at
 RETURNING s.seen_at
