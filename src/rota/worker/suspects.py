@@ -3,6 +3,8 @@
 A suspect moves to a child process, where a crash is its own. If it cannot move, or if workers keep dying although it
 has moved, it runs *solo*: one such job at a time, so that the sweep can blame it (`rota.queue.crashes`). New jobs of a
 suspected kind run apart too, or a stream of culprits would never let a suspect finish.
+
+Most workers are killed from outside. So the jobs that cannot move first run together, and none of them is solo.
 """
 
 from collections import Counter
@@ -19,6 +21,8 @@ from rota.queue.job import ClaimedJob
 
 CHILDREN_MAX: Final = 20
 """The most jobs that are moved to child processes side by side."""
+TAKE_TURNS_AFTER: Final = 3
+"""Suspects that cannot move run together until one has this many crashes. A culprit kills a worker for each."""
 SOLO_AFTER: Final = 5
 """After this many crashes, a child process is not enough: a container's memory limit may kill all its processes."""
 PATIENCE_S: Final = 30.0
@@ -69,7 +73,10 @@ class Suspects:
         self._numbers = count()
         self._in_children: set[Placement] = set()
         self._moved_at = -inf
-        self._solo: Placement | None = None
+        self._in_turn: set[Placement] = set()
+        """The running jobs for which the next solo run waits."""
+        self._likely: set[Placement] = set()
+        """The likely culprits here. While there are any, the suspects take turns."""
         self._next_solo_at = -inf
         self._present: Counter[str] = Counter()
         """The jobs here that have lost a lease, by kind."""
@@ -90,6 +97,8 @@ class Suspects:
         if job.crashes:
             self._present[job.kind] += 1
             self._suspected_until[job.kind] = now + PATIENCE_S
+        if job.solo_crashes or (job.crashes or 0) >= TAKE_TURNS_AFTER:
+            self._likely.add(placement)
         if placement.solo and not self._for_solo:
             self._next_solo_at = max(self._next_solo_at, now + SETTLE_S)
         order = (not job.crashes, job.solo_crashes or 0, -job.priority, next(self._numbers))
@@ -103,18 +112,25 @@ class Suspects:
             self._in_children.add(moved)
             self._moved_at = now
             admitted.append(moved)
-        if now < self._next_solo_at:
-            return admitted
-        solo = _take(self._for_solo)
-        if solo is None and now >= self._moved_at + PATIENCE_S and (solo := _take(self._for_child)):
-            solo.in_child, solo.solo = False, True
-        if solo is not None:
+        while not self._likely and (together := self._take_unmoved(now)):
+            together.solo = False
+            self._in_turn.add(together)
+            self._next_solo_at = now + PATIENCE_S
+            admitted.append(together)
+        if now >= self._next_solo_at and (solo := self._take_unmoved(now)):
             # The closer a job is to being blamed, the longer the others stay away from it.
-            self._solo, self._next_solo_at = solo, now + PATIENCE_S * 10 ** min(solo.job.solo_crashes or 0, 2)
+            self._in_turn, self._next_solo_at = {solo}, now + PATIENCE_S * 10 ** min(solo.job.solo_crashes or 0, 2)
             if solo.job.crashes:
                 self._suspected_until[solo.job.kind] = self._next_solo_at
             admitted.append(solo)
         return admitted
+
+    def _take_unmoved(self, now: float) -> Placement | None:
+        """Returns the next job for which a child process is impossible, not enough, or not free in time."""
+        placement = _take(self._for_solo)
+        if placement is None and now >= self._moved_at + PATIENCE_S and (placement := _take(self._for_child)):
+            placement.in_child, placement.solo = False, True
+        return placement
 
     def has_waited(self, placement: Placement, waited_s: float) -> None:
         """Lets a job that has never lost a lease run as usual, once it has waited too long."""
@@ -125,8 +141,10 @@ class Suspects:
         """Frees the place of a job that has ended or stopped waiting."""
         placement.waiting = False
         self._in_children.discard(placement)
-        if placement is self._solo:
-            self._solo, self._next_solo_at = None, now + SETTLE_S
+        self._likely.discard(placement)
+        if self._in_turn == {placement}:
+            self._next_solo_at = now + SETTLE_S
+        self._in_turn.discard(placement)
         if placement.job.crashes:
             self._present -= Counter([placement.job.kind])
 

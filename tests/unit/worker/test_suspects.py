@@ -15,7 +15,7 @@ def job(**crashes: int) -> ClaimedJob:
 
 def test_endless_jobs_in_all_children_do_not_block_the_others() -> None:
     suspects = Suspects()
-    *running, waiting = [suspects.add(job(crashes=2), movable=True, now=0) for _ in range(CHILDREN_MAX + 1)]
+    *running, waiting = [suspects.add(job(crashes=3), movable=True, now=0) for _ in range(CHILDREN_MAX + 1)]
     new = suspects.add(job(), movable=True, now=0)
     assert suspects.admit(now=0) == running
     assert suspects.admit(now=PATIENCE_S - 1) == []
@@ -23,6 +23,34 @@ def test_endless_jobs_in_all_children_do_not_block_the_others() -> None:
     assert (waiting.in_child, waiting.solo) == (False, True)
     suspects.has_waited(new, PATIENCE_S)
     assert (new.waiting, new.in_child, new.solo) == (False, False, False)
+
+
+def test_jobs_that_cannot_move_resume_together_after_two_crashes_and_delay_no_new_job() -> None:
+    suspects = Suspects()
+    for one in (job(crashes=2), job(crashes=2), job()):
+        placement = suspects.add(one, movable=False, now=0)
+        assert suspects.admit(now=0) == [placement]
+        assert not placement.solo
+
+
+def test_jobs_that_get_no_child_in_time_resume_together() -> None:
+    suspects = Suspects()
+    placements = [suspects.add(job(crashes=2), movable=True, now=0) for _ in range(CHILDREN_MAX + 3)]
+    assert suspects.admit(now=0) + suspects.admit(now=PATIENCE_S) == placements
+
+
+def test_a_likely_culprit_runs_beside_no_other_suspect() -> None:
+    suspects = Suspects()
+    earlier = [suspects.add(job(crashes=2), movable=False, now=0) for _ in range(2)]
+    assert suspects.admit(now=0) == earlier
+    likely, later = (suspects.add(job(crashes=crashes), movable=False, now=0) for crashes in (3, 2))
+    for now, placement in enumerate(earlier, start=1):
+        assert suspects.admit(now=now) == []
+        suspects.remove(placement, now=now)
+    assert suspects.admit(now=3) == [likely] and likely.solo
+    assert suspects.admit(now=4) == []
+    suspects.remove(likely, now=4)
+    assert suspects.admit(now=4) == [later]
 
 
 def test_children_take_turns_if_workers_keep_dying_and_the_least_suspect_goes_first() -> None:
