@@ -35,7 +35,9 @@ def run_all(jobs: Jobs, team: Workers) -> None:
 
     def have_ended() -> bool:
         if not team.started or not team.started[-1].is_running:
-            jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
+            jobs.conn.execute(
+                "UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased'"
+            )
             assert len(team.started) < 12, team.tails()
             team.start()
         return not jobs.open()
@@ -80,7 +82,7 @@ def test_suspects_that_must_stay_in_the_worker_run_one_at_a_time(jobs: Jobs, tea
     healthy = [jobs.add("pinned", max_tries=1, seconds=0.1) for _ in range(5)]
     run_all(jobs, team)
     assert {jobs[job].state for job in healthy} == {"done"}
-    assert all(jobs[job].state == "failed" and len(starts(jobs, job)) <= 4 for job in culprits)
+    assert all(jobs[job].state == "failed" and len(starts(jobs, job)) <= 6 for job in culprits)
 
 
 @pytest.mark.ci

@@ -72,6 +72,8 @@ CREATE TABLE :"schema".open_jobs (
     received_notes        text,  -- the same with a snapshot of what the handler has received, until rota.Again
     start_claim           bigint,  -- the holder's number for the claim that has set once_epoch: see disown.sql
     prefetch_epoch        bigint,  -- the lease under which it waits in a celery worker: see mark_prefetched.sql
+    grace_until           timestamptz,  -- a sweep waits for the owner until then; void if it is before lease_until
+    placed_epoch          bigint,  -- its lease_epoch when place_delayed.sql last examined it
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -139,6 +141,10 @@ CREATE INDEX open_jobs_limit_route ON :"schema".open_jobs
 -- Finds a worker's job by the ID that another framework has given it.
 CREATE INDEX open_jobs_execution ON :"schema".open_jobs (execution_id)
     WHERE execution_id IS NOT NULL AND place = 'worker';
+-- Celery's tasks with a countdown, an eta or a retry, until place_delayed.sql has examined them.
+CREATE INDEX open_jobs_delayed ON :"schema".open_jobs (run_after)
+    WHERE run_after > created_at AND execution_id IS NOT NULL AND state = 'queued' AND place = 'worker'
+      AND placed_epoch IS DISTINCT FROM lease_epoch AND lease_epoch = coalesce(released_epoch, 0);
 
 CREATE TABLE :"schema".ended_jobs (
     id              uuid        NOT NULL,

@@ -118,7 +118,7 @@ async def test_nothing_overrules_the_success_of_a_worker_that_dies_after_the_com
     for overrule in (
         lambda: bench.store.release([Release(lease)]),
         lambda: bench.store.finish([Finish(lease, Outcome.FAILED)]),
-        lambda: bench.conn.fetch(queue_sql("sweep.sql", "rota"), 9, 1.0, None, LATER, None, [], False),
+        lambda: bench.conn.fetch(queue_sql("sweep.sql", "rota"), 9, 1.0, None, LATER, None, [], 0.0, False),
     ):
         with pytest.raises(Exception, match="tries_pkey"):
             await overrule()

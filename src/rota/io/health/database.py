@@ -36,10 +36,12 @@ class DatabaseHealth:
 
     Attributes:
         cause: Why the database cannot be used, or None if it can. It is `STARTING` before the first outcome.
+        failures: How often a use has failed or hung.
     """
 
     def __init__(self, on_change: Callable[[], None] = lambda: None) -> None:
         self.cause: str | None = STARTING
+        self.failures = 0
         self._on_change = on_change
 
     @contextlib.contextmanager
@@ -92,6 +94,7 @@ class DatabaseHealth:
             await asyncio.sleep(backoff.next_s())
 
     def _record(self, cause: str | None) -> None:
+        self.failures += cause is not None
         if cause != self.cause:
             self.cause = cause
             self._on_change()

@@ -195,6 +195,12 @@
 :conditions_due_s(now) =
     date_part('epoch', :"schema".conditions_due_at()) - date_part('epoch', {now})
 
+-- Whether the job o is in open_jobs_delayed, and has been due for so long that an idle worker would have claimed it.
+:needs_placing(now) =
+    o.run_after > o.created_at AND o.execution_id IS NOT NULL AND o.state = 'queued' AND o.place = 'worker'
+    AND o.placed_epoch IS DISTINCT FROM o.lease_epoch AND o.lease_epoch = coalesce(o.released_epoch, 0)
+    AND o.run_after < {now} - interval '0.1 seconds'
+
 -- Whether the worker s, a row of servers, claims the jobs of a kind that name this queue (null: none).
 :claims_from(s, kind, queue) =
     ({s}.kinds ? {kind} AND CASE WHEN {queue} IS NULL THEN ({s}.facts -> 'guest_kinds' ? {kind}) IS NOT TRUE

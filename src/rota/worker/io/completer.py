@@ -48,6 +48,9 @@ KEY_PAUSE_S: Final = 0.05
 moments at which a busy producer commits.
 """
 
+OUTAGE_PAUSE_S: Final = 1.0
+"""The longest pause during an outage. Afterwards, a completion must arrive before its lease is swept."""
+
 SINGLES_MAX: Final = 64
 """The most individually committed completions in one call. None is confirmed before the whole call returns."""
 
@@ -292,7 +295,7 @@ class Completer:
             for_key = _is_lock_timeout(error) and may_block(batch[0])
             if backoff.failures % (100 if for_key else 10) == 0:
                 log.warning("ends of jobs wait for the database", count=len(batch), error=str(error))
-            await asyncio.sleep(min(backoff.next_s(), KEY_PAUSE_S) if for_key else backoff.next_s())
+            await asyncio.sleep(min(backoff.next_s(), KEY_PAUSE_S if for_key else OUTAGE_PAUSE_S))
         return free
 
     async def _write_refused(self, write: Write) -> None:

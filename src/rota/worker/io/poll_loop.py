@@ -22,6 +22,7 @@ from rota.queue.io.enqueue import BATCHES_MAX
 from rota.queue.job import State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.pause import paused_of
+from rota.settings import WEBHOOK_KIND
 from rota.worker import transitions
 from rota.worker.claiming.events import Polled
 from rota.worker.claiming.io.driver import ClaimLoop
@@ -31,6 +32,7 @@ from rota.worker.io.failure_reports import report_without_run
 from rota.worker.io.overrides import LimitOverrides
 from rota.worker.io.registration import Registration
 from rota.worker.io.schedule_loop import ScheduleLoop
+from rota.worker.outage_grace import OutageGrace
 
 BATCHES_EVERY_S: Final = 15.0
 """How often each worker checks for finished batches that are still open."""
@@ -42,6 +44,8 @@ CANCEL_MARGIN_S: Final = 5.0
 """The time after the cancellation grace period in which a holder must kill the job and write its completion. After
 that, any worker's sweep ends the job.
 """
+PLACED_MAX: Final = 2000
+"""The most delayed tasks that one poll places. Claims skip them while that statement runs."""
 LOST: Final = "The job's worker died, or lost its lease, during the last try"
 
 log = get_logger("rota.worker")
@@ -89,7 +93,7 @@ class PollLoop:
         recorder: StatsRecorder | None,
     ) -> None:
         self._kinds = handlers.keys()
-        self._strict = [name for name, handler in handlers.items() if is_strict(handler.kind)]
+        self._handlers = handlers
         self._store = store = claim_loop.claimer.store
         self._claimer = claim_loop.claimer
         self._slots = claim_loop.planner.slots
@@ -103,6 +107,7 @@ class PollLoop:
         self._stopping = stopping
         self._ready = ready
         self._health = health
+        self._grace = OutageGrace(now=lease_clock())
         self._random = random
         self._recorder = recorder
         self.polled_at = lease_clock()
@@ -131,6 +136,7 @@ class PollLoop:
             free, full=[*full, *no_place], grace_s=self._cancel_timeout_s, takes=self._kinds
         )
         self._ready.set()
+        outage_grace_s = self._grace.replied(failures=self._health.failures, now=lease_clock())
         self._executor.request_yields(self._yielding(poll.urgent, needing_places={one.kind for one in no_place}))
         if (paused := paused_of(poll.paused)) != self._slots.paused:
             if paused.queues and self._slots.paused is None:
@@ -145,7 +151,9 @@ class PollLoop:
         if poll.conditions_due_s is not None and poll.conditions_due_s < self._poll_s:
             self._claim_loop.conditions.wake()
         if poll.expired:
-            await self._sweep()
+            await self._sweep(outage_grace_s)
+        if poll.delayed:
+            self._claimer.returned(await self._store.place_delayed(limit=PLACED_MAX))
         if poll.schedule_due_s is not None and poll.schedule_due_s < 2 * self._poll_s:
             self.schedules.expect(poll.schedule_due_s)
         if poll.webhooks:
@@ -171,8 +179,11 @@ class PollLoop:
         """How long after a cancellation the sweep ends a job. Its holder should have killed it by then."""
         return self._cancel_grace_s + CANCEL_MARGIN_S
 
-    async def _sweep(self) -> None:
-        ended = await self._store.sweep(grace_s=self._cancel_timeout_s, takes=self._kinds, strict=self._strict)
+    async def _sweep(self, outage_grace_s: float) -> None:
+        strict = [name for name, handler in self._handlers.items() if is_strict(handler.kind) and name != WEBHOOK_KIND]
+        ended = await self._store.sweep(
+            grace_s=self._cancel_timeout_s, takes=self._kinds, strict=strict, outage_grace_s=outage_grace_s
+        )
         self._claimer.returned(swept.kind for swept in ended)
         for swept in ended:
             facts = {

@@ -355,6 +355,7 @@ class Completions(Enqueueing, Fleet):
         limit: int = SWEEP_MAX,
         takes: Collection[str] | None = None,
         strict: Collection[str] = (),
+        outage_grace_s: float = 0.0,
         now: datetime | None = None,
     ) -> list[Swept]:
         """Ends expired leases, and requeues or ends their jobs.
@@ -367,11 +368,12 @@ class Completions(Enqueueing, Fleet):
             takes: The kinds that this worker runs (None for all). A job on its last try is failed only if its kind is
                 one of them.
             strict: Those whose jobs with one try fail even if they are not to blame.
+            outage_grace_s: The time to report that the owner of an expired lease gets first, once for each lease.
             now: For tests.
         """
         await self.apply_left_changes()
         kinds = None if takes is None else list(takes)
-        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, list(strict), False)
+        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, list(strict), outage_grace_s, False)
         swept = [row for row in rows if row["state"] != State.LEASED]
         keyed = [row["id"] for row in rows if row["state"] == State.LEASED]
         timeouts = 0
@@ -382,7 +384,7 @@ class Completions(Enqueueing, Fleet):
                 break
             self._swept_to = job_id
             try:
-                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds, list(strict))
+                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds, list(strict), 0.0)
             except DatabaseAway:
                 timeouts += 1
         else:

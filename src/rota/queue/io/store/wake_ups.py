@@ -62,8 +62,12 @@ class WakeUps(StorePart):
         overrides = {kind: Override.from_dict(values) for kind, values in json.loads(row["overrides"] or "{}").items()}
         return Poll(
             row["next_due_s"], row["expired"], cancels, urgent, tuple(row["paused"]), row["webhooks"], overrides,
-            row["conditions_due_s"], row["schedule_due_s"],
+            row["conditions_due_s"], row["schedule_due_s"], row["delayed"],
         )  # fmt: skip
+
+    async def place_delayed(self, *, limit: int) -> list[str]:
+        """Gives Celery's delayed tasks that are due the place of their send. Returns the kind of each."""
+        return [row["kind"] for row in await self._sql.fetch("place_delayed.sql", limit)]
 
     async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
         """Registers an idle worker, so that enqueueing one of `kinds` notifies. Returns the number of idle workers."""

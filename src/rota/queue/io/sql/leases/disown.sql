@@ -11,6 +11,7 @@
 -- Index: open_jobs_lease. It reads all leased rows, which is acceptable because responses are rarely lost.
 UPDATE :"schema".open_jobs AS j
 SET lease_until = coalesce($4::timestamptz, now()) - interval '1 microsecond',
+    grace_until = coalesce($4::timestamptz, now()) - interval '1 microsecond',
     tries = greatest(j.tries - 1, 0), start_claim = NULL,
     once_epoch = CASE WHEN j.start_claim = ANY ($5::bigint[]) THEN NULL ELSE j.once_epoch END
 WHERE j.id = ANY (ARRAY(

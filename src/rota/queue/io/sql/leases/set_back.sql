@@ -20,7 +20,7 @@ WITH clock AS MATERIALIZED (
     FOR UPDATE SKIP LOCKED
 ), held AS (
     UPDATE :"schema".open_jobs AS j
-    SET lease_until = clock.now + (j.lease_until - j.heartbeat_at), heartbeat_at = clock.now
+    SET lease_until = clock.now + (j.lease_until - j.heartbeat_at), heartbeat_at = clock.now, grace_until = NULL
     FROM clock WHERE j.id = ANY (ARRAY(SELECT leased.id FROM leased))
 ), due AS (
     UPDATE :"schema".open_jobs AS j

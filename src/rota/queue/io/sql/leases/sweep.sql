@@ -10,15 +10,24 @@
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $3.
+-- With $7, an expired lease first gets a grace period, unless it has had one: see worker/outage_grace.py.
 -- Parameters: $1 limit integer, $2 cancel grace_s float8, $3 sweep only this job uuid or null, $4 now timestamptz or
---   null, $5 the kinds that this worker runs text[] (null: all), $6 the strict ones among them text[], $7 boolean: a
---   unique violation has shown that a duplicate of job $3 was queued, even if it has been claimed since.
+--   null, $5 the kinds that this worker runs text[] (null: all), $6 the strict ones among them text[], $7 the seconds
+--   of that grace period float8 (0: none), $8 boolean: a unique violation has shown that a duplicate of job $3 was
+--   queued, even if it has been claimed since.
 -- Rows, in id order: id, kind, epoch (of the lease that ended), holder, new state, tries, batch_id.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED, so a row that its worker is writing is skipped.
 -- Index: open_jobs_lease and open_jobs_cancel to find, open_jobs_pkey to write (for BETWEEN, see finish.sql);
 --   tries_lost; steps_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now
+), spared AS (
+    UPDATE :"schema".open_jobs AS j SET grace_until = (SELECT clock.now FROM clock) + make_interval(secs => $7)
+    WHERE $7::double precision > 0 AND j.id = ANY (ARRAY(
+        SELECT o.id FROM :"schema".open_jobs AS o
+        WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
+          AND o.cancel_asked_at IS NULL AND (o.grace_until >= o.lease_until) IS NOT TRUE
+        FOR NO KEY UPDATE SKIP LOCKED))
 ), ran_out AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
@@ -29,6 +38,7 @@ WITH clock AS MATERIALIZED (
       AND ($3::uuid IS NULL OR o.id = $3)
       AND ($5::text[] IS NULL OR o.kind = ANY ($5) OR o.tries < coalesce(o.max_tries, 1)
            OR o.cancel_asked_at IS NOT NULL)
+      AND CASE WHEN o.grace_until >= o.lease_until THEN o.grace_until < (SELECT clock.now FROM clock) ELSE $7 = 0 END
     ORDER BY o.lease_until LIMIT $1 FOR UPDATE SKIP LOCKED
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
@@ -45,7 +55,7 @@ WITH clock AS MATERIALIZED (
     WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.leased_by HAVING count(*) > 1
 ), judged AS MATERIALIZED (
     SELECT o.*, counted.*,
-           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $7::boolean, false) END AS continuing_job,
+           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $8::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN o.unstarted OR counted.used < coalesce(o.max_tries, 1) THEN NULL
@@ -93,7 +103,7 @@ WITH clock AS MATERIALIZED (
     FROM ended
 ), back AS (
     UPDATE :"schema".open_jobs AS j
-    SET state = 'queued', lease_until = NULL, last_error = over.error,
+    SET state = 'queued', lease_until = NULL, grace_until = NULL, last_error = over.error,
         dedupe_key = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_key END,
         dedupe_scope = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_scope END,
         expires_at = CASE WHEN over.started_at IS NULL THEN j.expires_at END,

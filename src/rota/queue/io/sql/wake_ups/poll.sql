@@ -13,9 +13,9 @@
 --   urgent_kinds text[] and urgent_priorities integer[] (the due jobs above the lowest running priority, at most as
 --   many as are running), paused text[] (`SCOPE:NAME`, as in `kind:thumbnail`), webhooks boolean (a webhook delivery is
 --   open), overrides jsonb (the limits that operators have set, by kind; null: none), conditions_due_s float8 (until
---   admit.sql has work).
+--   admit.sql has work), delayed boolean (place_delayed.sql has work).
 -- Locks: none.
--- Index: open_jobs_next, open_jobs_lease, open_jobs_cancel, open_jobs_webhook, schedules_next.
+-- Index: open_jobs_next, open_jobs_lease, open_jobs_cancel, open_jobs_webhook, open_jobs_delayed, schedules_next.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($13::timestamptz, now()) AS now
 ), due AS (
@@ -71,5 +71,7 @@ SELECT extract(epoch FROM due.run_after - clock.now)::double precision AS next_d
        (SELECT o.state FROM :"schema".open_jobs AS o WHERE o.kind = 'rota.webhook' ORDER BY o.state LIMIT 1)
            IS NOT NULL AS webhooks,
        (SELECT jsonb_object_agg(v.kind, :override_limits) FROM :"schema".limit_overrides AS v) AS overrides,
-       :conditions_due_s(clock.now) AS conditions_due_s
+       :conditions_due_s(clock.now) AS conditions_due_s,
+       (SELECT o.run_after FROM :"schema".open_jobs AS o WHERE :needs_placing(clock.now) ORDER BY o.run_after LIMIT 1)
+           IS NOT NULL AS delayed
 FROM clock CROSS JOIN due
