@@ -341,7 +341,8 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     `solo_crashes` count the leases that it has lost, if any; see `rota.queue.crashes`. `_has_steps` is true if an
     earlier run has stored a step, and `_key_stage` is set if the job has an order key or a key limit. `_pausing_job` is
     the ancestor that has paused the tenant which this job has inherited. `_queue` and `_baggage` are for its span.
-    `_start_recorded` is true if the claim has done the work of `record_start`.
+    `_start_recorded` is true if the claim has done the work of `record_start`, and `_interrupted` if the previous run
+    was given back or ended by a shutdown.
     """
 
     lease: Lease
@@ -366,6 +367,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     _queue: str | None = None
     _baggage: str | None = None
     _payload_notes: str | None = None
+    _interrupted: bool = False
     _start_recorded: bool = False
 
     @property

@@ -74,6 +74,7 @@ CREATE TABLE :"schema".open_jobs (
     prefetch_epoch        bigint,  -- the lease under which it waits in a celery worker: see mark_prefetched.sql
     grace_until           timestamptz,  -- a sweep waits for the owner until then; void if it is before lease_until
     placed_epoch          bigint,  -- its lease_epoch when place_delayed.sql last examined it
+    interrupted_epoch     bigint,  -- the lease of its last run, if that was given back or its worker was shutting down
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))

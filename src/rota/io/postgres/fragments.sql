@@ -19,7 +19,7 @@
     j.dedupe_scope, j.progress, j.trace, j.timeout_s, j.crashes, j.solo_crashes,
     CASE WHEN j.lease_epoch > 1 THEN nullif(:"schema".has_steps(j.id), false) END, j.key_stage,
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage,
-    coalesce(j.received_notes, j.payload_notes)
+    coalesce(j.received_notes, j.payload_notes), j.interrupted_epoch IS NOT NULL
 
 -- The notes on the payload of a new_job.
 :notes_of(job) =

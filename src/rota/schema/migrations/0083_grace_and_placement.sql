@@ -2,3 +2,4 @@
 -- oldest program: 74
 
 ALTER TABLE :"schema".open_jobs ADD COLUMN grace_until timestamptz, ADD COLUMN placed_epoch bigint;
+ALTER TABLE :"schema".open_jobs ADD COLUMN interrupted_epoch bigint;

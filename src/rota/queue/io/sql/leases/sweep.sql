@@ -7,6 +7,7 @@
 -- change the lease). The leases of runners are left to the gateways.
 -- A prefetched job (prefetch.sql) whose lease was never renewed may not have started, so its try is not counted.
 -- One that waited in Celery's worker (prefetch_epoch) has not started, so it keeps its deadline and counts no crash.
+-- One whose worker was shutting down (mark_shutdown.sql) counts neither a try nor a crash.
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $3.
@@ -32,7 +33,8 @@ WITH clock AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
            o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
-           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted
+           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted,
+           o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
       AND ($3::uuid IS NULL OR o.id = $3)
@@ -44,7 +46,8 @@ WITH clock AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
            o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
-           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted
+           o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted,
+           o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
     WHERE o.state || '' = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
       AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $2)
@@ -58,7 +61,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $8::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
-                WHEN o.unstarted OR counted.used < coalesce(o.max_tries, 1) THEN NULL
+                WHEN o.excused OR counted.used < coalesce(o.max_tries, 1) THEN NULL
                 WHEN counted.solo_total >= 3 OR counted.total >= 100 OR (o.max_tries = 1 AND o.kind = ANY ($6::text[]))
                   -- Its worker had no other job: none is still leased, and none has been swept before this one.
                   OR (o.leased_by NOT IN (SELECT busy.leased_by FROM busy) AND NOT EXISTS (
@@ -68,11 +71,11 @@ WITH clock AS MATERIALIZED (
                 THEN 'The lease ran out on the last try' END AS failure
     -- Use the rows as they were when locked: a cancellation may have arrived since the statement began.
     FROM (SELECT * FROM ran_out UNION SELECT * FROM unanswered) AS o CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.unstarted THEN greatest(o.tries - 1, 0) WHEN progressed THEN least(o.tries, 1)
+        SELECT CASE WHEN o.excused THEN greatest(o.tries - 1, 0) WHEN progressed THEN least(o.tries, 1)
                     ELSE o.tries END AS used,
-               CASE WHEN progressed THEN 0 ELSE coalesce(o.crashes, 0) END + (o.unstarted IS NOT TRUE)::integer AS total,
+               CASE WHEN progressed THEN 0 ELSE coalesce(o.crashes, 0) END + (o.excused IS NOT TRUE)::integer AS total,
                CASE WHEN progressed THEN 0 ELSE coalesce(o.solo_crashes, 0) END
-                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch AND o.unstarted IS NOT TRUE)::integer AS solo_total
+                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch AND o.excused IS NOT TRUE)::integer AS solo_total
         FROM (SELECT :progress_resets(o) AS progressed) AS run
     ) AS counted
 ), over AS MATERIALIZED (
