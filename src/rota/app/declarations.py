@@ -93,6 +93,7 @@ class Declarations(HookDecorators):
 
     def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
         self._flags = flags
+        self._ordered_queues = False
         self._given_settings = settings
         self._functions: dict[str, tuple[Callable[..., Any], Mapping[str, Any]]] = {}
         self._registry = Registry()
@@ -512,7 +513,8 @@ class Declarations(HookDecorators):
         return {name: handler for name, handler in self.handlers.items() if name in taken}
 
     def _served(self) -> Served:
-        return served_by(self.settings, kinds={name: handler.kind.role for name, handler in self.handlers.items()})
+        roles = {name: handler.kind.role for name, handler in self.handlers.items()}
+        return served_by(self.settings, kinds=roles, ordered=self._ordered_queues)
 
     def new(
         self,

@@ -54,6 +54,8 @@ class Served(Struct, frozen=True):
 
     queues: tuple[str, ...] | None = None
     guests: tuple[str, ...] | None = None
+    ordered: bool = False
+    """Whether a queue is served only while those before it are empty. Otherwise they take turns."""
 
 
 ALL_QUEUES: Final = Served()

@@ -66,7 +66,7 @@ def roles_of(settings: Settings) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*(role for role in settings.role if role != ALL_ROLES), *settings.queue]))
 
 
-def served_by(settings: Settings, *, kinds: Mapping[str, str]) -> Served:
+def served_by(settings: Settings, *, kinds: Mapping[str, str], ordered: bool = False) -> Served:
     """Returns what a worker claims. `kinds` and the errors are those of `kinds_of`, but a queue may be unknown."""
     for queue in settings.queue:
         try:
@@ -78,7 +78,7 @@ def served_by(settings: Settings, *, kinds: Mapping[str, str]) -> Served:
         return ALL_QUEUES
     unknown = set(settings.queue).difference(kinds.values(), settings.roles)
     own = kinds_of([role for role in roles if role not in unknown], kinds=kinds, table=settings.roles)
-    return Served(roles, tuple(sorted(kinds.keys() - own)) if settings.queue else ())
+    return Served(roles, tuple(sorted(kinds.keys() - own)) if settings.queue else (), ordered)
 
 
 def delivers_webhooks(roles: Sequence[str], *, table: Mapping[str, Sequence[str]]) -> bool:

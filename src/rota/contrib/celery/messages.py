@@ -87,7 +87,9 @@ def task_id_of(envelope: Envelope) -> str:
     return str(envelope["headers"]["id"])
 
 
-def message_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: int) -> tuple[Any, Any]:
+def message_of(
+    call: Call, *, task: str, task_id: str, accept: set[str], tries: int, interrupted: bool = False
+) -> tuple[Any, Any]:
     """Returns the kombu message of a job, and its body. Raises `ContentDisallowed` unless `accept` has its type."""
     headers, properties = {"lang": "py", "task": task, "id": task_id, "root_id": task_id}, {}
     envelope, body = None, list[Any]([[], {}, {}])
@@ -103,12 +105,14 @@ def message_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: 
     if not _has_arguments(call, body):
         _correct(body, call, {} if envelope is None else _arguments(envelope), accept)
     headers.pop("compression", None)
-    delivery_info = _delivery_info(headers, properties, tries)
+    delivery_info = _delivery_info(headers, properties, tries, interrupted)
     # Without a content type, kombu takes the body as it is.
     return Message(body, headers=headers, properties=properties, delivery_info=delivery_info), body
 
 
-def envelope_of(call: Call, *, task: str, task_id: str, accept: set[str], tries: int) -> Envelope:
+def envelope_of(
+    call: Call, *, task: str, task_id: str, accept: set[str], tries: int, interrupted: bool = False
+) -> Envelope:
     """Like `message_of`, for Celery's own worker. The body is decoded only if the job was corrected or copied."""
     envelope: Envelope = {} if call.message is UNSET else kombu_json.loads(call.message)
     if not (envelope and task_id_of(envelope) == task_id and _is_unchanged(call, envelope)):
@@ -122,7 +126,9 @@ def envelope_of(call: Call, *, task: str, task_id: str, accept: set[str], tries:
             "headers": message.headers,
             "properties": {**message.properties, "body_encoding": "base64"},
         }
-    envelope["properties"]["delivery_info"] = _delivery_info(envelope["headers"], envelope["properties"], tries)
+    envelope["properties"]["delivery_info"] = _delivery_info(
+        envelope["headers"], envelope["properties"], tries, interrupted
+    )
     return envelope
 
 
@@ -138,8 +144,11 @@ def _is_unchanged(call: Call, envelope: Envelope) -> bool:
     return _canonical(copy) == _canonical(_arguments(envelope))
 
 
-def _delivery_info(headers: dict[str, Any], properties: dict[str, Any], tries: int) -> dict[str, Any]:
-    return {**properties.get("delivery_info", {}), "redelivered": tries > int(headers.get("retries") or 0) + 1}
+def _delivery_info(
+    headers: dict[str, Any], properties: dict[str, Any], tries: int, interrupted: bool
+) -> dict[str, Any]:
+    redelivered = interrupted or tries > int(headers.get("retries") or 0) + 1
+    return {**properties.get("delivery_info", {}), "redelivered": redelivered}
 
 
 def _has_arguments(call: Call, body: list[Any]) -> bool:

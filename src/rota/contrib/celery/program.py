@@ -96,6 +96,7 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
         for setting, value in settings.worker_settings(celery).items()
         if setting not in given and getattr(app.settings, setting) == getattr(usual, setting)
     }
+    app._ordered_queues = settings.queue_order(celery) is not None
     return node, app.override(**defaults, queue=_queues(celery, app, selected, options.get("exclude_queues", ())))
 
 
@@ -141,6 +142,7 @@ def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[s
         raise SettingsError("--exclude-queues cannot be combined with --role. Name the queues with -Q.")
     else:
         return None
+    names = (settings.queue_order(celery) or list)(names)
     if not (served := [one for one in resolved(names) if one not in resolved(excluded)]):
         raise SettingsError("--exclude-queues leaves this worker no queue. Name another one with -Q.")
     return tuple(dict.fromkeys(served))

@@ -44,9 +44,13 @@ class Delivery:
         requeued: Whether the request has asked the broker to deliver it again.
     """
 
-    def __init__(self, node: Node, kind: str, task_id: str, call: messages.Call, *, tries: int = 1) -> None:
+    def __init__(
+        self, node: Node, kind: str, task_id: str, call: messages.Call, *, tries: int = 1, interrupted: bool = False
+    ) -> None:
         task, accept = node.app.tasks[kind], _accepted(node)
-        message, body = messages.message_of(call, task=kind, task_id=task_id, accept=accept, tries=tries)
+        message, body = messages.message_of(
+            call, task=kind, task_id=task_id, accept=accept, tries=tries, interrupted=interrupted
+        )
         self.requeued = False
         self.request = _class_named(task.Request)(
             message, body=body, decoded=True, app=node.app, task=task, hostname=node.hostname, on_reject=self._reject
@@ -63,7 +67,7 @@ def run(node: Node, ctx: Context, call: messages.Call) -> Any:
     signal.setitimer(signal.ITIMER_REAL, 0)
     metadata = ctx.metadata
     task_id = metadata.get(messages.ID) or str(ctx.id)
-    delivery = Delivery(node, ctx.job.kind, task_id, call, tries=ctx.job.tries)
+    delivery = Delivery(node, ctx.job.kind, task_id, call, tries=ctx.job.tries, interrupted=ctx.job._interrupted)
     request = delivery.request
     # Rota's own deadline applies only to the first start.
     expired = bool(request.request_dict.get("retries") and request.expires and request.expires < datetime.now(UTC))

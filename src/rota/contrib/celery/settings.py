@@ -1,7 +1,7 @@
 """Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from math import ceil
 from typing import Any, Final
@@ -16,6 +16,8 @@ from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
 from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
+from rota.settings import Settings
+from rota.settings.loading import chart_variables
 
 _OWN_ROLE: Final = re.compile(r"(?!all$)[a-z0-9_-]{1,50}")
 """The default queues that are also their task's role. `--role celery` selects the tasks of all others."""
@@ -32,6 +34,30 @@ _HONOURED: Final = {
 }  # fmt: skip
 _NEED_CELERYS_WORKER: Final = ("worker_", "event_serializer", "event_exchange", "task_send_sent_event")
 _NEED_ANOTHER_BROKER: Final = ("worker_detect_quorum_queues",)
+_OF_OTHER_BROKERS: Final = (
+    *_NEED_ANOTHER_BROKER,
+    "broker_",
+    "control_queue_",
+    "event_queue_",
+    "worker_cancel_long_running_tasks_on_connection_loss",
+    "worker_enable_prefetch_count_reduction",
+    "worker_eta_task_limit",
+)
+_OF_ANY_BROKER: Final = (*_HONOURED, "broker_read_url", "broker_connection_retry", "broker_connection_max_retries")
+_OF_ROTAS_WORKER: Final = {
+    **dict.fromkeys(("queue", "role", "roles"), "--queues"),
+    **dict.fromkeys(("concurrency", "role_concurrency", "limit"), "--concurrency"),
+    **dict.fromkeys(("max_jobs_per_child", "max_jobs_per_worker"), "--max-tasks-per-child"),
+    **dict.fromkeys(("max_memory_per_child_mib", "max_memory_per_worker_mib"), "--max-memory-per-child"),
+    **dict.fromkeys(("task_stall_s", "timeout_grace_s"), "--time-limit"),
+    **dict.fromkeys(("fork", "start_s", "stop_grace_s", "lifespan_timeout_s")),
+    "pool": "--pool",
+    "prefetch": "--prefetch-multiplier",
+}
+"""Rota's settings that do not apply to the tasks of `celery worker`, and the nearest flag of that command."""
+_NO_EFFECT: Final = "It has no effect on Rota."
+_STRATEGY: Final = "queue_order_strategy"
+_QUEUE_ORDERS: Final[dict[str, Any]] = {"round_robin": None, "priority": list, "sorted": sorted}
 _NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "beat_init": "celery beat"}
 
 
@@ -74,19 +100,43 @@ def is_setup_step(step: Any) -> bool:
 
 def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
     """Yields the name of each setting that has no effect or another one, and the reason. Its value may be secret."""
-    conf = celery.conf
     for name in DEFAULTS:
         if name.startswith(_OF_CELERYS_WORKER) and name not in _HONOURED and is_changed(celery, name):
             applies = name.startswith(_NEED_CELERYS_WORKER) and name not in _NEED_ANOTHER_BROKER
-            yield name, NEEDS_CELERYS_WORKER if applies else "It has no effect on Rota."
-    for name in sorted(conf.broker_transport_options.keys() - set(Options.__struct_fields__)):
-        yield f"broker_transport_options[{name!r}]", "It has no effect on Rota."
+            yield name, NEEDS_CELERYS_WORKER if applies else _NO_EFFECT
     for step in (step for steps in celery.steps.values() for step in steps if not is_setup_step(step)):
         yield "app.steps", f"rota worker does not start the bootstep {step!r}. Run celery worker to use it."
     for name, command in _NEVER_SENT.items():
         if any(uid != __package__ for (uid, _), _ in getattr(signals, name).receivers):
             advice = f"Run {command} to receive it." if command else "An unknown task stays queued."
             yield f"signals.{name}", f"rota worker does not send this signal. {advice}"
+    yield from _of_broker(celery, options)
+    yield from _of_tasks(list(celery.tasks.values()))
+
+
+def ignored_by_celery_worker(celery: Any, options: Options, rotas: Settings) -> Iterator[tuple[str, str]]:
+    """Like `not_honoured`, for `celery worker`. It includes Rota's own settings."""
+    for name in DEFAULTS:
+        if name.startswith(_OF_OTHER_BROKERS) and not name.startswith(_OF_ANY_BROKER) and is_changed(celery, name):
+            yield name, _NO_EFFECT
+    yield from _of_broker(celery, options)
+    usual = Settings()
+    for name, instead in _OF_ROTAS_WORKER.items():
+        is_from_chart = name in ("queue", "role", "concurrency", "stop_grace_s") and "_ROTA_CHART" in chart_variables()
+        if getattr(rotas, name) != getattr(usual, name) and not is_from_chart:
+            yield name, "celery worker ignores this setting of Rota." + (f" Use {instead}." if instead else "")
+
+
+def queue_order(celery: Any) -> Callable[[Iterable[str]], list[str]] | None:
+    """Returns the function that puts a worker's queues in their fixed order, or None if they take turns."""
+    return _QUEUE_ORDERS.get(str(celery.conf.broker_transport_options.get(_STRATEGY)))
+
+
+def _of_broker(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
+    conf = celery.conf
+    for name, value in sorted(conf.broker_transport_options.items()):
+        if name not in Options.__struct_fields__ and not (name == _STRATEGY and str(value) in _QUEUE_ORDERS):
+            yield f"broker_transport_options[{name!r}]", _NO_EFFECT
     for queue in celery.amqp.queues.values():
         if queue.exchange is not None and queue.exchange.type == "fanout":
             yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."
@@ -94,12 +144,11 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
             yield f"task_queues[{queue.name!r}]", f"Rota ignores {', '.join(ignored)}."
     if str(conf.broker_url).startswith("sqs:"):
         yield "MessageGroupId", "Rota ignores SQS's message groups, so they are neither ordered nor served in turns."
-    yield from _of_tasks(list(celery.tasks.values()), options)
-
-
-def _of_tasks(tasks: Sequence[Any], options: Options) -> Iterator[tuple[str, str]]:
-    if options.priority_order is None and any(task.priority for task in tasks):
+    if options.priority_order is None and any(task.priority for task in celery.tasks.values()):
         yield "priority", UNKNOWN_ORDER
+
+
+def _of_tasks(tasks: Sequence[Any]) -> Iterator[tuple[str, str]]:
     if limited := sorted(task.name for task in tasks if _rate(task)):
         yield "rate_limit", f"It applies to all workers together, and with celery worker to each: {', '.join(limited)}."
     for task in (task for task in tasks if task.Strategy != DEFAULT_STRATEGY):

@@ -31,9 +31,11 @@ class QueueTurns:
     Args:
         roles: The queue of each kind's jobs that name none.
         queues: The worker's queues, or None for all.
+        ordered: Whether the first of these queues that has a job gets every turn.
     """
 
-    def __init__(self, roles: Mapping[str, str], queues: Collection[str] | None) -> None:
+    def __init__(self, roles: Mapping[str, str], queues: Collection[str] | None, *, ordered: bool = False) -> None:
+        self._ranks = {queue: rank for rank, queue in enumerate(queues or ())} if ordered else {}
         self.roles = roles if queues is None or len({*queues} - {WEBHOOK_ROLE}) > 1 else {}
         self._interval_s = UNUSED_LOOKUP_S if queues is None else LOOKUP_S
         self._scans = FullScans()
@@ -48,7 +50,8 @@ class QueueTurns:
     def needs_lookup(self, requests: Iterable[ClaimRequest], *, now: float) -> bool:
         """Returns whether `Store._queue_heads` should precede this claim."""
         is_due = now >= max(self._looked_at + self._interval_s, self._scans.next_at)
-        return is_due and not self._backlogged.isdisjoint([one.kind for one in requests])
+        kinds = self.roles.keys() if self._ranks else self._backlogged
+        return is_due and not kinds.isdisjoint([one.kind for one in requests])
 
     def looked_up(self, heads: Iterable[ClaimCursor], *, sent_at: float, took_s: float) -> None:
         """Records the result of that statement."""
@@ -65,6 +68,8 @@ class QueueTurns:
 
     def in_turn(self, queues: Iterable[str], kind: str = _ALL) -> list[str]:
         """Sorts queues by their next turns. Before the first turn, they keep their order."""
+        if self._ranks:
+            return sorted(queues, key=lambda queue: self._ranks.get(queue, inf))
         last = self._last.get(kind)
         return list(queues) if last is None else sorted(queues, key=lambda queue: (queue <= last, queue))
 
@@ -89,7 +94,8 @@ class QueueTurns:
         requests = [one for one in requests if self._misses[one.kind] < MISSES_MAX]
         known = {one.kind: self._heads[one.kind] for one in requests if one.kind in self._heads}
         mixed = {kind: heads for kind, heads in known.items() if len(heads) > 1}
-        if not (in_order and mixed):
+        ranked = self._ranks and len({queue for heads in known.values() for queue in heads}) > 1
+        if not (in_order and (mixed or ranked)):
             turns = [heads[self.in_turn(heads, kind)[0]] for kind, heads in mixed.items()]
             # An ordinary claim serves the oldest queue, and keeps the kind's own cursors and its tenants' turns going.
             return {head.kind: head for head in turns if head is not min(mixed[head.kind].values(), key=_start)}

@@ -594,6 +594,8 @@ class Worker:
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
         try:
             await self._stopping.wait()
+            if not self._consumer:
+                self._background.start(self._claimer.mark_shutdown(self._slots.budget.in_order))
             self._background.start(
                 self._registration.refresh(self._slots.running, facts=self._facts(), draining=True, now=True)
             )

@@ -1,4 +1,4 @@
-"""Follows each job through the main process of Celery's worker, and tells the sidecar how it has ended."""
+"""Follows each job through the main process of Celery's worker, and sends the sidecar what it observes."""
 
 import signal
 import sys
@@ -11,7 +11,6 @@ from typing import Any, Final
 import msgspec
 from billiard.einfo import ExceptionInfo
 from celery import signals, states
-from celery.app import trace
 from celery.exceptions import Terminated, TimeLimitExceeded, WorkerLostError
 from celery.worker import state as worker_state
 from kombu.serialization import prepare_accept_content
@@ -20,8 +19,8 @@ from rota.contrib.celery import messages, outcomes
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.consumer import in_pool, protocol
 from rota.contrib.celery.consumer.link import Link
+from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout
-from rota.worker.child_messages import RunEnded
 from rota.worker.transitions import report_of
 
 START_WAIT_SHARE: Final = 0.1
@@ -29,6 +28,9 @@ START_WAIT_S_MIN: Final = 0.25
 """A task's time limit is already running while its start is stored. After this long, the task is given back."""
 NEVER_S: Final = 1e9
 """The gevent pool catches a timeout only if it has a time limit of its own."""
+SHUTDOWN_POLL_S: Final = 0.2
+"""How often Celery's shutdown flags are read. It sends `worker_shutting_down` late or never in a cold shutdown."""
+_LOST: Final = (WorkerLostError, SystemExit, KeyboardInterrupt)
 _decode_call: Final = msgspec.json.Decoder(messages.Call).decode
 
 
@@ -51,6 +53,7 @@ class Deliveries:
         self._limits = consumer.controller.time_limit, consumer.controller.soft_time_limit
         self._accept = prepare_accept_content(self._celery.conf.accept_content)
         self._open: dict[str, _Delivery] = {}
+        self._call_soon, self._shutting_down = consumer.call_soon, False
         self._apply, self._pool.apply_async = self._pool.apply_async, self._submit
         in_pool.APPS[link.address] = self._celery
         signals.task_revoked.connect(self._on_revoked, dispatch_uid=link.address)
@@ -61,10 +64,15 @@ class Deliveries:
         try:
             call = _decode_call(job.payload)
             envelope = messages.envelope_of(
-                call, task=job.kind, task_id=job.task_id, accept=self._accept, tries=job.tries
+                call,
+                task=job.kind,
+                task_id=job.task_id,
+                accept=self._accept,
+                tries=job.tries,
+                interrupted=job.interrupted,
             )
         except Exception as error:
-            self._end([job.tag], msgspec.structs.replace(report_of(error), final=True))
+            self._end([job.tag], Ended(internal_error=in_pool.final_report(error)))
             return
         headers, envelope["properties"]["delivery_tag"] = envelope["headers"], job.tag
         # Rota's own deadline applies only to the first start.
@@ -79,17 +87,15 @@ class Deliveries:
         """Ends a job whose message Celery has acknowledged or rejected without passing it to the pool."""
         if (delivery := self._open.get(tag)) is None or delivery.in_pool:
             return
-        if requeue is not None:
-            self._end([tag], None if requeue else RunEnded(error="Celery has rejected the message", final=True))
-        elif self._celery.tasks[delivery.kind].Strategy != DEFAULT_STRATEGY:
-            reason = "The task's Strategy has acknowledged the message. Rota cannot see the outcome."
-            self._end([tag], report_of(outcomes.cancelled(reason, states.IGNORED)))
+        end = partial(self._end, [tag], Ended(handled=True, requeue=requeue))
+        if requeue is None and self._celery.tasks[delivery.kind].Strategy == DEFAULT_STRATEGY:
+            self._call_soon(end)  # Celery acknowledges a revoked task before it sends `task_revoked`.
         else:
-            self._end([tag], report_of(outcomes.revoked()))
+            end()
 
     def on_decode_error(self, log_it: Callable[..., None], message: Any, error: Exception) -> None:
         """Fails a job whose message Celery is about to acknowledge and drop."""
-        self._end([message.delivery_tag], msgspec.structs.replace(report_of(error), final=True))
+        self._end([message.delivery_tag], Ended(internal_error=in_pool.final_report(error)))
         log_it(message, error)
 
     def stop(self, tag: str) -> None:
@@ -110,14 +116,24 @@ class Deliveries:
         """Returns whether a task has started and not ended."""
         return any(one.request and one.request.time_start for one in list(self._open.values()))
 
+    def watch_shutdown(self) -> float:
+        """Notifies the sidecar once a signal has begun a shutdown. Returns the seconds until the next call."""
+        flags = worker_state.should_stop, worker_state.should_terminate  # Each may be the exit status 0.
+        if not self._shutting_down and any(flag is not None and flag is not False for flag in flags):
+            self._shutting_down = True
+            self._link.send(protocol.Signalled())
+        return SHUTDOWN_POLL_S
+
     def _on_revoked(self, request: Any, **_: Any) -> None:
-        if delivery := self._open.get((request.properties or {}).get("delivery_tag", "")):
+        if delivery := self._open.get(tag := (request.properties or {}).get("delivery_tag", "")):
             delivery.revoked = True
+            if not delivery.in_pool:
+                self._end([tag], Ended())
 
     def _submit(self, target: Any, args: Any = None, kwargs: Any = None, **options: Any) -> Any:
         """Stands in for the pool's `apply_async`."""
         request = getattr(options.get("accept_callback"), "__self__", None)
-        if target in (trace.fast_trace_task, trace.trace_task_ret):
+        if _is_trace(args) and options.get("callback"):
             dicts, single = [args[2]], args[2]
         elif getattr(target, "__name__", None) == "apply_batches_task":  # Of celery-batches.
             dicts, single = [one.request_dict for one in args[1][0]], None
@@ -128,6 +144,7 @@ class Deliveries:
             delivery = self._open.setdefault(tag, _Delivery(one["task"]))
             delivery.in_pool, delivery.request = True, request
             one.update(delivery.hidden)
+        target = partial(target, **kwargs) if kwargs else target
         limits = [options.get("timeout") or self._limits[0], options.get("soft_timeout") or self._limits[1]]
         wait_s = min((max(START_WAIT_S_MIN, START_WAIT_SHARE * float(one)) for one in limits if one), default=None)
         callbacks: dict[str, Any] = {
@@ -154,14 +171,14 @@ class Deliveries:
                 isinstance(returned, tuple) and getattr(delivery.request, "id", None) in worker_state.revoked
             )
             self._on_error(tags, delivery, options, _info(WorkerLostError("The task was interrupted")))
-        elif returned.report is None:
+        elif not returned.ended.started:
             _forget(delivery)
-            self._end(tags, None, started=False)
+            self._end(tags, returned.ended)
         else:
             try:
                 options["callback"](returned.value)
             finally:
-                self._end(tags, report_of(outcomes.revoked()) if delivery.revoked else returned.report)
+                self._end(tags, returned.ended)
 
     def _on_timeout(
         self, tags: list[str], delivery: _Delivery, options: Mapping[str, Any], soft: bool, timeout: float
@@ -176,27 +193,36 @@ class Deliveries:
         error = getattr(info.exception, "exc", info.exception)
         if delivery.stopped or delivery.revoked or isinstance(error, Terminated):
             _forget(delivery)
-            self._end(tags, report_of(outcomes.revoked()) if delivery.revoked else None)
+            self._end(tags, Ended())
         else:
             self._fail(tags, delivery, error, lambda: options["error_callback"](info))
 
     def _fail(self, tags: list[str], delivery: _Delivery, error: BaseException, tell: Callable[[], None]) -> None:
         """Ends a run that has timed out or lost its process. If `tell` fails, `reports` tells Celery later."""
-        task, request, report = self._celery.tasks[delivery.kind], delivery.request, report_of(error)
+        task, request = self._celery.tasks[delivery.kind], delivery.request
+        ended = Ended(lost=report_of(error)) if isinstance(error, _LOST) else Ended(error=report_of(error))
         try:
             if request is None or (task.acks_late and _runs_again(task, error)):
                 _forget(delivery)
                 return
             with outcomes.holding_retry(self._broker, task, request.request_dict) as held:
                 tell()
-                report = report_of(outcomes.of_state(states.RETRY if held else states.FAILURE, error, held))
+                ended.error = report_of(outcomes.of_state(states.RETRY if held else states.FAILURE, error, held))
         finally:
-            self._end(tags, report)
+            self._end(tags, ended)
 
-    def _end(self, tags: Sequence[str], report: RunEnded | None, *, started: bool = True) -> None:
+    def _end(self, tags: Sequence[str], ended: Ended) -> None:
         for tag in tags:
-            if self._open.pop(tag, None) is not None:
-                self._link.send(protocol.Ended(tag, report, started))
+            if (delivery := self._open.pop(tag, None)) is not None:
+                self._link.send(msgspec.structs.replace(ended, tag=tag, revoked=delivery.revoked))
+
+
+def _is_trace(args: Any) -> bool:
+    """Recognizes a call of Celery's tracer by its arguments, because monitoring libraries wrap the function."""
+    match args:
+        case (_, _, {"properties": {"delivery_tag": _}}, *_):
+            return True
+    return False
 
 
 def _on_accepted(request: Any, *args: Any) -> None:
@@ -214,8 +240,7 @@ def _runs_again(task: Any, error: BaseException) -> bool:
     """Returns whether a task with `acks_late` uses one of Rota's tries, of which Celery learns only the last."""
     if isinstance(error, TimeLimitExceeded):
         return not acks_on_timeout(task)
-    is_lost = isinstance(error, WorkerLostError | SystemExit | KeyboardInterrupt)
-    return is_lost and not getattr(task, "retry_on_worker_lost", False)
+    return isinstance(error, _LOST) and not getattr(task, "retry_on_worker_lost", False)
 
 
 def _forget(delivery: _Delivery) -> None:

@@ -9,20 +9,24 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
 from random import Random
+from typing import Final
 
 from msgspec import structs
 
 from rota.contrib.celery import bus
-from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.consumer import ending, protocol
 from rota.contrib.celery.messages import ID
 from rota.io.postgres.database import Database
+from rota.io.timeouts import is_set_within
 from rota.queue.metadata import REVOKED, metadata_of
-from rota.queue.new_job import payload_of
 from rota.worker import transitions
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.consumer import WorkerHandle, unstarted
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.transitions import Write
+
+SIGNAL_WAIT_S: Final = 1.0
+"""How long the loss of a pool process may precede a shutdown, if both come from a signal to all processes."""
 
 
 @dataclass(eq=False, slots=True)
@@ -61,6 +65,7 @@ class Forwarder:
         self, celery: CeleryWorker, database: Database, *, on_command: Callable[[], None], cancel_grace_s: float
     ) -> None:
         self._celery, self._on_command, self._cancel_grace_s = celery, on_command, cancel_grace_s
+        self._shutting_down = asyncio.Event()
         self._random = Random()  # noqa: S311 - jitter
         self._queues: Collection[str] = ()
         self.database, self.concurrency, self.has_lost_jobs = database, 0, False
@@ -71,6 +76,11 @@ class Forwarder:
         for one in self._celery.jobs.values():
             if one.queue not in queues and not one.run.started:
                 one.end(None)
+
+    async def note_shutdown(self) -> None:
+        """Excuses the jobs that lose their process from now on, even if the sidecar is killed too."""
+        self._shutting_down.set()
+        await self.worker.claim_loop.claimer.mark_shutdown(self.started())
 
     def started(self) -> Counter[str]:
         """Counts the jobs that have started, by kind."""
@@ -90,10 +100,14 @@ class Forwarder:
         one = self._celery.jobs[tag] = Forwarded(run, queue, now, loop.create_future())
         task_id = metadata.get(ID) or str(job.id)
         self._celery.tasks.send(
-            protocol.Deliver(tag, job.kind, task_id, queue, job.payload, job.tries, REVOKED in metadata)
+            protocol.Deliver(
+                tag, job.kind, task_id, queue, job.payload, job.tries, REVOKED in metadata, job._interrupted
+            )
         )
         try:
             ended = await one.ended
+            if ended is not None and ended.lost is not None and ended.error is None:
+                await is_set_within(self._shutting_down, SIGNAL_WAIT_S)
         except asyncio.CancelledError:
             ended = await self._stop(tag, one)
         finally:
@@ -111,22 +125,24 @@ class Forwarder:
         return None
 
     def _completion(self, one: Forwarded, ended: protocol.Ended | None) -> Write | None:
-        run = one.run
-        if ended is not None and (report := ended.report) is not None:
-            run.started = True
-            if report.result == "":
-                report = structs.replace(report, result=payload_of(run.job))
-            # A task without `acks_late` is on its last try.
-            job = structs.replace(run.job, max_tries=0) if one.start and one.start.once else run.job
-            return transitions.settle_child(job, kind=run.handler.kind, ended=report, random=self._random)
-        if one.start is None or (ended is not None and not ended.started):
-            return unstarted(run)
-        if ended is None and one.start.pid != self._celery.pid:
+        """Carries out the decision."""
+        run, start, shutting_down = one.run, one.start, self._shutting_down.is_set()
+        if ended is None and start is not None and start.pid != self._celery.pid:
             run.killed = True
             with suppress(OSError):
-                os.kill(one.start.pid, signal.SIGKILL)
-        if run.must_stop():
-            return self.worker.executor.stopped(run)
-        # After the worker's death, the sweep decides which job is to blame.
-        self.has_lost_jobs |= ended is None
-        return None if ended is None else transitions.give_back(run.job)
+                os.kill(start.pid, signal.SIGKILL)
+        match ending.decide(run.job, ended, allowed=bool(start), stopped=run.must_stop(), shutting_down=shutting_down):
+            case "unstarted":
+                return unstarted(run)
+            case "stopped":
+                return self.worker.executor.stopped(run)
+            case "interrupted":
+                return transitions.give_back(run.job)
+            case "abandoned":
+                self.has_lost_jobs = True
+                return None
+            case report:
+                run.started = True
+                # A task without `acks_late` is on its last try.
+                job = structs.replace(run.job, max_tries=0) if start and start.once else run.job
+                return transitions.settle_child(job, kind=run.handler.kind, ended=report, random=self._random)

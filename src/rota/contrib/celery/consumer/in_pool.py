@@ -1,4 +1,4 @@
-"""Wraps the call of a task, wherever Celery's pool runs it: waits until its start is stored, and notes its outcome."""
+"""Wraps the call of a task, wherever Celery's pool runs it: waits until its start is stored, and observes its end."""
 
 import os
 import socket
@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from contextvars import ContextVar
+from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final, NamedTuple
 
@@ -19,6 +20,7 @@ from rota.contrib.celery.broker import IN_TASK, Broker, broker_of
 from rota.contrib.celery.consumer import protocol
 from rota.formats.framing import encode_frame
 from rota.io.logs.log import get_logger
+from rota.queue.job import NewJob
 from rota.queue.payloads.codec import encode
 from rota.worker.child_messages import RunEnded
 from rota.worker.transitions import report_of
@@ -27,16 +29,25 @@ SOCKETS_MAX: Final = 64
 """How many threads or greenlets of a process wait for the sidecar at once. Each needs a file descriptor."""
 APPS: Final[dict[str, Any]] = {}
 """The Celery app of each sidecar's address. A pool process that was not forked uses its current app."""
-_SEEN: Final = ContextVar[list[tuple[str, Any]] | None]("rota_celery_states", default=None)
+_SEEN: Final = ContextVar["_Signals | None"]("rota_celery_signals", default=None)
 
 log = get_logger("rota.worker")
 
 
 class Returned(NamedTuple):
-    """What Celery's function has returned, and the job's outcome. That is None if the task was not called."""
+    """What Celery's tracer has returned, and what the pool has observed."""
 
     value: Any
-    report: RunEnded | None
+    ended: protocol.Ended
+
+
+@dataclass(slots=True)
+class _Signals:
+    """The arguments of `task_postrun` and `task_internal_error`."""
+
+    state: str | None = None
+    retval: Any = None
+    internal_error: BaseException | None = None
 
 
 class _Process:
@@ -85,12 +96,11 @@ def run(
     task = process.celery.tasks[kind]
     try:
         if not process.may_start(tags, once=not task.acks_late, timeout_s=timeout_s):
-            return Returned(None, None)
+            return Returned(None, protocol.Ended(started=False))
     except (OSError, SoftTimeLimitExceeded) as error:
         log.warning("job goes back: it cannot run now", kind=kind, reason=repr(error))
-        return Returned(None, None)
-    # Celery sends no signal for a task that it skips because it has succeeded before.
-    seen: list[tuple[str, Any]] = [(states.SUCCESS, None)]
+        return Returned(None, protocol.Ended(started=False))
+    seen = _Signals()
     tokens = _SEEN.set(seen), IN_TASK.set(True)
     holding: Any = nullcontext([]) if request is None else outcomes.holding_retry(process.broker, task, request)
     try:
@@ -101,18 +111,32 @@ def run(
                 # Only the prefork pool would call back.
                 value = (1, ExceptionInfo(), 0.0)
                 if not isinstance(error, Reject):
-                    return Returned(value, structs.replace(report_of(error), final=True))
-                seen.append((states.REJECTED, error))
-            state, result = seen[-1]
-            if state == states.SUCCESS:
-                return Returned(value, RunEnded(request and _result_text(task, request, result, value[1])))
-            cause = result if isinstance(result, BaseException) else RuntimeError("The batch has failed: see the log")
-            requeues = task.acks_late and isinstance(cause, Reject) and cause.requeue
-            # The sidecar has the payload.
-            return Returned(value, report_of(outcomes.of_state(state, cause, held, "" if requeues else None)))
+                    return Returned(value, protocol.Ended(internal_error=final_report(error)))
+                seen.state, seen.retval = states.REJECTED, error
+            return Returned(value, _observed(task, request, value, seen, held))
     finally:
         _SEEN.reset(tokens[0])
         IN_TASK.reset(tokens[1])
+
+
+def final_report(error: Exception) -> RunEnded:
+    """Describes an error that Celery has not stored, and that another try would repeat."""
+    return structs.replace(report_of(error), final=True)
+
+
+def _observed(task: Any, request: Any, value: Any, seen: _Signals, held: list[NewJob]) -> protocol.Ended:
+    failed, text, _ = value if request and isinstance(value, tuple) and len(value) == 3 else (None, None, None)
+    ended = protocol.Ended(handled=True)
+    if seen.internal_error is not None:
+        ended.internal_error = report_of(outcomes.of_state(states.FAILURE, seen.internal_error, []))
+    # Celery sends no signal for a task that it skips because it has succeeded before.
+    if seen.state == states.SUCCESS or (seen.state is None and failed == 0):
+        ended.succeeded, ended.result = True, request and _result_text(task, request, seen.retval, text)
+    elif seen.internal_error is None and (seen.state or failed):
+        cause = seen.retval if isinstance(seen.retval, BaseException) else RuntimeError("It has failed: see the log")
+        ended.error = report_of(outcomes.of_state(seen.state or states.FAILURE, cause, held))
+        ended.requeue = bool(task.acks_late and cause.requeue) if isinstance(cause, Reject) else None
+    return ended
 
 
 def _result_text(task: Any, request: Any, result: Any, text: str | None) -> str | None:
@@ -123,12 +147,12 @@ def _result_text(task: Any, request: Any, result: Any, text: str | None) -> str 
 
 def _on_postrun(task: Any, state: str, retval: Any, **_: Any) -> None:
     if (seen := _SEEN.get()) is not None and not task.request.is_eager:
-        seen.append((state, retval))
+        seen.state, seen.retval = state, retval
 
 
 def _on_internal_error(exception: BaseException, request: Any, **_: Any) -> None:
     if (seen := _SEEN.get()) is not None and not (request or {}).get("is_eager"):
-        seen.append((states.FAILURE, exception))
+        seen.internal_error = exception
 
 
 signals.task_postrun.connect(_on_postrun)

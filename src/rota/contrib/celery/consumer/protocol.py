@@ -27,10 +27,15 @@ class Consume(Struct, tag=True):
     roles: dict[str, str]
     window: int
     concurrency: int
+    ordered: bool
 
 
 class Drain(Struct, tag=True):
     """The worker has dropped its prefetched tasks, and takes no more before the next `Consume`."""
+
+
+class Signalled(Struct, tag=True):
+    """A signal has begun the worker's shutdown."""
 
 
 class Close(Struct, tag=True):
@@ -45,12 +50,30 @@ class Publish(Struct, tag=True):
     envelope: str
 
 
-class Ended(Struct, tag=True):
-    """Celery is done with a delivery. Without a report, the job is given back."""
+class Ended(Struct, tag=True, omit_defaults=True):
+    """What Celery's worker has observed of a delivery with which it is done. `ending.decide` interprets it.
 
-    tag: str
-    report: RunEnded | None = None
+    Attributes:
+        started: False if the task is known not to have been called.
+        handled: The pool's function has returned, or Celery has settled the message without the pool.
+        succeeded: Celery's tracer has reported a success, whose JSON is `result`.
+        error: What the task has raised, its timeout, or a lost process that Celery has announced.
+        internal_error: An error outside the task, even after its success.
+        lost: Its process, thread or greenlet has exited.
+        requeue: If the message was rejected, whether to deliver it again.
+        revoked: Celery has announced a revocation.
+    """
+
+    tag: str = ""
     started: bool = True
+    handled: bool = False
+    succeeded: bool = False
+    result: str | None = None
+    error: RunEnded | None = None
+    internal_error: RunEnded | None = None
+    lost: RunEnded | None = None
+    requeue: bool | None = None
+    revoked: bool = False
 
 
 class Start(Struct, tag=True):
@@ -71,6 +94,7 @@ class Deliver(Struct, tag=True):
     payload: str
     tries: int
     revoked: bool
+    interrupted: bool
 
 
 class Ready(Struct, tag=True):
@@ -98,7 +122,7 @@ class Log(Struct, tag=True):
 
 
 _DECODER: Final = msgpack.Decoder(
-    Setup | Consume | Drain | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop | Log
+    Setup | Consume | Drain | Signalled | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop | Log
 )
 
 

@@ -104,6 +104,8 @@ class Sidecar:
                     self._consume(message)
                 case protocol.Drain():
                     self._drain()
+                case protocol.Signalled() if self._worker is not None:
+                    self._loops.append(self._group.create_task(self._forwarder.note_shutdown()))
                 case protocol.Close():
                     for tag, job in self._celery.jobs.items():
                         job.end(protocol.Ended(tag))
@@ -151,6 +153,7 @@ class Sidecar:
                 **limits,
             )
         )
+        app._ordered_queues = wanted.ordered
         for kind, role in wanted.roles.items():
             app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
         return app

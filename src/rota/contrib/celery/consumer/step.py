@@ -19,9 +19,12 @@ from rota.contrib.celery.consumer.deliveries import Deliveries
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.messages import queue_name
 from rota.contrib.celery.node import Node
+from rota.io.logs.log import get_logger
 
 WAIT_S: Final = 0.2
 """The longest wait for the sidecar between two checks for a shutdown."""
+
+log = get_logger("rota.worker")
 
 
 class Rota(bootsteps.StartStopStep):
@@ -76,13 +79,22 @@ class Rota(bootsteps.StartStopStep):
             self._start_once(consumer)
 
     def _start_once(self, consumer: Any) -> None:
+        for name, reason in settings.ignored_by_celery_worker(
+            consumer.app, self._broker.options, self._broker.app.settings
+        ):
+            log.warning("a Celery setting is not honoured", setting=name, reason=reason)
         self._update([queue.name for queue in consumer.task_consumer.queues])
         while not self._is_ready:
             worker_state.maybe_shutdown()
             self._read_ready([self._link.control], WAIT_S)
         node = Node(consumer.app, self._broker, consumer.hostname, consumer.controller.concurrency)
         lifespan.start_housekeeping(
-            node, [(lambda: reports.report_next(node, consumer.event_dispatcher), 0.0)], self._stopping
+            node,
+            [
+                (lambda: reports.report_next(node, consumer.event_dispatcher), 0.0),
+                (self._deliveries.watch_shutdown, 0.0),
+            ],
+            self._stopping,
         )
         if consumer.pool.is_green:
             # The consumer's own greenlet blocks while the pool is full.
@@ -107,6 +119,7 @@ class Rota(bootsteps.StartStopStep):
     def shutdown(self, consumer: Any) -> None:
         """Ends the sidecar. If a thread is still running a task, the sidecar stays until this process exits."""
         self._stopping.set()
+        self._deliveries.watch_shutdown()
         bus.RELAYS.pop((os.getpid(), self._broker), None)
         if self._link.is_open and (consumer.pool.uses_semaphore or not self._deliveries.has_running()):
             self._link.close()
@@ -134,12 +147,13 @@ class Rota(bootsteps.StartStopStep):
         if (wanted := (queues, len(consumer.strategies), window, concurrency)) == self._wanted:
             return
         self._wanted = wanted
-        self._queues = {queue_name(name): name for name in queues if not name.endswith(".pidbox")}
+        order = settings.queue_order(consumer.app)
+        self._queues = {queue_name(name): name for name in (order or list)(queues) if not name.endswith(".pidbox")}
         for kind in consumer.strategies.keys() - self._roles.keys():
             self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["role"]
         if consumer.app.conf.get("worker_disable_prefetch"):
             window = concurrency
-        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency))
+        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency, order is not None))
 
     def _wait(self, timeout_s: float) -> bool:
         """Serves a worker without an event loop."""

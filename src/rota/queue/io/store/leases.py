@@ -60,6 +60,10 @@ class Leases(StorePart):
         row = (await self._sql.fetch("set_back.sql", ahead_s, now))[0]
         return row["leases"], row["due"]
 
+    async def _mark_shutdown(self, holder: Holder, kinds: Sequence[str]) -> None:
+        """Spares the running jobs of these kinds a try, in case their worker is killed during its shutdown."""
+        await self._sql.fetch("mark_shutdown.sql", holder, kinds)
+
     async def disown(
         self,
         holder: Holder,

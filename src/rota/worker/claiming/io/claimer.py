@@ -5,13 +5,15 @@ The rules are in `rota.queue.claim_cursor`, `rota.queue.turn_cursor` and `rota.q
 
 import secrets
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from itertools import count
 from typing import Final
 
 from msgspec import structs
 
+from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.model.ids import Holder, JobId
 from rota.queue.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
@@ -89,7 +91,7 @@ class Claimer:
     def serve(self, queues: Sequence[str] | None, roles: Mapping[str, str]) -> None:
         """Sets the worker's queues and kinds. It resets the cursors, behind which a new queue's jobs may lie."""
         self._queues = queues or ()
-        self._queue_turns = QueueTurns(roles, queues)
+        self._queue_turns = QueueTurns(roles, queues, ordered=self.store.served.ordered)
         self._cursors = ClaimCursors(always=() if queues is None else (0,))
         self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
 
@@ -133,6 +135,9 @@ class Claimer:
             self._lost[number] = lease_clock()
             raise
         self._queue_turns.refilled(reply.jobs, is_full=len(reply.jobs) == claim.places)
+        if self.store.served.ordered and not claim.requests:
+            # They may wait in a prefetch window, which starts them in this order.
+            reply.jobs.sort(key=lambda job: (-job.priority, queues.index(job._queue or queues[-1])))
         return reply
 
     async def disown(self, known: Sequence[JobId] = (), before: datetime | None = None) -> None:
@@ -140,6 +145,12 @@ class Claimer:
         if before is not None or self._lost:
             await self.store.disown(self.holder, known=known, before=before, claims=list(self._lost))
             self._lost = {number: at for number, at in self._lost.items() if lease_clock() < at + LOST_CLAIM_S}
+
+    async def mark_shutdown(self, kinds: Collection[str]) -> None:
+        """Runs `Store._mark_shutdown`. It ignores database errors, which the worker's polls log."""
+        if kinds:
+            with suppress(RotaError, OSError):
+                await self.store._mark_shutdown(self.holder, list(kinds))
 
     async def take(self, requests: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         """Claims jobs for kinds that do not compete."""

@@ -99,6 +99,8 @@ WITH given AS MATERIALIZED (
         max_tries = j.max_tries + held.redelivers::integer,
         released_as = held.released_as,
         released_epoch = held.epoch,
+        interrupted_epoch = CASE WHEN j.started_at IS NULL THEN j.interrupted_epoch
+                                 WHEN held.how = 'given_back' THEN held.epoch END,
         crashes = CASE WHEN NOT held.cleared THEN j.crashes END,
         solo_crashes = CASE WHEN NOT held.cleared THEN j.solo_crashes END,
         tries = CASE WHEN held.afresh THEN 0 WHEN held.progressed THEN 1 - held.uncounted
