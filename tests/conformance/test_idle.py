@@ -99,7 +99,7 @@ async def test_idle_worker_is_notified_of_its_kinds(queue: Queue) -> None:
     await queue.add("other")
     assert await queue.notifications() == []
     await queue.enqueue_many([NewJob("work"), NewJob("other"), NewJob("work")])
-    assert await queue.notifications() == ["other", "work"]
+    assert await queue.notifications() == ["work"]
 
 
 async def test_future_job_sends_no_notification(queue: Queue) -> None:

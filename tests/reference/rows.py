@@ -1,5 +1,6 @@
 """The table `waiting`, which decides whether an enqueue notifies the workers."""
 
+import json
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 from random import Random
@@ -15,6 +16,31 @@ class ReferenceRows(MemoryRows):
         super().__init__(clock=clock, random=random)
         self._waiting: dict[Holder, tuple[frozenset[str], datetime]] = {}
         self._muted: dict[Holder, tuple[frozenset[str], datetime]] = {}
+        self._loads: dict[Holder, tuple[Sequence[str], bool]] = {}
+
+    def subscribe(self, holder, *, kinds, seconds, no_slot, has_jobs):
+        """Like `wait`, for a worker that notices can name. All workers serve all queues."""
+        self._loads[holder] = no_slot, has_jobs
+        return self.wait(holder, kinds=kinds, seconds=seconds)
+
+    def may_prefetch(self, holder):
+        """Returns whether no other worker has a free slot for the next job that names a queue."""
+        due = [row for row in self.queued() if row.queue and row.run_after <= self._clock()]
+        first = min(due, key=lambda row: (-row.priority, row.run_after, row.id), default=None)
+        others = self._subscribers(first.kind, self._clock(), holder) if first else ()
+        return all(first.kind in self._loads[other][0] for other in others if other in self._loads)
+
+    def _subscribers(self, kind, at, without):
+        return [one for one, (kinds, until) in self._waiting.items() if one != without and until > at and kind in kinds]
+
+    def _offer(self, kind, jobs, at, sender=None):
+        holders = self._subscribers(kind, at, sender)
+        if len(holders) == 1 or any(one not in self._loads for one in holders):
+            self.notices.append(kind)
+        elif holders:
+            free = [one for one in holders if kind not in self._loads[one][0]]
+            free.sort(key=lambda one: (self._loads[one][1], self._random.random()))
+            self.notices.append(json.dumps([kind, free[:jobs], [] if sender else free[jobs : jobs + 1]]))
 
     def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
         """Registers an idle worker, so that enqueueing one of `kinds` adds a notice. Returns the number of them."""
@@ -35,7 +61,8 @@ class ReferenceRows(MemoryRows):
 
     def relay(self, holder: Holder, *, kinds: Collection[str]) -> None:
         """Adds a notice for each of `kinds` that another idle worker waits for, even if it is muted."""
-        self.notices += sorted(self._kinds_in(self._waiting, without=holder).intersection(kinds))
+        for kind in sorted(kinds):
+            self._offer(kind, 2, self._clock(), holder)
 
     def _kinds_in(self, rows: dict[Holder, tuple[frozenset[str], datetime]], without: Holder | None = None) -> set[str]:
         return {
@@ -56,7 +83,6 @@ class ReferenceRows(MemoryRows):
         }
 
     def wake(self, kinds: Sequence[str], at: datetime) -> None:
-        """Adds a notice for each of `kinds` that is not muted, if an idle worker is waiting for any of these."""
-        audible = set(kinds) - self._kinds_in(self._muted)
-        if any(until > at and not waited.isdisjoint(audible) for waited, until in self._waiting.values()):
-            self.notices += sorted(audible)
+        """Adds a notice for each of `kinds` that is not muted, if an idle worker is waiting for it."""
+        for kind in sorted(set(kinds) - self._kinds_in(self._muted)):
+            self._offer(kind, list(kinds).count(kind), at)

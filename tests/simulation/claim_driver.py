@@ -29,6 +29,8 @@ class ClaimDriver:
                 self._start(command)
             elif isinstance(command, events.GiveBack):
                 self._give_back(command.jobs)
+            elif isinstance(command, events.Relay):
+                self._relay(command.kinds)
             elif isinstance(command, events.Continue):
                 self.idle_runs.resumed(command.job.lease)
         if self.statement is None:
@@ -38,6 +40,16 @@ class ClaimDriver:
         if (at := self.planner.wake_at) < self._timer_at:
             self._timer_at = at
             self._on_loop(at - now, partial(self._on_timer, at))
+
+    def _relay(self, kinds):
+        def answered(result):
+            if isinstance(result, DatabaseAway):
+                self._relay(kinds)
+            elif result:
+                self.handle(events.BecameDue(list(result)))
+                self.world.call("relay", self.holder, kinds=list(result), answer=answered)
+
+        self.world.call("next_priorities", kinds, answer=answered)
 
     def _on_timer(self, at):
         if at == self._timer_at:
@@ -57,8 +69,11 @@ class ClaimDriver:
                     self._call("refill", requests, kinds=kinds, number=0, queues=["default"], **options)
                 else:
                     self._call("claim_shared", requests, **options)
-            case events.Subscribe(kinds):
-                self._call("wait", self.holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S)
+            case events.Subscribe(kinds, no_slot, has_jobs):
+                load = {"no_slot": no_slot, "has_jobs": has_jobs}
+                self._call("_subscribe", self.holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S, **load)
+            case events.CheckPrefetch():
+                self._call("_may_prefetch", self.holder)
             case events.Disown():
                 self._call("clock", then=disown)
 
@@ -69,7 +84,7 @@ class ClaimDriver:
             elif then is not None:
                 self._on_loop(0, partial(then, result))
             else:
-                self._on_loop(0, partial(self._finish, events.Replied(result if name in CLAIMS else None)))
+                self._on_loop(0, partial(self._finish, events.Replied(result)))
 
         self.world.call(name, *args, answer=answered, **options)
 

@@ -2,7 +2,8 @@
 
 - limits: a worker exceeds no kind's limit, its CPU slots or its budget.
 - wake-ups: a worker with a free slot learns of each job. Only kinds with fleet-wide limits are polled for.
-- idle: no slot stays free while a job may start in it.
+- idle: no due job waits while a slot that could run it stays idle, also if a notification names a dead worker.
+- prefetch: no job goes into a prefetch window while another worker has an idle slot for it.
 - priority: the budget's last free place does not go to a job while a more urgent one could have it.
 - starvation: a kind that runs nothing gets its turn among equally urgent ones, unless the oldest job comes first.
 - spinning: a worker to which nothing happens stops sending statements.
@@ -25,6 +26,7 @@ from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.worker.claiming import events, prefetch
 from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.claiming.planner import Planner
 from tests.simulation.checks import InvariantViolation
@@ -37,7 +39,7 @@ URGENT = 2
 CPUS = 3
 """One of them is reserved if a kind has an urgent priority."""
 IDLE_S = 0.2
-"""Covers the backoff after notifications that other workers have won, and a few statements."""
+"""Covers the wait of a standby, and a few statements."""
 RESERVE_S = 0.25
 UNSEEN_S = 0.02
 """How long a claim may rely on the last survey, plus its way to the database."""
@@ -58,14 +60,14 @@ class Worker(ClaimDriver):
     def __init__(self, fleet, number):
         self.fleet, self.world, self.holder = fleet, fleet.world, Holder(f"worker:{number}:aa")
         self.kinds, self.budget = fleet.kinds, fleet.budget
-        self.runs, self.subscribed, self.paused, self.lending = {}, (), NOTHING_PAUSED, set()
+        self.runs, self.paused, self.lending, self.busy_at = {}, NOTHING_PAUSED, set(), 0.0
         self._unwritten, self._idle_since, self._passed_over = set(), {}, Counter()
         self._statements, self._started_at, self._gave_back_at = 0, 0.0, {}
         slots = Slots(self.kinds, cpus=CPUS, paused=None, budget=self.budget)
         for name in (name for name, kind in self.kinds.items() if kind.exec):
             room = partial(lambda name, held: max(0, 2 - held.get(name, 0)), name)
             slots.allowances[name] = ExecShare(name, slots.running, room, tuple)
-        self.planner = Planner(slots, running_jobs=self.runs.values, random=self.world.random, has_queues=True)
+        self.planner = Planner(slots, running_jobs=self.runs.values, has_queues=True)
         self._on_loop = self.world.after
         self.pause(())
 
@@ -74,7 +76,12 @@ class Worker(ClaimDriver):
 
     def pause(self, kinds):
         self.paused = Paused(kinds=frozenset(kinds))
+        self.busy_at = self.clock()
         self.handle(events.Polled(self.paused))
+
+    def receive(self, payload):
+        kind, part = read_notification(payload, holder=self.holder, kinds=self.kinds)
+        self.handle(events.Notified([kind], part))
 
     def handle(self, event, **options):
         if not isinstance(event, events.Replied | events.TimerFired):
@@ -97,6 +104,8 @@ class Worker(ClaimDriver):
     def _start(self, start):
         for job in start.jobs:
             self.runs[job.id] = job
+            if self.budget.spare and self._places() < 0:
+                self._check_prefetch(job)
             duration_s = self.fleet.duration_s[job.kind] * self.world.random.uniform(0.5, 1.5)
             self.world.after(duration_s, partial(self._end, job))
             if job.kind in self.budget.kinds:
@@ -110,7 +119,7 @@ class Worker(ClaimDriver):
         if (
             any(count > self.kinds[name].limit for name, count in running.items())
             or self._cpus_used() > CPUS
-            or (self._places() < -self.budget.reserve and not self.fleet.lends)
+            or (self._places() < -self.budget.reserve - self.budget.spare and not self.fleet.lends)
         ):
             raise InvariantViolation(f"limits: {self.holder} runs {running}")
         if self._places() <= 0:
@@ -124,6 +133,8 @@ class Worker(ClaimDriver):
         if job.id in self.lending:
             self.lending.remove(job.id)
             self.handle(events.Lent(len(self.lending)))
+        if self._places() <= 0:
+            self.busy_at = self.clock()
         del self.runs[job.id]
         self._write("finish", [Finish(job.lease, Outcome.DONE)], events.Written([job.kind]))
         self.handle(events.Ended({job.kind: 1}))
@@ -149,7 +160,8 @@ class Worker(ClaimDriver):
         return Counter(job.kind for job in self.runs.values())
 
     def _places(self):
-        return self.budget.size + len(self.lending) - sum(job.kind in self.budget.kinds for job in self.runs.values())
+        slots = self.budget.size - self.budget.spare + len(self.lending)
+        return slots - sum(job.kind in self.budget.kinds for job in self.runs.values())
 
     def _cpus_used(self):
         return sum(self.kinds[job.kind].cpu_bound for job in self.runs.values())
@@ -173,6 +185,11 @@ class Worker(ClaimDriver):
             return True
         is_stuck = self.clock() - self._started_at > RESERVE_S
         return is_stuck and not running and self.budget.reserve > len(self._running()) + 1
+
+    def _check_prefetch(self, job):
+        for other in self.fleet.workers:
+            if other._places() > 0 and not other.paused.kinds and self.clock() - other.busy_at > IDLE_S:
+                raise InvariantViolation(f"prefetch: {self.holder} holds {job.kind}, and {other.holder} is idle")
 
     def check_idle(self, first_jobs):
         startable = [name for name, row in first_jobs.items() if self._may_start(row)]
@@ -206,9 +223,9 @@ class Worker(ClaimDriver):
 
 
 class Fleet:
-    """Random kinds, one or two workers, and the notifications between them."""
+    """Random kinds, up to five workers, and the notifications between them."""
 
-    def __init__(self, random, *, in_order=False):
+    def __init__(self, random, *, in_order=False, window=False):
         loss = random.choice((0, 0, 0.03))
         self.world = World(random, Network(loss, loss, repeated=0, slow=0, fast_s=0.001, timeout_s=0.01))
         options = random.choice((OPTIONS, OPTIONS, [{}, *random.sample(OPTIONS[-6:], 2)]))
@@ -224,7 +241,13 @@ class Fleet:
             celery = frozenset(name for name in sharing if not self.kinds[name].exec)
             self.budget = Budget(random.randint(1, 3), sharing, in_order=celery)
         self.lends = random.random() < 0.2
-        self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2)))]
+        if window:
+            self.kinds, self.lends = {name: Kind(name, limit=100) for name in self.kinds}, False
+            names, slots = frozenset(self.kinds), self.budget.size
+            self.budget = Budget(4 * slots, names, in_order=names, spare=3 * slots)
+        self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2, 3, 5)))]
+        if random.random() < 0.2:
+            self.world.database._subscribe("dead", kinds=self.kinds, seconds=30, no_slot=(), has_jobs=False)
         self.world.watchers.append(self._executed)
 
     def age_s(self, row):
@@ -236,13 +259,18 @@ class Fleet:
 
     def enqueue(self, jobs):
         self.world.database.enqueue_many(jobs)
-        self.notify(sorted({job.kind for job in jobs}))
+        self._deliver()
 
     def notify(self, kinds):
+        self.world.database.rows.wake(kinds, self.world.clock())
+        self._deliver()
+
+    def _deliver(self):
+        notices = self.world.database.notices
         for worker in self.workers:
-            for kind in kinds:
-                if kind in worker.subscribed:
-                    self.world.after(self.world.random.uniform(0, 0.001), partial(worker.handle, events.Notified(kind)))
+            for payload in notices:
+                self.world.after(self.world.random.uniform(0, 0.001), partial(worker.receive, payload))
+        notices.clear()
 
     def poll(self):
         self.notify([swept.kind for swept in self.world.database.sweep()])
@@ -258,17 +286,16 @@ class Fleet:
         self.world.after(0.05, self.check)
 
     def _executed(self, name, args, result, _before, _after):
+        self._deliver()
         for worker in self.workers:
-            if name == "wait" and args[0] == worker.holder:
-                worker.subscribed = worker.statement.kinds
-            elif name in CLAIMS and args[0] is getattr(worker.statement, "requests", None):
+            if name in CLAIMS and args[0] is getattr(worker.statement, "requests", None):
                 worker.check_claim(result.jobs if isinstance(result, SharedClaim) else result)
 
 
 def run(seed):
     """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     random = Random(seed)
-    fleet = Fleet(random, in_order=seed % 4 == 3)
+    fleet = Fleet(random, in_order=seed % 4 == 3, window=seed % 8 == 7)
     world, priorities, at = fleet.world, random.choice(((0,), (0, 0, 0, 1, URGENT))), 0.0
     for size in (random.choice((30, 150)), 30, 15, 5, 5, *[1] * 10):
         kind = random.choice(list(fleet.kinds))

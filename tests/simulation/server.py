@@ -87,7 +87,7 @@ class Server(ClaimDriver):
         self._program = program
         self._kinds = program.kinds
         self._slots = Slots(program.kinds)
-        self.planner = Planner(self._slots, running_jobs=tuple, random=self._random, listens=False)
+        self.planner = Planner(self._slots, running_jobs=tuple, listens=False)
         self._leases = LeaseTable()
         self._runs: dict[JobId, Run] = {}
         self._blocked_until = 0.0

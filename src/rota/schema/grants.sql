@@ -171,3 +171,4 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".wait_for_duplicate, :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal,
     :"schema".offer_message, :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals,
     :"schema".refill TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;

@@ -248,6 +248,10 @@ CREATE UNLOGGED TABLE :"schema".waiting (
     until       timestamptz NOT NULL,
     muted       text[],  -- the kinds that this worker polls for, so that an enqueue notifies no worker
     muted_until timestamptz,
+    queues      text[],  -- null: all
+    no_slot     text[],  -- the kinds without a free slot; null: a worker of 0.5.0 or earlier, which reads no offers
+    has_jobs    boolean     NOT NULL DEFAULT false,
+    listens     boolean     NOT NULL DEFAULT true,  -- false: it only polls, and the row is for may_prefetch.sql
     CONSTRAINT waiting_pkey PRIMARY KEY (holder)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
 
@@ -319,8 +323,56 @@ CREATE FUNCTION :"schema".uuid_v7_tail() RETURNS text
     SELECT right(replace(gen_random_uuid()::text, '-', ''), 16)
 $function$;
 
--- Notifies the workers that wait for one of these kinds, except for the kinds that a worker has muted. A transaction
--- that skips a notification shares an advisory lock, and that worker polls until the lock is free (needs_polling.sql).
+-- Names one worker with a free slot for each of `jobs` new jobs, and one more as the standby. Workers that run nothing
+-- come first. If `queue` is null, it does so for each group of workers with the same queues.
+-- A relay from `sender` has no standby, which would keep relaying a job that a fleet-wide limit holds back.
+-- The payload is the JSON array [kind, named, standbys], or only the kind if every worker should claim.
+-- It writes and locks nothing, because the caller's transaction may be long.
+CREATE FUNCTION :"schema".offer_jobs(kind text, queue text, jobs bigint, at timestamptz, sender text DEFAULT NULL)
+    RETURNS void LANGUAGE plpgsql SET plan_cache_mode TO 'force_generic_plan'
+AS $$
+DECLARE
+    worker   record;
+    previous text[];
+    place    integer := 0;
+    named    text[] := '{}';
+    standbys text[] := '{}';
+    workers  integer := 0;
+    has_old  boolean := false;
+    payload  text;
+BEGIN
+    FOR worker IN
+        SELECT w.holder, CASE WHEN queue IS NULL THEN w.queues END AS peers, kind = ANY (w.no_slot) AS is_full
+        FROM :"schema".waiting AS w
+        WHERE w.until > at AND w.listens AND w.holder IS DISTINCT FROM sender
+          AND coalesce(queue = ANY (w.queues), true) AND kind = ANY (w.kinds)
+        ORDER BY 2, w.has_jobs, random()
+    LOOP
+        workers := workers + 1;
+        has_old := worker.is_full IS NULL;
+        EXIT WHEN has_old;
+        CONTINUE WHEN worker.is_full;
+        place := CASE WHEN worker.peers IS DISTINCT FROM previous THEN 1 ELSE place + 1 END;
+        previous := worker.peers;
+        IF place <= jobs THEN
+            named := named || worker.holder;
+        ELSIF place = jobs + 1 AND sender IS NULL THEN
+            standbys := standbys || worker.holder;
+        END IF;
+    END LOOP;
+    IF workers > 0 AND :"schema".may_notify() THEN
+        payload := json_build_array(kind, named, standbys);
+        IF has_old OR (workers = 1 AND queue IS NULL) OR octet_length(payload) >= 8000 THEN
+            payload := kind;
+        END IF;
+        PERFORM pg_notify(:'channel', payload);
+    END IF;
+END
+$$;
+
+-- Offers new jobs to the idle workers, except for the kinds that a worker has muted. A kind that is repeated gets more
+-- workers. A transaction that skips a notification shares an advisory lock, and the worker that has muted the kind
+-- polls until the lock is free (needs_polling.sql).
 CREATE FUNCTION :"schema".wake(kinds text[], at timestamptz DEFAULT NULL)
     RETURNS void LANGUAGE plpgsql
 AS $$
@@ -337,9 +389,10 @@ BEGIN
         END IF;
         kinds := ARRAY(SELECT unnest(kinds) EXCEPT SELECT unnest(skipped));
     END LOOP;
-    IF EXISTS (SELECT FROM :"schema".waiting AS w WHERE w.until > coalesce(at, now()) AND w.kinds && wake.kinds) THEN
-        PERFORM pg_notify(:'channel', kind) FROM (SELECT DISTINCT unnest(wake.kinds) AS kind) AS woken
-        WHERE :"schema".may_notify();
+    IF cardinality(kinds) = 1 THEN
+        PERFORM :"schema".offer_jobs(kinds[1], NULL, 1, coalesce(at, now()));
+    ELSIF EXISTS (SELECT FROM :"schema".waiting AS w WHERE w.until > coalesce(at, now()) AND w.kinds && wake.kinds) THEN
+        PERFORM :"schema".offer_jobs(kind, NULL, count(*), coalesce(at, now())) FROM unnest(kinds) AS kind GROUP BY kind;
     END IF;
 END
 $$;
@@ -587,8 +640,8 @@ CREATE FUNCTION :"schema".wake_queues(kinds text[])
     RETURNS void LANGUAGE plpgsql STRICT
 AS $$
 BEGIN
-    PERFORM pg_notify(:'channel', kind) FROM :"schema".waiting AS w CROSS JOIN unnest(w.muted) AS kind
-    WHERE kind = ANY (wake_queues.kinds) AND w.muted_until > clock_timestamp() AND :"schema".may_notify();
+    PERFORM :"schema".offer_jobs(kind, NULL, 1, now()) FROM :"schema".waiting AS w CROSS JOIN unnest(w.muted) AS kind
+    WHERE kind = ANY (wake_queues.kinds) AND w.muted_until > clock_timestamp();
 END
 $$;
 
@@ -693,7 +746,8 @@ DECLARE
     holders       uuid[];
     given         :"schema".new_job;
     due_kinds     text[];
-    routed_kinds  text[];
+    routed_kinds  text[];     -- of the due jobs that name a queue
+    routed_queues text[];
     awaited       uuid;
     after_numbers integer[];
     after_ids     uuid[];
@@ -710,15 +764,17 @@ BEGIN
         -- uuid_v7_head, inlined.
         new_ids[n] := lpad(to_hex(((us + n) / 1000) << 16 | 28672 | ((us + n) % 1000) * 4096 / 1000), 16, '0') || tail;
         IF (given.run_after IS NULL OR given.run_after <= clock) AND coalesce(given.delay_s, 0) = 0 THEN
-            due_kinds := array_append(due_kinds, given.kind);
+            IF given.queue IS NULL THEN
+                due_kinds := array_append(due_kinds, given.kind);
+            ELSE
+                routed_kinds := array_append(routed_kinds, given.kind);
+                routed_queues := array_append(routed_queues, given.queue);
+            END IF;
         END IF;
         CONTINUE WHEN num_nonnulls(
             given.timeout_s, given.after, given.expires_at, given.expires_s, given.queue, given.order_key,
             given.limit_key, given.key_concurrency, given.key_rate_count, given.key_rate_s) = 0;
         PERFORM :"schema".check_timeout(n, given.timeout_s), :"schema".check_options(given);
-        IF given.queue IS NOT NULL THEN
-            routed_kinds := array_append(routed_kinds, given.kind);
-        END IF;
         IF given.after IS NOT NULL THEN
             IF if_failed IS NULL THEN
                 if_failed := ARRAY(SELECT j.if_failed FROM unnest(jobs) AS j);
@@ -831,7 +887,14 @@ BEGIN
         PERFORM :"schema".hold_after(after_numbers, after_ids, if_failed, holders,
                                 ARRAY(SELECT j.dedupe_key IS NULL FROM unnest(jobs) AS j));
     END IF;
-    PERFORM :"schema".wake(due_kinds, clock), :"schema".wake_queues(routed_kinds);
+    IF due_kinds IS NOT NULL THEN
+        PERFORM :"schema".wake(due_kinds, clock);
+    END IF;
+    -- A worker that has muted a kind polls only its own queues, so these jobs are offered in any case.
+    IF routed_kinds IS NOT NULL THEN
+        PERFORM :"schema".offer_jobs(j.kind, j.queue, count(*), clock)
+        FROM unnest(routed_kinds, routed_queues) AS j(kind, queue) GROUP BY j.kind, j.queue;
+    END IF;
     FOR n IN 1 .. cardinality(jobs) LOOP
         number := n;
         id := holders[n];

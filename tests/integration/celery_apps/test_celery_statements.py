@@ -95,7 +95,7 @@ def test_a_send_notifies_an_idle_worker_even_if_it_has_muted_the_task(shop, sent
         listener.execute("LISTEN rota_wake")
         listener.execute(
             "INSERT INTO rota.waiting (holder, kinds, until, muted, muted_until) "
-            "VALUES ('w', '{idle}', now() + '1 hour', '{muted}', now() + '1 hour')"
+            "VALUES ('w', '{idle,muted}', now() + '1 hour', '{muted}', now() + '1 hour')"
         )
         for name in ("other", "muted", "idle", "idle"):
             shop.s(name).delay()

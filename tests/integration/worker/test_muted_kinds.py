@@ -7,7 +7,7 @@ import asyncpg
 import pytest
 
 from rota.queue.io.store import Store
-from rota.worker.claiming import muting
+from rota.worker.claiming import muting, offers
 from rota.worker.claiming.io import muting_loop
 from tests.integration.worker.test_worker import NEVER_S, SOON_S, is_subscribed, made_bench, sleepy, until, working
 
@@ -135,7 +135,7 @@ async def test_a_full_worker_leaves_the_jobs_to_a_sleeping_one(sleepy, migrated_
         await sleepy.app.enqueue(kind, {"blocks": True})
         await until(lambda: sleepy.ran, what="the only slot is taken")
         if at_exit:
-            monkeypatch.setattr(muting, "RELAY_S", NEVER_S)
+            monkeypatch.setattr(offers, "RELAY_S", NEVER_S)
         async with working(other.app):
             listeners = (
                 "SELECT count(*) = 2 FROM pg_stat_activity WHERE datname = current_database() AND query ~ '^LISTEN'"

@@ -1,5 +1,4 @@
 -- Records that a step was called by a branch which a failure had not reached.
 -- oldest program: 74
--- routines: 85319d2471
 
 ALTER TABLE :"schema".steps ADD COLUMN missed_turn bigint;

@@ -1,6 +1,5 @@
 -- Finds the delayed Celery tasks that have become due.
 -- oldest program: 74
--- routines: 85319d2471
 
 CREATE INDEX open_jobs_delayed ON :"schema".open_jobs (run_after)
     WHERE run_after > created_at AND execution_id IS NOT NULL AND state = 'queued' AND place = 'worker'

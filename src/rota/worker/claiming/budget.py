@@ -28,8 +28,8 @@ class Budget:
     reserve: int = 0
     in_order: frozenset[str] = frozenset()
     """The tasks of a Celery app. If there are any, the oldest job of a queue gets the next place, whatever its kind."""
-    batch: int = 0
-    """How many free places a claim waits for during a backlog. Only Celery's prefetch window has some to spare."""
+    spare: int = 0
+    """How many of the places have no slot: Celery's prefetch window beyond its pool."""
 
 
 NO_BUDGET: Final = Budget()

@@ -55,6 +55,8 @@ class Slots:
     """The time of each kind's last turn in a claim, oldest first."""
     lent: int = 0
     """The places of handlers that wait for other jobs."""
+    uses_spare: bool = False
+    """Whether claims may fill the budget's spare places."""
     _held: int = 0
     """The places for which a claim is in flight."""
     _in_reserve: set[str] = field(default_factory=set)
@@ -78,7 +80,8 @@ class Slots:
     def places_with(self, lent: int = 0) -> int:
         """Returns the free places of the budget if this many more were lent."""
         used = self._occupied - len(self._in_reserve) - self.lent - lent
-        return max(0, self.budget.size - max(0, used) - self._held)
+        size = self.budget.size if self.uses_spare else self.budget.size - self.budget.spare
+        return max(0, size - max(0, used) - self._held)
 
     @property
     def places(self) -> int:
@@ -191,6 +194,13 @@ class Slots:
             return 0
         return min(own.free, self.places) if name in self.sharing else own.free
 
+    def is_full(self, name: str) -> bool:
+        """Returns whether an ordinary job of a kind would have to wait, apart from the claim in flight."""
+        used = self._occupied - len(self._in_reserve) - self.lent
+        if name in self.sharing and used >= self.budget.size - self.budget.spare:
+            return True
+        return (own := self.request(name)) is None or own.lowest is not None
+
     def free_in_limit(self, name: str) -> int:
         """Returns the number of free slots of a kind regardless of its allowance and the budget."""
         kind = self.kinds[name]
@@ -215,7 +225,7 @@ class Slots:
 
     def has_room_for_batch(self, kind: str) -> bool:
         """Returns whether at least half of a full claim of this kind fits. Smaller claims cost more per job."""
-        most = min(self.budget.size, CLAIM_MAX) if kind in self.sharing else CLAIM_MAX
+        most = min(self.budget.size - self.budget.spare, CLAIM_MAX) if kind in self.sharing else CLAIM_MAX
         return 2 * self.free(kind) >= max(1, min(self.kinds[kind].limit, most))
 
     def occupy(self, claimed: Sequence[ClaimedJob], *, in_reserve: bool = False) -> int:

@@ -9,6 +9,7 @@ from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.kind import Kind
 from rota.queue.kind_groups import KindGroups
 from rota.queue.pause import Paused
+from rota.worker.claiming.offers import Part
 
 
 class Claim(Struct, frozen=True):
@@ -30,9 +31,15 @@ class Claim(Struct, frozen=True):
 
 
 class Subscribe(Struct, frozen=True):
-    """Ask for notifications of exactly these kinds."""
+    """Ask for notifications of exactly these kinds. The fields are those of `Store._subscribe`."""
 
     kinds: frozenset[str]
+    no_slot: frozenset[str] = frozenset()
+    has_jobs: bool = False
+
+
+class CheckPrefetch(Struct, frozen=True):
+    """Run `Store._may_prefetch`."""
 
 
 class Disown(Struct, frozen=True):
@@ -55,6 +62,12 @@ class GiveBack(Struct, frozen=True):
     jobs: list[ClaimedJob]
 
 
+class Relay(Struct, frozen=True):
+    """If these kinds have due jobs, report `BecameDue` and offer the jobs to other workers."""
+
+    kinds: Collection[str]
+
+
 class Admit(Struct, frozen=True):
     """Check for jobs that their order key or key limit now admits. It is `urgent` if a kind has run out of jobs."""
 
@@ -68,9 +81,9 @@ class Continue(Struct, frozen=True):
 
 
 class Replied(Struct, frozen=True):
-    """The statement has succeeded. Only a claim has a result."""
+    """The statement has succeeded."""
 
-    result: SharedClaim | list[ClaimedJob] | None = None
+    result: SharedClaim | list[ClaimedJob] | bool | None = None
 
 
 class Failed(Struct, frozen=True):
@@ -84,9 +97,10 @@ class BecameDue(Struct, frozen=True):
 
 
 class Notified(Struct, frozen=True):
-    """The database has announced a job to all idle workers."""
+    """The database has announced a job, or the worker polls for the kinds that it has muted."""
 
-    kind: str
+    kinds: Collection[str]
+    part: Part = "anyone"
 
 
 class Ended(Struct, frozen=True):
@@ -144,8 +158,8 @@ class TimerFired(Struct, frozen=True):
     """The time in `Planner.wake_at` has come."""
 
 
-Statement = Claim | Subscribe | Disown
-Command = Start | GiveBack | Admit | Continue
+Statement = Claim | Subscribe | CheckPrefetch | Disown
+Command = Start | GiveBack | Relay | Admit | Continue
 Event = (
     Replied | Failed | BecameDue | Notified | Ended | Written | Polled | KindChanged | IntakeChanged | Lent | TimerFired
     | SlotWanted | SlotDeclined

@@ -31,8 +31,6 @@ PAUSE_MAX_S: Final = 0.01
 """The bounds of the pause between polls, which is half of the mean interval between jobs."""
 LINGER_PAUSE_S: Final = 0.1
 """The pause between polls for kinds that were muted, while a transaction that skipped its notification may be open."""
-RELAY_S: Final = 0.025
-"""How long a worker may fail to catch up with a kind before it notifies the other workers, and then again."""
 
 
 @dataclass(slots=True)
@@ -53,18 +51,12 @@ class Muting:
     _since: float = -inf
     _notified: Counter[str] = field(default_factory=Counter)
     _claimed: Counter[str] = field(default_factory=Counter)
-    _behind_since: dict[str, float] = field(default_factory=dict)
     _lingered_at: float = -inf
-    _relayed_at: float = -inf
 
     @property
     def polled(self) -> Collection[str]:
         """The kinds that are muted, and those that linger: they may have uncommitted jobs without a notification."""
         return self._expires_at.keys()
-
-    def count_workers(self, workers: int) -> None:
-        """Records the number of idle workers."""
-        self.workers = workers
 
     def notified(self, kind: str, *, now: float) -> None:
         """Counts a notification."""
@@ -73,12 +65,9 @@ class Muting:
         if kind not in self.muted:
             self._notified[kind] += 1
 
-    def claimed(self, kind: str, count: int, *, caught_up: bool) -> None:
-        """Counts the jobs of a claim. `caught_up` means that it left no due job of the kind."""
-        if count:
-            self._claimed[kind] += count
-        if caught_up:
-            self._behind_since.pop(kind, None)
+    def claimed(self, kind: str, count: int) -> None:
+        """Counts the jobs of a claim."""
+        self._claimed[kind] += count
 
     def is_review_due(self, now: float) -> bool:
         """Returns whether the window is over, or has enough notifications to mute more kinds."""
@@ -114,23 +103,12 @@ class Muting:
         """Ends the polling for lingering kinds."""
         for kind in kinds:
             del self._expires_at[kind]
-            self._behind_since.pop(kind, None)
 
     def next_poll(self, *, now: float) -> Collection[str]:
-        """Returns the kinds to poll for now, and expects the worker to catch up with them."""
+        """Returns the kinds to poll for now."""
         kinds: Collection[str] = self.muted
         if not kinds or now - self._lingered_at >= LINGER_PAUSE_S:
             kinds, self._lingered_at = list(self.polled), now
-        for kind in kinds:
-            self._behind_since.setdefault(kind, now)
-        return kinds
-
-    def overdue(self, *, now: float) -> list[str]:
-        """Returns the kinds to offer to the other workers, because this one is full, stopping or slow."""
-        if now - self._relayed_at < RELAY_S:
-            return []
-        if kinds := [kind for kind, since in self._behind_since.items() if now - since >= RELAY_S]:
-            self._relayed_at = now
         return kinds
 
     @property

@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 from math import inf
 from operator import attrgetter
-from random import Random
 from typing import Final, assert_never
 
 from msgspec import structs
@@ -26,16 +25,21 @@ from rota.worker.claiming.capacity import Slots, may_be_cut_short
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Admit, Claim, Command, Disown, Event, GiveBack, Start, Statement, Subscribe
 from rota.worker.claiming.muting import Muting
+from rota.worker.claiming.offers import Offers, Part
 from rota.worker.claiming.prefetch import Prefetcher
 from rota.worker.claiming.refill import Refills, as_shared
 from rota.worker.claiming.subscription import Subscription
+from rota.worker.claiming.window import Window
 
 COALESCE_S: Final = 0.002
 """How long a freed slot waits for more to free up before the next claim: about the duration of a claim."""
 BATCH_WAIT_S: Final = 0.05
-"""How long after a full claim the next one waits for the budget's `batch`."""
+"""How long after a full claim the next one waits for two thirds of the budget's spare places."""
 RESERVE_AFTER_S: Final = 0.25
 """The budget's reserve opens when no job has started for this long. Otherwise a waiting kind soon gets a place."""
+FIRST_POLL_S: Final = 0.01
+LAST_POLL_S: Final = 0.5
+"""Without notifications, a worker claims again after its last job, with pauses that double between these bounds."""
 
 KIND_OF: Final = attrgetter("kind")
 
@@ -46,7 +50,6 @@ class Planner:
     Args:
         slots: The worker's slots. Others may read them.
         running_jobs: Returns the jobs that occupy them.
-        random: The source of jitter.
         listens: Whether the worker can receive notifications.
         prefetch: Whether short jobs may be claimed before they have a slot.
         has_queues: Whether the worker names its queues, as a claim by queue needs.
@@ -60,7 +63,6 @@ class Planner:
         slots: Slots,
         *,
         running_jobs: Callable[[], Iterable[ClaimedJob]],
-        random: Random,
         listens: bool = True,
         prefetch: bool = True,
         has_queues: bool = False,
@@ -71,13 +73,16 @@ class Planner:
         self.wake_at = inf
         self._running_jobs = running_jobs
         self._listens = listens
-        self._due = DueJobs(slots.kinds, random)
+        self._due = DueJobs(slots.kinds)
         self._allocator = Allocator(slots, self._due)
         self._refills = Refills(slots, listens=listens)
         self._by_queue = has_queues and bool(slots.budget.in_order)
         self._completes = False
         """Whether the last shared claim was full, and could write completions."""
         self._subscription = Subscription()
+        self._offers = Offers()
+        self._window = Window(slots)
+        self._poll_at, self._poll_pause_s = inf, FIRST_POLL_S
         self._keyed: set[str] = set()
         """The kinds of which a job with an order key or a key limit was claimed."""
         self._resuming: dict[Lease, ClaimedJob] = {}
@@ -99,25 +104,20 @@ class Planner:
             case events.Ended():
                 for kind, count in event.counts.items():
                     self._ended(kind, count, now)
+                self._subscription.jobs_ended(slots, now=now)
             case events.Replied():
                 commands = self._replied(event.result, now)
             case events.Written():
-                commands = self._written(event.kinds, event.requeued)
+                commands = self._written(event.kinds, event.requeued, now)
             case events.Notified():
-                self._due.notified(event.kind, now=now)
-                self._allocator.reconsider([event.kind])
-                self._at_once = True
+                self._notified(event.kinds, event.part, now)
             case events.BecameDue():
                 self._mark_due(event.kinds)
+                self._window.behind(now)
             case events.TimerFired():
-                self.wake_at, self._at_once = inf, True
-                self._due.recheck(now)
+                self._timer_fired(now)
             case events.Polled():
-                changed, slots.paused = event.paused != slots.paused, event.paused
-                # A poll does not look for due jobs of full kinds, which could overtake.
-                self._mark_due(slots.kinds if changed else [share.kind for share in overtaking.full_shares(slots)])
-                if event.cancelled and (removed := self.prefetcher.remove(event.cancelled)):
-                    commands = [GiveBack(removed)]
+                commands = self._polled(event, now)
             case events.KindChanged():
                 slots.put_kind(event.kind)
                 self.prefetcher.measure_anew(event.kind.name)
@@ -125,6 +125,7 @@ class Planner:
                 self._mark_due([event.kind.name])
             case events.IntakeChanged():
                 slots.open = event.open
+                self._subscription.outdated()
                 self._mark_due(slots.kinds)
             case events.Lent():
                 self._mark_due(slots.sharing if event.places > slots.lent else ())
@@ -135,7 +136,7 @@ class Planner:
             case events.SlotDeclined():
                 self._resuming.pop(event.job.lease, None)
             case events.Failed():
-                self._failed(now)
+                self._failed()
             case _:
                 assert_never(event)
         # The claim in flight may fill the free slots.
@@ -143,7 +144,9 @@ class Planner:
             commands += [self._resume(job) for job in list(self._resuming.values()) if slots.may_resume(job.kind)]
         if self.prefetcher.waiting:
             commands += self._advance_prefetched(now)
-        self._wake_by(self._due.next_recheck_at)
+        if self._offers.open:
+            commands += self._relay(now)
+        self._wake_by(min(self._due.next_recheck_at, self._poll_at))
         return commands
 
     def next(self, now: float) -> Statement | None:
@@ -158,6 +161,8 @@ class Planner:
                 statement = next(self._round, None)
             elif self._due.highest or self._subscription.full_since:
                 self._wake_by(now + COALESCE_S)
+            # Only the end of a round acts on these times, so an earlier timer could fire in a loop.
+            self._wake_by(max(now + COALESCE_S, min(self._subscription.review_at, self._window.check_at)))
         if isinstance(statement, Claim):
             self._due.begin_claim()
             self.slots.hold_places(statement.requests, statement.places)
@@ -166,7 +171,7 @@ class Planner:
 
     def completes_soon(self, kinds: Collection[str]) -> bool:
         """Returns whether the end of these kinds' jobs probably leads to a claim that writes their completions."""
-        return (self._completes or self.slots.budget.batch > 0) and self.slots.sharing.issuperset(kinds)
+        return (self._completes or self.slots.budget.spare > 1) and self.slots.sharing.issuperset(kinds)
 
     def _wake_by(self, at: float) -> None:
         self.wake_at = min(self.wake_at, at)
@@ -179,7 +184,7 @@ class Planner:
     # Planning
 
     def _waits_for_batch(self, now: float) -> bool:
-        batch = self.slots.budget.batch
+        batch = self.slots.budget.spare * 2 // 3 if self.slots.uses_spare else 0
         return batch > 0 and self._completes and self.slots.places < batch and now < self._last_start_at + BATCH_WAIT_S
 
     def _has_batch(self, now: float) -> bool:
@@ -215,8 +220,11 @@ class Planner:
         if slots.sharing and (claim := self._reserve_claim(self._sent_at)):
             self._at_once = self._for_reserve = True
             yield claim
-        if self._listens:
+        if self._listens or slots.budget.spare or self._subscription.row.kinds:
             yield from self._subscribe(surveyed=competing)
+        if self._sent_at >= self._window.check_at:
+            self._at_once = True
+            yield events.CheckPrefetch()
 
     def _may_prefetch(self) -> bool:
         """Returns whether prefetched jobs, which get free places first, would keep no other job waiting."""
@@ -273,11 +281,56 @@ class Planner:
             # Urgent jobs of the first two groups start although the kind is full, and a muting needs the row.
             subscription.need(full.keys() & [*slots.cpu_bound, *slots.allowances, *self.muting.muted])
             subscription.need([kind for kind in full if kind not in surveyed and kind not in self._due.highest])
-        if (kinds := subscription.wanted(slots.kinds, now=self._sent_at)) is not None:
-            yield Subscribe(kinds)
+        if row := subscription.wanted(slots, now=self._sent_at):
+            yield row
         self._wake_by(subscription.renew_at)
 
     # Events
+
+    def _notified(self, kinds: Collection[str], part: Part, now: float) -> None:
+        for kind in kinds:
+            self._offers.add(kind, part, now=now)
+            if part == "named" and self.slots.is_full(kind):
+                self._subscription.review_at = now
+        if part in ("standby", "bystander", "full"):
+            kinds = [kind for kind in kinds if not self._is_idle_for(kind)]
+        if kinds:
+            self._mark_due(kinds)
+            if part in ("anyone", "named", "full"):
+                self._window.behind(now)
+
+    def _is_idle_for(self, kind: str) -> bool:
+        """Only such a worker can ignore a job. A busy one may have the next free slot, and must know its priority."""
+        is_full = self.slots.is_full(kind) or kind in self._subscription.row.no_slot
+        return not (is_full or kind in self._due.highest or self._allocator.wanted(enough=1))
+
+    def _relay(self, now: float) -> list[Command]:
+        kinds = self._offers.take_overdue(self.slots.is_full, now=now)
+        self._wake_by(self._offers.next_relay_at())
+        if not kinds:
+            return []
+        # A job with a key is not due before its admission, which offers it again.
+        return [events.Relay(kinds), Admit(urgent=False)] if self._keyed.intersection(kinds) else [events.Relay(kinds)]
+
+    def _timer_fired(self, now: float) -> None:
+        self.wake_at, self._at_once = inf, True
+        self._due.recheck(now)
+        if now >= self._poll_at:
+            # The last jobs may have enqueued others, such as the next task of a chain.
+            self._poll_at = now + self._poll_pause_s if self._poll_pause_s <= LAST_POLL_S else inf
+            self._poll_pause_s *= 2
+            if not self._allocator.wanted(enough=1):
+                self._mark_due([kind for kind in self.slots.kinds if kind not in self._due.highest])
+
+    def _polled(self, event: events.Polled, now: float) -> list[Command]:
+        slots = self.slots
+        changed, slots.paused = event.paused != slots.paused, event.paused
+        # A poll does not look for due jobs of full kinds, which could overtake.
+        self._mark_due(slots.kinds if changed else [share.kind for share in overtaking.full_shares(slots)])
+        # This covers the rare changes of free slots, such as those by pauses and exec servers.
+        self._subscription.review_soon(now)
+        removed = self.prefetcher.remove(event.cancelled) if event.cancelled else None
+        return [GiveBack(removed)] if removed else []
 
     def _ended(self, kind: str, count: int, now: float) -> None:
         slots = self.slots
@@ -293,27 +346,32 @@ class Planner:
         self.slots.occupy([job])
         return events.Continue(job)
 
-    def _replied(self, result: SharedClaim | list[ClaimedJob] | None, now: float) -> list[Command]:
+    def _replied(self, result: SharedClaim | list[ClaimedJob] | bool | None, now: float) -> list[Command]:
         statement, self._in_flight = self._in_flight, None
         self._claim_failed = False
         if isinstance(statement, Subscribe):
-            self._mark_due(self._subscription.stored(statement.kinds, sent_at=self._sent_at, now=now))
+            self._mark_due(self._subscription.stored(statement, sent_at=self._sent_at, now=now))
+        if isinstance(statement, events.CheckPrefetch):
+            self._window.checked(may_prefetch=bool(result), now=now)
         if not isinstance(statement, Claim):
             return []
-        assert result is not None, "a claim has a result"
+        assert isinstance(result, SharedClaim | list), "a claim returns jobs"
         jobs = result.jobs if isinstance(result, SharedClaim) else result
         by_kind = {kind: list(own) for kind, own in groupby(sorted(jobs, key=KIND_OF), KIND_OF)}
         self._keyed.update([job.kind for job in jobs if job._key_stage])
+        checks_keys = not jobs and self._offers.missed(now)
         if isinstance(result, SharedClaim):
             requests = self._record_shared(statement, result, by_kind, now)
         else:
             requests = self._record_separate(statement.requests, jobs, by_kind, now)
         # A kind that has run out of jobs may have more, which no claim sees before their admission.
         admits = self._keyed and any(one.kind in self._keyed and not self._due.may_fill(one) for one in requests)
-        commands: list[Command] = [Admit(urgent=True)] if admits else []
+        commands: list[Command] = [Admit(urgent=True)] if admits or checks_keys else []
         if jobs := self.prefetcher.receive(requests, jobs, sent_at=self._sent_at, now=now):
             commands.append(self._start(Start(jobs, self._sent_at, prefetched=False), now))
-        self._end_claim(now)
+        if self.slots.budget.spare:
+            self._window.claimed(caught_up=not self._allocator.wanted(enough=1), now=now)
+        self._end_claim()
         return commands
 
     def _record_separate(
@@ -365,8 +423,10 @@ class Planner:
 
     def _record(self, request: ClaimRequest, *, got: int, highest: float | None, now: float) -> None:
         kind = request.kind
-        self._due.record(kind, got=got, highest=highest, now=now)
-        self.muting.claimed(kind, got, caught_up=highest is None)
+        self._due.record(kind, highest)
+        self.muting.claimed(kind, got)
+        if highest is None and kind in self._offers.open:
+            self._offers.caught_up(kind, sent_at=self._sent_at)
         if request.free or got:
             self.slots.had_turn(kind, now=now)
         if got and (rate := request.limits.rate) is not None:
@@ -375,20 +435,22 @@ class Planner:
             if got < request.free:
                 self._due.mark_at(now + rate.slice_s, kind, (rate, "slice"))
 
-    def _failed(self, now: float) -> None:
+    def _failed(self) -> None:
         if isinstance(self._in_flight, Subscribe):
             self._subscription.lost()
-        else:
+        elif not isinstance(self._in_flight, events.CheckPrefetch):
             self._claim_failed = True
         self._in_flight, self._round, self._at_once = None, iter(()), True
-        self._end_claim(now)
+        self._end_claim()
 
-    def _end_claim(self, now: float) -> None:
+    def _end_claim(self) -> None:
         self._for_reserve = False
         self.slots.hold_places((), 0)
-        self._due.end_claim(now)
+        self._due.end_claim()
 
-    def _written(self, kinds: Collection[str], requeued: Collection[str]) -> list[Command]:
+    def _written(self, kinds: Collection[str], requeued: Collection[str], now: float) -> list[Command]:
+        if not self._listens:
+            self._poll_at, self._poll_pause_s = min(self._poll_at, now + FIRST_POLL_S), FIRST_POLL_S
         if requeued:
             self.prefetcher.returned(requeued)
             self._mark_due(requeued)
@@ -408,6 +470,7 @@ class Planner:
         return commands
 
     def _start(self, start: Start, now: float) -> Start:
+        self._subscription.review_soon(now)
         in_reserve = self._for_reserve and not start.prefetched
         if self.slots.occupy(start.jobs, in_reserve=in_reserve) and not in_reserve:
             self._last_start_at = now

@@ -64,6 +64,7 @@ from rota.worker.claiming.events import IntakeChanged, KindChanged, Notified
 from rota.worker.claiming.io.claimer import Claimer
 from rota.worker.claiming.io.driver import ClaimLoop
 from rota.worker.claiming.io.muting_loop import MutingLoop
+from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.planner import Planner
 from rota.worker.handler import Handler
 from rota.worker.import_paths import CHILD_MAIN
@@ -275,7 +276,7 @@ class Worker:
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
         self._stopped_at: float | None = None
         planner = Planner(
-            self._slots, running_jobs=self._executor.jobs_in_slots, random=self._random, listens=target.listens,
+            self._slots, running_jobs=self._executor.jobs_in_slots, listens=target.listens,
             prefetch=options.prefetch, has_queues=options.served.queues is not None,
         )  # fmt: skip
         self._claim_loop = ClaimLoop(
@@ -288,10 +289,10 @@ class Worker:
             background=self._background,
             recorder=self._recorder,
         )
-        self._muting_loop = MutingLoop(planner.muting, claimer=self._claimer, on_due=self._claim_loop.notify_due)
         overrides = LimitOverrides(
             handlers, executor=self._executor, registration=self._registration, claim_loop=self._claim_loop
         )
+        self._muting_loop = MutingLoop(self._claim_loop)
         self._poll_loop = PollLoop(
             handlers,
             executor=self._executor,
@@ -579,6 +580,7 @@ class Worker:
             )
             loops.append(asyncio.create_task(listener.run()))
             loops.append(asyncio.create_task(self._supervised("muting", self._muting_loop.run)))
+            loops.append(asyncio.create_task(self._supervised("relays", self._claim_loop.relays.run)))
         if (built_in := self._built_in) is not None:
             loops.append(asyncio.create_task(self._supervised("webhooks", lambda _: self._add_built_in(built_in))))
             maintain = failures.watching("webhook retention", partial(built_in.maintain, self._database))
@@ -723,10 +725,12 @@ class Worker:
     def _on_notification(self, message: str) -> None:
         if message == f"!{self.holder}":
             self._background.start(self._poll_loop.poll())
-        elif message in self._handlers:
-            if message not in (self._store.served.guests or ()):
-                self._muting_loop.notified(message)
-            self._claim_loop.handle(Notified(message))
+        elif announced := read_notification(message, holder=self.holder, kinds=self._handlers):
+            kind, part = announced
+            # A job that names its queue, as all of Celery's do, sends a notification even if its kind is muted.
+            if kind not in (self._store.served.guests or ()) and kind not in self._slots.budget.in_order:
+                self._muting_loop.notified(kind)
+            self._claim_loop.handle(Notified([kind], part))
         elif message.startswith("?"):
             self._executor.idle_runs.notified(message[1:])
         elif self._consumer:

@@ -2,13 +2,13 @@
 
 import pytest
 
-from rota.worker.claiming.muting import LINGER_PAUSE_S, MUTE_S, PAUSE_MAX_S, PAUSE_MIN_S, RELAY_S, Muting
+from rota.worker.claiming.muting import LINGER_PAUSE_S, MUTE_S, PAUSE_MAX_S, PAUSE_MIN_S, Muting
 
 
 def notify(muting, count, *, kind="a", now=0.0, gets=1):
     for _ in range(count):
         muting.notified(kind, now=now)
-        muting.claimed(kind, gets, caught_up=True)
+        muting.claimed(kind, gets)
 
 
 def review(muting, now):
@@ -53,26 +53,25 @@ def test_relayed_notifications_do_not_count(muting):
 def test_a_stream_renews_the_muting_before_it_expires(muting):
     writes = []
     for second in range(1, 5):
-        muting.claimed("a", 60, caught_up=True)
+        muting.claimed("a", 60)
         writes.append(review(muting, second))
     assert writes == [None, {"a"}, None, {"a"}]
 
 
 @pytest.mark.parametrize(("jobs", "pause_s"), [(30, PAUSE_MAX_S), (100, 0.005), (10_000, PAUSE_MIN_S)])
 def test_the_pause_follows_the_rate(muting, jobs, pause_s):
-    muting.claimed("a", jobs, caught_up=True)
+    muting.claimed("a", jobs)
     review(muting, 1)
     assert muting.pause_s == pause_s
 
 
 def test_a_kind_is_polled_for_until_its_muting_has_expired_and_it_is_forgotten(muting):
-    muting.claimed("a", 59, caught_up=True)
+    muting.claimed("a", 59)
     assert review(muting, 1) == set()
     assert muting.expired(now=MUTE_S - 0.1) == []
     assert muting.expired(now=MUTE_S) == muting.next_poll(now=MUTE_S) == ["a"]
     muting.forget(["a"])
     assert not muting.next_poll(now=9)
-    assert not muting.overdue(now=9)
     assert not muting.is_review_due(9)
 
 
@@ -81,13 +80,3 @@ def test_lingering_kinds_are_polled_for_less_often(muting):
     assert review(muting, 1) == {"b"}
     polls = [set(muting.next_poll(now=now)) for now in (1, 1.01, 1.01 + LINGER_PAUSE_S)]
     assert polls == [{"a", "b"}, {"b"}, {"a", "b"}]
-
-
-def test_a_kind_is_relayed_repeatedly_until_the_worker_catches_up(muting):
-    muting.next_poll(now=0)
-    assert muting.overdue(now=RELAY_S / 2) == []
-    muting.next_poll(now=RELAY_S / 2)
-    muting.claimed("a", 10, caught_up=False)
-    assert [muting.overdue(now=n * RELAY_S) for n in (1, 1.5, 2.5)] == [["a"], [], ["a"]]
-    muting.claimed("a", 0, caught_up=True)
-    assert muting.overdue(now=1) == []

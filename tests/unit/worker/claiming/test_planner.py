@@ -22,7 +22,7 @@ class Worker:
         kinds = {kind.name: kind for kind in kinds}
         self.store = ReferenceStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(0))
         self.slots = Slots(kinds, cpus=cpus, budget=Budget(places, frozenset(kinds if places else ())))
-        self.planner = Planner(self.slots, running_jobs=tuple, random=Random(0))
+        self.planner = Planner(self.slots, running_jobs=tuple)
         self.started = []
 
     def add(self, kinds, priorities):
@@ -76,7 +76,7 @@ def test_a_short_claim_includes_a_kind_that_was_full_during_the_survey():
     worker.add("a", [0] * 9)
     worker.add("b", [0])
     worker.after()
-    assert worker.after(Ended({"a": 1}), now=1)[-1] == Subscribe(frozenset())
+    assert worker.after(Ended({"a": 1}), now=1)[-1] == Subscribe(frozenset(), has_jobs=True)
     worker.add("b", [0, 0])
     worker.after(Ended({"b": 1}), now=2)
     worker.add("a", [1, 1])

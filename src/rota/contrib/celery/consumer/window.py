@@ -36,7 +36,7 @@ class Window:
     def resize(self, window: int, concurrency: int) -> None:
         """Applies the size of Celery's prefetch window and of its pool."""
         size = max(concurrency, min(window or WINDOW_MAX, WINDOW_MAX))
-        self._slots.budget = replace(self._slots.budget, size=size, batch=(size - concurrency) * 2 // 3)
+        self._slots.budget = replace(self._slots.budget, size=size, spare=size - concurrency)
         self._forwarder.concurrency = concurrency
         self._worker.claim_loop.notify_due()
 

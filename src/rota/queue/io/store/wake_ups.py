@@ -71,7 +71,24 @@ class WakeUps(StorePart):
 
     async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
         """Registers an idle worker, so that enqueueing one of `kinds` notifies. Returns the number of idle workers."""
-        return int((await self._sql.fetch("wait.sql", holder, list(kinds), seconds))[0]["workers"])
+        return await self._subscribe(holder, kinds=kinds, seconds=seconds, no_slot=None, has_jobs=False)
+
+    async def _subscribe(
+        self, holder: Holder, *, kinds: Sequence[str], seconds: float, no_slot: Sequence[str] | None, has_jobs: bool
+    ) -> int:
+        """Like `wait`, for a worker that notifications can name.
+
+        Args:
+            no_slot: The kinds for which it cannot be named. With None, notifications of its kinds name no worker.
+            has_jobs: Whether workers that run nothing are named first.
+        """
+        queues = self.served.queues and sorted(self.served.queues)
+        state = queues, no_slot, has_jobs, self.database.target.listens
+        return int((await self._sql.fetch("wait.sql", holder, list(kinds), seconds, *state))[0]["workers"])
+
+    async def _may_prefetch(self, holder: Holder) -> bool:
+        """Returns whether no other worker has a free slot for the next job of one of this worker's queues."""
+        return bool((await self._sql.fetch("may_prefetch.sql", holder, self.served.queues))[0][0])
 
     async def mute(self, holder: Holder, *, kinds: Collection[str], seconds: float) -> set[str]:
         """Sets the kinds that a registered worker polls for, which notify no worker. Returns those that it has got."""
@@ -82,7 +99,7 @@ class WakeUps(StorePart):
         return {row["kind"] for row in await self._sql.fetch("needs_polling.sql", holder, list(kinds))}
 
     async def relay(self, holder: Holder, *, kinds: Collection[str]) -> None:
-        """Notifies the other idle workers of these kinds, even if they are muted."""
+        """Offers the jobs of these kinds to other idle workers, even if the kinds are muted."""
         await self._sql.fetch("relay.sql", holder, list(kinds))
 
     async def awake(self, holder: Holder) -> None:

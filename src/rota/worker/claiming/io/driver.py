@@ -14,6 +14,7 @@ from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.claiming import events
 from rota.worker.claiming.io.claimer import Claimer
 from rota.worker.claiming.io.condition_loop import ConditionLoop
+from rota.worker.claiming.io.relay_loop import RelayLoop
 from rota.worker.claiming.io.waiting_handlers import WaitingHandlers
 from rota.worker.claiming.planner import COALESCE_S, Planner
 from rota.worker.claiming.subscription import SUBSCRIPTION_S
@@ -34,6 +35,7 @@ class ClaimLoop:
 
     Attributes:
         conditions: Admits the jobs that have keys.
+        relays: Passes on the offered jobs that this worker cannot take.
         waiting_handlers: Reports the handlers that wait for other jobs.
         on_give_back: Receives the prefetched jobs that will not start here. Set it before the first claim.
     """
@@ -61,6 +63,7 @@ class ClaimLoop:
         self._background = background
         self._recorder = recorder
         self.conditions = ConditionLoop(claimer.store, on_admitted=self._admitted)
+        self.relays = RelayLoop(claimer, on_due=self.notify_due)
         self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
         executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
         claimer.on_due = self.notify_due
@@ -90,6 +93,8 @@ class ClaimLoop:
                 backoff.reset()
         if self._timer is not None:
             self._timer.cancel()
+        # The running jobs may take long, and no notification should name this worker meanwhile.
+        self._background.start(self.claimer.store.awake(self.claimer.holder))
 
     def handle(self, event: events.Event, *, not_before: float = -inf) -> None:
         """Passes an event to the planner, and carries out its commands."""
@@ -99,6 +104,8 @@ class ClaimLoop:
                     self._start(command)
                 case events.GiveBack():
                     self.on_give_back(command.jobs)
+                case events.Relay():
+                    self.relays.add(command.kinds)
                 case events.Continue():
                     self._executor.idle_runs.resumed(command.job.lease)
                 case events.Admit():
@@ -139,7 +146,7 @@ class ClaimLoop:
             self._background.start(self.claimer.store.wake(requeued))
         self.handle(events.Written(kinds, requeued))
 
-    async def _send(self, statement: events.Statement) -> SharedClaim | list[ClaimedJob] | None:
+    async def _send(self, statement: events.Statement) -> SharedClaim | list[ClaimedJob] | bool | None:
         store, holder, sent_at = self.claimer.store, self.claimer.holder, lease_clock()
         match statement:
             case events.Claim():
@@ -149,8 +156,12 @@ class ClaimLoop:
                     jobs = result.jobs if isinstance(result, SharedClaim) else result
                     self._recorder.claimed(jobs, took_s=lease_clock() - sent_at)
                 return result
-            case events.Subscribe(kinds) if kinds:
-                self.planner.muting.count_workers(await store.wait(holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S))
+            case events.CheckPrefetch():
+                return await store._may_prefetch(holder)
+            case events.Subscribe(kinds, no_slot, has_jobs) if kinds:
+                self.planner.muting.workers = await store._subscribe(
+                    holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S, no_slot=sorted(no_slot), has_jobs=has_jobs
+                )
             case events.Subscribe():
                 await store.awake(holder)
             case events.Disown(prefetched):

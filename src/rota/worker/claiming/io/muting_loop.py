@@ -1,23 +1,23 @@
 """The loop that mutes frequent kinds and polls for them, as `rota.worker.claiming.muting` decides."""
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
-from rota.worker.claiming.io.claimer import Claimer
-from rota.worker.claiming.muting import LINGER_PAUSE_S, MUTE_S, Muting
+from rota.worker.claiming.events import Notified
+from rota.worker.claiming.io.driver import ClaimLoop
+from rota.worker.claiming.muting import LINGER_PAUSE_S, MUTE_S
 
 
 class MutingLoop:
-    """The muting loop of one worker. `on_due` makes the worker claim the given kinds."""
+    """The muting loop of one worker."""
 
-    def __init__(self, muting: Muting, *, claimer: Claimer, on_due: Callable[[Collection[str]], None]) -> None:
-        self.muting = muting
-        self._holder = claimer.holder
-        self._store = claimer.store
-        self._claimer = claimer
-        self._on_due = on_due
+    def __init__(self, claim_loop: ClaimLoop) -> None:
+        self.muting = claim_loop.planner.muting
+        self._holder = claim_loop.claimer.holder
+        self._store = claim_loop.claimer.store
+        self._claim_loop = claim_loop
         self._review_due = asyncio.Event()
 
     async def end(self) -> None:
@@ -41,11 +41,7 @@ class MutingLoop:
             self._review_due.clear()
             if muting.is_review_due(lease_clock()):
                 await self._review()
-            overdue = muting.overdue(now=lease_clock())
-            if kinds := muting.next_poll(now=lease_clock()):
-                self._on_due(kinds)
-            if overdue:
-                await self._relay(overdue)
+            self._poll(muting.next_poll(now=lease_clock()))
             backoff.reset()
             await asyncio.sleep(muting.pause_s if muting.muted else LINGER_PAUSE_S)
 
@@ -61,14 +57,9 @@ class MutingLoop:
         if expired := muting.expired(now=lease_clock()):
             settled = set(expired).difference(await self._store.needs_polling(self._holder, kinds=expired))
             # The job of a long transaction is behind the cursors, and this worker may have no slot for it.
-            self._claimer.returned(settled)
-            self._on_due(settled)
-            await self._relay(list(settled))
+            self._claim_loop.claimer.returned(settled)
+            self._poll(settled)
             muting.forget(settled)
 
-    async def _relay(self, kinds: list[str]) -> None:
-        # The query prevents needless claims by all other workers. `relay` finds those that have started since.
-        if kinds and self.muting.workers > 1:
-            kinds = list(await self._claimer.next_priorities(kinds))
-        if kinds:
-            await self._store.relay(self._holder, kinds=kinds)
+    def _poll(self, kinds: Collection[str]) -> None:
+        self._claim_loop.handle(Notified(kinds, "muting"))

@@ -14,6 +14,5 @@ SELECT (lpad(to_hex((us / 1000) << 16 | 28672 | (us % 1000) * 4096 / 1000), 16, 
        $6::text::uuid, $7::text, $8::text, $9::text
 FROM (SELECT (date_part('epoch', clock_timestamp()) * 1000000)::bigint AS us) AS clock
 RETURNING job.id, true AS created,
-          CASE WHEN EXISTS (SELECT FROM :"schema".waiting AS w
-                            WHERE w.until > now() AND job.kind = ANY (w.kinds) OR job.kind = ANY (w.muted))
-               THEN num_nulls(:"schema".wake(ARRAY[job.kind]), :"schema".wake_queues(ARRAY[job.kind])) END AS woken
+          CASE WHEN EXISTS (SELECT FROM :"schema".waiting AS w WHERE w.until > now() AND job.kind = ANY (w.kinds))
+               THEN :"schema".offer_jobs(job.kind, job.queue, 1, now()) END AS woken
