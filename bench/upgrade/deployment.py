@@ -87,6 +87,7 @@ class Deployment(ExitStack):
         super().__init__()
         self._dsn, self._folder, self._release = dsn, folder, release
         self._conn = self.enter_context(psycopg.connect(dsn, autocommit=True, prepare_threshold=None))
+        self._installed_at = ""
         self._history: object = None
         self._numbers = itertools.count()
         self.producers: list[Process] = []
@@ -130,20 +131,21 @@ class Deployment(ExitStack):
                 [failed],
             )
             self._conn.execute("VACUUM ANALYZE rota.ended_jobs")
+        self._installed_at = self.value("SELECT now()::text")
         self._history = self._history_digest()
 
-    def start_traffic(self) -> None:
+    def start_traffic(self, *, producers: int = PRODUCERS, workers: int = WORKERS) -> None:
         """Starts the old producers and workers, and returns when each of them is at work."""
-        for number in range(PRODUCERS):
-            args = ("program.py", str(number + 1), str(PRODUCERS))
+        for number in range(producers):
+            args = ("program.py", str(number + 1), str(producers))
             self.producers.append(self.start(f"producer-{number}", *args, old=True))
         self.wait_until(lambda: all(each.out.stat().st_size for each in self.producers), "the producers enqueue")
-        for _ in range(WORKERS):
+        for _ in range(workers):
             self._start_worker(old=True)
 
     def replace_workers(self, *, old: bool = False) -> None:
         """Replaces one worker after the other by one of this checkout, or of the old release."""
-        for _ in range(WORKERS):
+        for _ in range(len(self.workers)):
             self._start_worker(old=old)
             self.workers.pop(0).stop()
 
@@ -202,5 +204,5 @@ class Deployment(ExitStack):
     def _history_digest(self) -> object:
         return self.value(
             "SELECT ARRAY[count(*), sum(hashtext((id, kind, tenant, state, payload, last_error, finished_at)::text))] "
-            "FROM rota.jobs WHERE kind <> 'numbered'"
+            f"FROM rota.jobs WHERE created_at <= '{self._installed_at}'"
         )
