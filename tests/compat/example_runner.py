@@ -4,6 +4,7 @@ Each line of the input is a JSON list of a program's path and a DSN. The answer 
 program's output goes to files beside it, followed by the tasks that it has declared.
 """
 
+import atexit
 import gc
 import importlib
 import json
@@ -11,6 +12,8 @@ import os
 import runpy
 import signal
 import sys
+import threading
+from contextlib import suppress
 from pathlib import Path
 
 from rota import App
@@ -38,15 +41,26 @@ def run(program, dsn):
             print("tasks:", sorted(value.handlers))
 
 
+def exit_quickly():
+    """Exits as the interpreter does, but without freeing the modules, for which a fork would copy all its memory."""
+    threading._shutdown()
+    atexit._run_exitfuncs()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(0)
+
+
 if __name__ == "__main__":
     gc.disable()
     for module in PRELOADED:
         importlib.import_module(module)
+    with suppress(ModuleNotFoundError):  # The first releases lack it.
+        importlib.import_module("rota.app.worker_setup")
     gc.freeze()
     gc.enable()
     for line in sys.stdin:
         path, dsn = json.loads(line)
         if os.fork() == 0:
             run(Path(path), dsn)
-            break
+            exit_quickly()
         print(os.waitstatus_to_exitcode(os.wait()[1]), flush=True)

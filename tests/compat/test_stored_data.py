@@ -34,8 +34,13 @@ def test_an_upgrade_keeps_every_row(site):
 
 
 @pytest.mark.ci
-def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site):
+def test_the_stored_data_is_shown_and_its_open_work_is_finished_after_an_upgrade(site):
     site.json("migrate", "up")
+    assert_shows_jobs_history_schedules_pauses_and_devices(site)
+    assert_finishes_work_with_the_stored_keys_credentials_and_objects(site)
+
+
+def assert_shows_jobs_history_schedules_pauses_and_devices(site):
     jobs = site.json("jobs", "list", "--limit", "100")["jobs"]
     assert sorted(str(job["id"]) for job in jobs) == sorted(site.job_ids("true"))
     assert {job["state"] for job in jobs} == {"queued", "leased", "done", "failed", "cancelled", "expired"}
@@ -55,9 +60,7 @@ def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site)
     assert site.json("runner", "enable", "banned")["was_disabled"]
 
 
-@pytest.mark.ci
-def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site):
-    site.json("migrate", "up")
+def assert_finishes_work_with_the_stored_keys_credentials_and_objects(site):
     assert site.call("shop.py", "add_duplicates") == "0"
     secret = (site.folder / "objects" / "secret").read_bytes()
     exec_server = site.start_exec_server()

@@ -1,6 +1,6 @@
 """Starts a program by forking a process that has already imported Rota, because imports dominate its cost.
 
-This applies to the `rota` command, and to Python programs that are given a database or Django's settings. Only Rota and
+This applies to `rota`, `celery`, and Python programs that are given a database or Django's settings. Only Rota and
 libraries are preloaded, never the program. The new process is an ordinary child of the test process, with its own
 session, folder, environment, streams and exit status. Only the arguments and environment that /proc shows are those of
 the preloaded process.
@@ -40,8 +40,20 @@ ON_THEIR_OWN = {
 """The commands that each have a preloaded process, and what they import later. All other commands share one."""
 APPLICATION = ("rota.app", "rota.app.before_fork")
 DJANGO = (*APPLICATION, "psycopg", "django.core.management", "django.db.models", "django.db.migrations", "django.urls")
+CELERY = (
+    "celery.bin.celery",
+    "celery.apps.worker",
+    "celery.app.amqp",
+    "celery.app.control",
+    "celery.concurrency.prefork",
+    "celery.worker.consumer",
+    "kombu.transport.redis",
+    *APPLICATION,
+)
+"""Without Rota's transport, whose import must stay where Celery triggers it."""
 READ_AT_STARTUP = (
     "PYTHON", "LANG", "LC_", "TZ", "LD_", "SSL", "OPENSSL_", "AIOHTTP_", "WEBSOCKETS_", "PROMETHEUS_", "COVERAGE_",
+    "REMAP_SIGTERM",
 )  # fmt: skip
 """Prefixes of the variables that the interpreter or an import reads, which a fork cannot change."""
 PRELOADED_MAX = 20
@@ -113,6 +125,9 @@ def _modules_of(argv: list[str], environ: Mapping[str, str]) -> tuple[str, ...]:
             return (module, *_command_modules(words[0] if words else "")) if argv[1] == "-P" else ()
         case ["-c", code, *_] if "sys.modules" in code or "gevent" in code:
             return ()
+        case ["-m", "celery", *words]:
+            # These pools patch the standard library before anything else is imported.
+            return () if any("gevent" in word or "eventlet" in word for word in words) else CELERY
         case ["-m", "django" | "unittest" | "uvicorn", *_] | ["-c", *_]:
             pass
         case [script, *_] if script.endswith(".py"):
