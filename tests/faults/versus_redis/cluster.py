@@ -15,7 +15,7 @@ from tests.integration.programs import WAIT_S, running
 
 WORKERS, SLOTS = 3, 2
 SHARED_QUEUES = ("mail", "reports")
-RECOVERY_S = 10
+OUTAGE_S = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +26,11 @@ class Setup:
     prefetch_multiplier: int
     results_in_rota: bool
     queue_order: str
+
+    @property
+    def recovery_s(self):
+        """A task cannot finish while its result backend is unavailable, so its lease must then outlast the outage."""
+        return 6 * OUTAGE_S if self.results_in_rota else OUTAGE_S
 
     @property
     def window(self):
@@ -78,7 +83,7 @@ class Worker:
         command += ["-l", "info", "-n", self.name, "-P", cluster.setup.pool, "-c", str(SLOTS), "-Q", queues]
         environ = {
             "PROGRAM_CONF": json.dumps(cluster.conf | cluster.broker.conf(self._link)),
-            "ROTA_RECOVERY_S": str(RECOVERY_S),
+            "ROTA_RECOVERY_S": str(cluster.setup.recovery_s),
             "PYTHONWARNINGS": "default",
         }
         name = f"{self.name}-{next(self._starts)}"

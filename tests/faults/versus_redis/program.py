@@ -28,7 +28,7 @@ def work(task, *, sleep_s=0, gate=None, retries=0, requeues=False, fails=False):
         requeued.touch()
         raise Reject(requeue=True)
     if request.retries < retries:
-        raise task.retry(countdown=sleep_s, max_retries=2)
+        raise task.retry(countdown=0.3, max_retries=2)
     if fails:
         raise ValueError(request.id)
     return request.id

@@ -8,7 +8,7 @@ import signal
 import time
 from datetime import UTC, datetime, timedelta
 
-from tests.faults.versus_redis.cluster import RECOVERY_S, SHARED_QUEUES, SLOTS, WORKERS
+from tests.faults.versus_redis.cluster import OUTAGE_S, SHARED_QUEUES, SLOTS, WORKERS
 from tests.integration.celery_apps.rig import kill_tree
 from tests.integration.programs import WAIT_S, until
 
@@ -64,7 +64,7 @@ def deployment(trial):
 
 
 def outage(trial):
-    """Tasks finish during an outage that outlasts their leases, and an idle worker can reconnect first."""
+    """Tasks finish during an outage that can outlast their leases, and an idle worker can reconnect first."""
     idle, *busy = workers = trial.random.sample(trial.cluster.workers, WORKERS)
     for worker in busy:
         trial.wait_for_starts([trial.send(worker.low, task, gated=True) for task in ("early", "late")])
@@ -72,7 +72,7 @@ def outage(trial):
         worker.refuse_connections()
     trial.cluster.broker.disconnect_all()
     trial.open_gate()
-    time.sleep(RECOVERY_S)
+    time.sleep(OUTAGE_S)
     idle.allow_connections()
     time.sleep(trial.random.uniform(1, 2))
     for worker in busy:

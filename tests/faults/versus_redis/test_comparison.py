@@ -30,6 +30,8 @@ def advantage(scenario, fact, on_redis, on_rota):
             return "On Redis, a busy worker can prefetch a task while another is idle."
         case "deployment" | "outage", Outcome("right" | "PENDING"), Outcome("right", runs=1, errbacks=0):
             return "Redis can repeat or lose a task when a worker's connection closes."
+        case "mixture", Outcome("RETRY"), Outcome("right", 2, 0) | Outcome("MaxRetriesExceededError", 3, 1):
+            return "On Redis, a retry can end before the previous run stores its state, which overwrites the result."
         case "kill_with_backlog", Outcome("PENDING", runs=1), Outcome("WorkerLostError", runs=1, errbacks=1):
             return "On Redis, a killed task without acks_late stays pending, and its errback never runs."
     return None
