@@ -30,6 +30,8 @@ class Budget:
     """The tasks of a Celery app. If there are any, the oldest job of a queue gets the next place, whatever its kind."""
     spare: int = 0
     """How many of the places have no slot: Celery's prefetch window beyond its pool."""
+    start_once: frozenset[str] = frozenset()
+    """The kinds that a claim by queue starts as at-most-once jobs, unless it may fill spare places."""
 
 
 NO_BUDGET: Final = Budget()

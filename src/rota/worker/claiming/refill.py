@@ -6,6 +6,7 @@ Celery app, the statement reads the head of each queue. See docs/adr/0030-refill
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from math import inf
 from typing import Final
 
@@ -39,7 +40,7 @@ class Refills:
     def __init__(self, slots: Slots, *, listens: bool) -> None:
         self._slots = slots
         self._listens = listens
-        self._kinds = KindGroups(())
+        self._kinds = self._starting = KindGroups(())
         self._others = frozenset[str]()
         self._built_for: object = None
         self.survey_at = -inf
@@ -52,8 +53,14 @@ class Refills:
     def kinds(self) -> KindGroups:
         """The kinds that a refill may claim now."""
         slots = self._slots
-        if (state := (slots.kinds, slots.paused, slots.open, len(slots.allowances))) != self._built_for:
+        if (
+            state := (slots.kinds, slots.paused, slots.open, len(slots.allowances), slots.budget.start_once)
+        ) != self._built_for:
             self._kinds = KindGroups(slots.kinds[name] for name in slots.sharing if self._is_plain(name))
+            self._starting = KindGroups(
+                replace(kind, at_most_once=True) if name in slots.budget.start_once else kind
+                for name, kind in self._kinds.by_name.items()
+            )
             self._built_for, self._others = state, slots.sharing - self._kinds.names
         return self._kinds
 
@@ -70,7 +77,8 @@ class Refills:
             return None
         if slots.requests(self._others.intersection(highest) if self._listens else self._others):
             return None
-        return Claim([], slots.places_for_claim(highest), refill=kinds, completes=True)
+        refill = kinds if slots.uses_spare else self._starting
+        return Claim([], slots.places_for_claim(highest), refill=refill, completes=True)
 
     def by_kind(self, claim: Claim, highest: Mapping[str, float], *, now: float) -> Claim:
         """Turns a claim for the best kinds into a refill, if the worker knows enough to put them in order."""

@@ -120,6 +120,9 @@ SHUTDOWN_WRITES_S: Final = 2.0
 """How long a stopped worker may spend writing job logs and deleting its row from `rota.servers`."""
 EXIT_MARGIN_S: Final = 0.2
 """Extra time for the process to exit after its final writes, before the watchdog kills it."""
+LISTEN_ADVICE: Final = (
+    "To start new jobs at once, set listen_dsn (ROTA_LISTEN_DSN) to a direct address of the database."
+)
 
 log = get_logger("rota.worker")
 
@@ -581,6 +584,8 @@ class Worker:
             loops.append(asyncio.create_task(listener.run()))
             loops.append(asyncio.create_task(self._supervised("muting", self._muting_loop.run)))
             loops.append(asyncio.create_task(self._supervised("relays", self._claim_loop.relays.run)))
+        else:
+            log.warning("the worker gets no notifications behind its pooler", advice=LISTEN_ADVICE)
         if (built_in := self._built_in) is not None:
             loops.append(asyncio.create_task(self._supervised("webhooks", lambda _: self._add_built_in(built_in))))
             maintain = failures.watching("webhook retention", partial(built_in.maintain, self._database))

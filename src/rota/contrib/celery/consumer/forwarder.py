@@ -39,6 +39,8 @@ class Forwarded:
     ended: asyncio.Future[protocol.Ended | None]
     start: protocol.Start | None = None
     is_marked: bool = False
+    had_slot: bool = False
+    """Whether a slot was idle when the job arrived."""
 
     def end(self, message: protocol.Ended | None) -> None:
         """Resolves `ended`, unless it is done."""
@@ -98,6 +100,7 @@ class Forwarder:
             return unstarted(run)
         tag, metadata, loop = secrets.token_hex(16), metadata_of(job.trace), asyncio.get_running_loop()
         one = self._celery.jobs[tag] = Forwarded(run, queue, now, loop.create_future())
+        one.had_slot = len(self._celery.jobs) <= self.concurrency
         task_id = metadata.get(ID) or str(job.id)
         self._celery.tasks.send(
             protocol.Deliver(

@@ -28,6 +28,8 @@ class Consume(Struct, tag=True):
     window: int
     concurrency: int
     ordered: bool
+    start_once: frozenset[str]
+    """The tasks without `acks_late` that go straight to the pool."""
 
 
 class Drain(Struct, tag=True):

@@ -120,7 +120,7 @@ class Sidecar:
             self._forwarder.worker.change_readiness("resume")
         self._forwarder.accept(wanted.queues)
         self._relay.announce(wanted.queues)
-        self._window.resize(wanted.window, wanted.concurrency)
+        self._window.resize(wanted.window, wanted.concurrency, wanted.start_once)
 
     def _start_worker(self, app: App) -> None:
         self._worker = new_worker(

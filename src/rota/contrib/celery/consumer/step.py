@@ -153,7 +153,8 @@ class Rota(bootsteps.StartStopStep):
             self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["role"]
         if consumer.app.conf.get("worker_disable_prefetch"):
             window = concurrency
-        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency, order is not None))
+        once = frozenset(kind for kind in self._roles if _starts_once(consumer.app.tasks.get(kind)))
+        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency, order is not None, once))
 
     def _wait(self, timeout_s: float) -> bool:
         """Serves a worker without an event loop."""
@@ -216,3 +217,8 @@ class Rota(bootsteps.StartStopStep):
             call()
         if self._channel is not None:
             self._update(self._channel.consumed)
+
+
+def _starts_once(task: Any) -> bool:
+    """Returns whether a task must not run twice, and waits for nothing but a slot."""
+    return task is not None and task.Strategy == settings.DEFAULT_STRATEGY and not (task.acks_late or task.rate_limit)

@@ -1,4 +1,4 @@
-"""Celery's prefetch window. It is the budget of the sidecar's worker, so each start is stored separately."""
+"""Celery's prefetch window. It is the budget of the sidecar's worker, so a prefetched job's start is stored later."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -18,6 +18,8 @@ WINDOW_MAX: Final = 10_000
 """The prefetch window of a worker that sets no limit."""
 MARK_AFTER_S: Final = 0.1
 """A job that waits this long is marked as prefetched. Marking all would cost a further write for each short task."""
+FRESH_S: Final = 0.05
+"""For this long, a claim for an idle slot counts as the start. It must end before the mark, which withdraws that."""
 
 log = get_logger("rota.worker")
 
@@ -33,15 +35,20 @@ class Window:
         self._has_starts = asyncio.Event()
         self._marks_at = 0.0
 
-    def resize(self, window: int, concurrency: int) -> None:
+    def resize(self, window: int, concurrency: int, start_once: frozenset[str]) -> None:
         """Applies the size of Celery's prefetch window and of its pool."""
         size = max(concurrency, min(window or WINDOW_MAX, WINDOW_MAX))
-        self._slots.budget = replace(self._slots.budget, size=size, spare=size - concurrency)
+        self._slots.budget = replace(self._slots.budget, size=size, spare=size - concurrency, start_once=start_once)
         self._forwarder.concurrency = concurrency
         self._worker.claim_loop.notify_due()
 
     def start(self, job: Forwarded, reply: Callable[[bool], None], *, once: bool) -> None:
-        """Stores the start of a job, and replies whether that has succeeded."""
+        """Stores the start of a job, unless its claim has, and replies whether it may run."""
+        claimed = job.run.job
+        is_fresh = job.had_slot and lease_clock() - job.claimed_at < FRESH_S
+        if is_fresh and claimed.lease.epoch == 1 and once == bool(claimed._start_recorded):
+            reply(True)
+            return
         self._starting.append((job, once, reply))
         self._has_starts.set()
 
