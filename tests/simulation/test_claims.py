@@ -2,12 +2,13 @@
 
 import pytest
 
-from rota.worker.claiming import allocation, prefetch
+from rota.worker.claiming import allocation, offers, prefetch
 from rota.worker.claiming.allocation import Allocator
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.planner import Planner
 from rota.worker.claiming.subscription import Subscription
+from tests.reference.rows import ReferenceRows
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation, method
 from tests.simulation.plays import CLAIMS, name_of
@@ -20,6 +21,9 @@ def nothing(*_args, **_options):
 MUTATIONS = (
     Mutation("wake-ups", "a reply erases a notification", method(DueJobs, "begin_claim", nothing)),
     Mutation("wake-ups", "a busy worker never subscribes again", method(Subscription, "need", nothing)),
+    Mutation("wake-ups", "a full worker relays nothing", method(ReferenceRows, "relay", nothing)),
+    Mutation("wake-ups", "the standby does not step in", method(offers, "STANDBY_S", 60)),
+    Mutation("prefetch", "idle workers are ignored", method(ReferenceRows, "may_prefetch", lambda *_: True)),
     Mutation("idle", "the reserve stays closed", method(Allocator, "reserve_claim", nothing)),
     Mutation("idle", "no timer is set", method(Planner, "_wake_by", nothing)),
     Mutation("priority", "kinds do not compete", method(Allocator, "competes", nothing)),

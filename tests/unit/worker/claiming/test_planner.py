@@ -7,9 +7,11 @@ import pytest
 
 from rota.queue.job import NewJob
 from rota.queue.kind import Kind
+from rota.worker.claiming import events
 from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import BecameDue, Claim, Disown, Ended, Failed, Replied, Subscribe, TimerFired
+from rota.worker.claiming.offers import STANDBY_S
 from rota.worker.claiming.planner import Planner
 from rota.worker.claiming.subscription import SUBSCRIPTION_S
 from tests.reference.store import ReferenceStore
@@ -18,11 +20,11 @@ from tests.reference.store import ReferenceStore
 class Worker:
     """A planner whose statements take no time."""
 
-    def __init__(self, kinds, *, places=0, cpus=1):
+    def __init__(self, kinds, *, places=0, cpus=1, listens=True):
         kinds = {kind.name: kind for kind in kinds}
         self.store = ReferenceStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(0))
         self.slots = Slots(kinds, cpus=cpus, budget=Budget(places, frozenset(kinds if places else ())))
-        self.planner = Planner(self.slots, running_jobs=tuple)
+        self.planner = Planner(self.slots, running_jobs=tuple, listens=listens)
         self.started = []
 
     def add(self, kinds, priorities):
@@ -54,6 +56,35 @@ def test_an_idle_worker_claims_again_only_after_a_gap_in_its_subscription():
     assert worker.planner.wake_at == SUBSCRIPTION_S / 2
     assert types(worker.after(now=SUBSCRIPTION_S / 2)) == [Subscribe]
     assert types(worker.after(now=2 * SUBSCRIPTION_S)) == [Subscribe, Claim]
+
+
+@pytest.mark.parametrize(
+    ("part", "claims", "steps_in"), [("named", 1, False), ("standby", 0, True), ("bystander", 0, False)]
+)
+def test_only_the_named_worker_claims(part, claims, steps_in):
+    worker = Worker([Kind("a")])
+    worker.after()
+    worker.add("a", [0])
+    assert types(worker.after(events.Notified("a", part))) == [Claim] * claims
+    assert worker.planner.handle(TimerFired(), STANDBY_S) == [events.Relay(["a"])] * steps_in
+
+
+def test_a_full_worker_relays_an_offer_at_once_and_stores_its_load():
+    worker = Worker([Kind("a", limit=1)])
+    worker.after()
+    worker.add("a", [0, 0])
+    worker.after(BecameDue("a"))
+    assert worker.planner.handle(events.Notified("a", "named"), 0) == [events.Relay(["a"])]
+    assert worker.after() == [Subscribe(frozenset("a"), frozenset("a"), has_jobs=True)]
+
+
+def test_a_worker_without_notifications_claims_for_a_while_after_its_last_job():
+    worker, times = Worker([Kind("a")], listens=False), []
+    worker.after()
+    worker.after(events.Written("a"))
+    while (now := worker.planner.wake_at) < 60:
+        times += [now] * len(worker.after(now=now))
+    assert times == pytest.approx([0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64])
 
 
 def test_a_failed_claim_is_disowned_and_repeated():
