@@ -1,4 +1,4 @@
-"""A relay that puts PostgreSQL a millisecond away, by holding all data for half of that in each direction.
+"""A relay that puts a server a millisecond away, by holding all data for half of that in each direction.
 
 It is one thread around `select`, whose timeout has microseconds. An event loop rounds its timers to milliseconds.
 """
@@ -25,18 +25,25 @@ def delayed(dsn: str, folder: Path) -> Iterator[str]:
     parts = urlsplit(dsn)
     query = dict(parse_qsl(parts.query))
     name = f".s.PGSQL.{query['port']}"
+    with relayed(Path(query["host"], name), folder / name):
+        yield urlunsplit(parts._replace(query=urlencode({**query, "host": folder})))
+
+
+@contextlib.contextmanager
+def relayed(server: Path, path: Path) -> Iterator[Path]:
+    """Relays a new Unix socket to the server's, and yields its path."""
     stopping = threading.Event()
     with socket.socket(socket.AF_UNIX) as listener:
-        listener.bind(str(folder / name))
+        listener.bind(str(path))
         listener.listen()
-        thread = threading.Thread(target=_relay, args=(listener, f"{query['host']}/{name}", stopping))
+        thread = threading.Thread(target=_relay, args=(listener, str(server), stopping))
         thread.start()
         try:
-            yield urlunsplit(parts._replace(query=urlencode({**query, "host": folder})))
+            yield path
         finally:
             stopping.set()
             thread.join()
-            (folder / name).unlink()
+            path.unlink()
 
 
 def _relay(listener: socket.socket, server: str, stopping: threading.Event) -> None:
