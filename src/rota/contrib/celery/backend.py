@@ -64,9 +64,23 @@ class Backend(KeyValueStoreBackend):
         self._set_with_state(key, value, None)
 
     def _set_with_state(self, key: bytes, value: str | bytes, state: str | None) -> None:
+        self._broker.fetch("set.sql", [bytes_to_str(key)], ensure_bytes(value), self._expires_s(state))
+
+    def _store_result(
+        self, task_id: str, result: Any, state: str, traceback: Any = None, request: Any = None, **options: Any
+    ) -> Any:
+        """Celery reads before it writes, so as not to replace a success. A task's first state needs no such read."""
+        if state == (states.STARTED if self.app.conf.task_track_started else states.SUCCESS):
+            meta = self._get_result_meta(result, state, traceback, request) | {"task_id": bytes_to_str(task_id)}
+            key, value = bytes_to_str(self.get_key_for_task(task_id)), ensure_bytes(self.encode(meta))
+            if self._broker.fetch("add.sql", key, value, self._expires_s(state)):
+                return result
+        return super()._store_result(task_id, result, state, traceback, request=request, **options)
+
+    def _expires_s(self, state: str | None) -> float | None:
         own = self.app.conf.get("result_failure_expires") if state == states.FAILURE else None
         expires_s = self.expires if own is None else self.prepare_expires(own)
-        self._broker.fetch("set.sql", [bytes_to_str(key)], ensure_bytes(value), float(expires_s or 0) or None)
+        return float(expires_s or 0) or None
 
     def delete(self, key: bytes) -> None:
         """Deletes a value."""

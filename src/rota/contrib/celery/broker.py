@@ -93,10 +93,17 @@ class Broker:
         text = statement(SQL, name, self.app.settings.schema)
         return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args))
 
-    def enqueue(self, job: NewJob, *, conn: Any = None, repeated: bool = False) -> None:
-        """Adds a job, unless the call is repeated and the first one has lost only its reply."""
+    def enqueue(
+        self, job: NewJob, *, conn: Any = None, repeated: bool = False, buffer: list[NewJob] | None = None
+    ) -> None:
+        """Adds a job, unless the call is repeated and the first one has lost only its reply.
+
+        A job that only needs a commit goes to the `buffer` instead, if there is one.
+        """
         if (keys := _KEYS.get()) is not None:
             job = msgspec.structs.replace(job, dedupe=throttle_key(next(keys), window_s=ONCE_S))
+        elif buffer is not None and conn is None and not repeated:
+            return buffer.append(job)
         calls, queue = itertools.count(repeated), job.conditions and job.conditions.queue
 
         def add() -> None:
@@ -104,6 +111,10 @@ class Broker:
                 self.app.sync.enqueue(job, conn=conn)
 
         return _through_outage(add) if conn is None else add()
+
+    def enqueue_many(self, jobs: list[NewJob]) -> None:
+        """Adds jobs in one commit. Repeating the call adds nothing."""
+        _through_outage(lambda: self.app.sync.enqueue_many(jobs))
 
 
 _shared: Final = functools.cache(Broker)

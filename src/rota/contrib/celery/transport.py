@@ -46,7 +46,9 @@ class Channel(virtual.Channel):
         apps = [app for app in list(_state._get_active_apps()) if app.configured and uses_rota(app)]
         return [app for app in apps if broker_of(app.connection_for_write()) is self._broker]
 
-    def basic_publish(self, message: Envelope, exchange: str, routing_key: str, **_: Any) -> None:
+    def basic_publish(
+        self, message: Envelope, exchange: str, routing_key: str, *, buffer: list[NewJob] | None = None, **_: Any
+    ) -> None:
         """Enqueues a task in each queue of its route, or sends a command, a reply or an event."""
         if (
             "task" not in message["headers"]
@@ -71,7 +73,18 @@ class Channel(virtual.Channel):
         for queue in self._queues_of(exchange, routing_key) if exchange else [routing_key]:
             job = job_of(message, queue, priority_order=broker.options.priority_order)
             if not TAKES.get()(message, job):
-                broker.enqueue(job, conn=broker.transaction(), repeated="delivery_tag" in first)
+                broker.enqueue(job, conn=broker.transaction(), repeated="delivery_tag" in first, buffer=buffer)
+
+    @property
+    def supports_batch_publish(self) -> bool:
+        """Enqueue middleware surrounds each send: it reads the caller's context, and may refuse the task."""
+        return not self._broker.app._hooks.enqueue_middleware
+
+    def create_publish_batch(self, max_size: int) -> Any:
+        """Returns the buffer of a `Producer.batch()` block."""
+        from rota.contrib.celery.publish_batch import PublishBatch  # noqa: PLC0415 - needs kombu 5.7
+
+        return PublishBatch(self, self._broker, max_size)
 
     def _queues_of(self, exchange: str, routing_key: str) -> list[str]:
         # Another broker learns these bindings from the workers.
@@ -155,7 +168,7 @@ class Transport(virtual.Transport):
     driver_type = driver_name = "rota"
     connection_errors = (*virtual.Transport.connection_errors, DatabaseAway)
     implements = virtual.Transport.implements.extend(
-        asynchronous=True, exchange_type=frozenset({"direct", "topic", "fanout"})
+        asynchronous=True, batch_publish=True, exchange_type=frozenset({"direct", "topic", "fanout"})
     )
 
     def __init__(self, client: Any, **options: Any) -> None:

@@ -117,9 +117,9 @@ def check_joins(connection: Any) -> None:
         raise _cannot_join(transactions[0])
 
 
-def _is_from_celery(job: Any) -> bool:
+def _is_from_celery(jobs: NewJob | Sequence[NewJob]) -> bool:
     """Celery has its own option, `transactional`. Only its jobs have an execution ID."""
-    return isinstance(job, NewJob) and job._execution_id is not None
+    return any(job._execution_id is not None for job in ([jobs] if isinstance(jobs, NewJob) else jobs[:1]))
 
 
 def _open_transactions() -> list[Any]:

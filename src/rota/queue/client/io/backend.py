@@ -26,6 +26,7 @@ from rota.queue.client.io.streams import NextItems, StreamReaders
 from rota.queue.io.rows import enqueue_statement, many_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
+from rota.queue.metadata import as_revoked
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem, StreamPage
 from rota.reflection.lazy_types import lazy_type
@@ -337,6 +338,10 @@ class DatabaseBackend:
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs with COPY or with a single statement."""
+        if conn is None and jobs and jobs[0]._execution_id is not None:
+            args = *many_jobs(jobs), [as_revoked(job.trace) for job in jobs]
+            rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *args)
+            return list(map(_enqueued, rows))
         if conn is None:
             async with (await self._database()).acquire() as own:
                 return await self.enqueue_many(jobs, conn=own)
