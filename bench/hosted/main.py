@@ -37,6 +37,7 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     parser = rounds.make_parser("hosted", __doc__, list(JOBS), rounds="number of rounds (default: 5)")
     add = parser.add_argument
     add("--systems", nargs="+", choices=systems.SYSTEMS, help="default: all, or celery_worker with --quick")
+    add("--results", action="store_true", help="use a result backend in all workloads")
     add("--against", metavar="RELEASE", help="also measure this release (0.5.0 or later) or commit")
     options = rounds.parse_args(parser, args, list(JOBS), 5)
     options.names = {}
@@ -69,7 +70,8 @@ async def measure_all(folder: Path, options: argparse.Namespace, results: rounds
         return [Sample(f"{key}.{name}", value, others) for key, value in values.items()]
 
     for has_results in (False, True):
-        if not (workloads := [one for one in options.workloads if (one in WITH_RESULTS) == has_results]):
+        workloads = [one for one in options.workloads if (options.results or one in WITH_RESULTS) == has_results]
+        if not workloads:
             continue
         async with contextlib.AsyncExitStack() as stack:
             for name, (system, version) in options.names.items():
