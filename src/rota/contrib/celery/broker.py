@@ -51,6 +51,8 @@ class Broker:
     def __init__(self, options: Options, dsn: str | None) -> None:
         self.options = options
         self._dsn = dsn
+        self.in_sidecar: Callable[[str, tuple[Any, ...]], list[Any] | None] | None = None
+        """In Celery's worker: runs a statement on the sidecar's connection, or returns None."""
 
     @lazy_attribute
     def app(self) -> App:
@@ -90,6 +92,8 @@ class Broker:
 
     def fetch(self, name: str, *args: Any) -> list[Any]:
         """Runs a file in `sql/`, and returns its rows."""
+        if (in_sidecar := self.in_sidecar) and (rows := in_sidecar(name, args)) is not None:
+            return rows
         text = statement(SQL, name, self.app.settings.schema)
         return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args))
 
