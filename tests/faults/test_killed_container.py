@@ -54,7 +54,7 @@ def test_the_other_jobs_finish_together_and_the_one_that_exhausts_the_memory_fai
     assert [event["job_id"] for event in third.logged("exhausted the memory")] == [str(culprit)]
     assert (jobs[culprit].state, jobs[culprit].tries) == ("leased", 2)
 
-    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now()")
+    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now()")
     wait_for_start(3, culprit)
     solo = "SELECT FROM rota.open_jobs WHERE solo_crashes = 1 AND solo_epoch = lease_epoch"
     assert jobs.conn.execute(solo).rowcount == 1

@@ -53,7 +53,7 @@ def test_a_thread_that_continues_after_losing_its_lease_makes_its_process_exit(j
     job = jobs.add("long_deaf", max_tries=1)
     for each in (other, job):
         jobs.until_step(each, MOVE)
-    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE id = %s", (job,))
+    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE id = %s", (job,))
     assert worker.wait() == 70
     # The sweep records "lost" and the final writes "fenced", whichever comes first.
     assert jobs.tries(job)[0] in ("lost", "fenced")
@@ -111,7 +111,7 @@ def test_a_worker_that_wakes_from_suspend_does_not_continue_a_job_whose_lease_ex
         process.stop() if isinstance(process, WorkerProcess) else process.suspend()
     jobs.set_flag("slept")
     # Expire the lease in the database, as those hours would have.
-    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE id = %s", (job,))
+    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE id = %s", (job,))
     other = team.start()
     until(lambda: len(jobs.steps(job, START)) == 2, what="the job is taken again")
     before = len(jobs.steps(job, MOVE, pid=own))

@@ -75,7 +75,7 @@ def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) ->
         jobs.until_step(job, START)
     assert [jobs[job].state for job in lost] == ["leased"] * 2
     jobs.set_flag("go")
-    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE id = ANY(%s)", (lost,))
+    jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE id = ANY(%s)", (lost,))
     assert [jobs.wait(job, "done").tries for job in (*lost, *waiting)] == [2, 2, 1, 1]
 
 

@@ -76,7 +76,9 @@ def test_a_killed_worker_loses_no_task(tmp_path, migrated_dsn):
             results += [shop.s("early", "ok").delay() for _ in range(5)]
             for process in (psutil.Process(worker.pid), *psutil.Process(worker.pid).children(recursive=True)):
                 process.suspend()
-        shop.sql("UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased' RETURNING id")
+        shop.sql(
+            "UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased' RETURNING id"
+        )
         with shop.worker():
             assert list(map(outcome, results)) == ["WorkerLostError"] + [0] * 6
             assert [shop.ended(result).state for result in results] == ["failed"] + ["done"] * 6

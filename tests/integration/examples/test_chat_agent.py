@@ -157,7 +157,7 @@ async def test_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(place, 
                     process.kill()
         assert first.status() == -signal.SIGKILL
         # This saves the wait for the default lease.
-        psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
+        psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased'")
         for wait in psql(migrated_dsn, waits).splitlines():
             await app.signal(*wait.split(), True)
         with running([*ROTA, "worker"], name="second", **place) as second:

@@ -204,7 +204,7 @@ async def test_a_build_whose_worker_is_killed_ends_as_failed_and_opens_the_break
         worker.says("hanging")
         worker.signal(signal.SIGKILL)
     # This stands for the five minutes until the lease expires.
-    await db.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
+    await db.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased'")
     async with working(example.app):
         await until(db, "SELECT status FROM code_index.runs", "failed")
         assert "lease ran out" in await db.fetchval("SELECT reason FROM code_index.runs")

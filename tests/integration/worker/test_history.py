@@ -229,7 +229,7 @@ async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
         async with working(app) as worker:
             await asyncio.wait_for(began.wait(), WAIT_S)
             # Not earlier: a poll looks only for leases that have expired since about the previous one.
-            await conn.execute("UPDATE rota.open_jobs SET lease_until = now(), max_tries = 1")
+            await conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now(), max_tries = 1")
             assert (await bench.ends(job)).last_error == "The lease ran out on the last try"
             await until(lambda: worker.stops.reported)
             (one,) = await bench.tries(job)
