@@ -15,7 +15,6 @@ from tests.integration.programs import WAIT_S, running
 
 WORKERS, SLOTS = 3, 2
 SHARED_QUEUES = ("mail", "reports")
-OUTAGE_S = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +29,11 @@ class Setup:
     @property
     def recovery_s(self):
         """A task cannot finish while its result backend is unavailable, so its lease must then outlast the outage."""
-        return 6 * OUTAGE_S if self.results_in_rota else OUTAGE_S
+        return 20 if self.results_in_rota else 10
+
+    @property
+    def outage_s(self):
+        return 2 if self.results_in_rota else self.recovery_s
 
     @property
     def window(self):

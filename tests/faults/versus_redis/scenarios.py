@@ -8,13 +8,13 @@ import signal
 import time
 from datetime import UTC, datetime, timedelta
 
-from tests.faults.versus_redis.cluster import OUTAGE_S, SHARED_QUEUES, SLOTS, WORKERS
+from tests.faults.versus_redis.cluster import SHARED_QUEUES, SLOTS, WORKERS
 from tests.integration.celery_apps.rig import kill_tree
 from tests.integration.programs import WAIT_S, until
 
 WAITING = "tasks that wait while a slot is free"
 RESUME_S = 28.0
-"""Less than the time after which a worker of Rota starts the next of several suspects."""
+"""More than a lease, and less than the time after which Rota starts the next of several suspects."""
 
 
 def burst(trial, delay_s=None):
@@ -72,7 +72,7 @@ def outage(trial):
         worker.refuse_connections()
     trial.cluster.broker.disconnect_all()
     trial.open_gate()
-    time.sleep(OUTAGE_S)
+    time.sleep(trial.cluster.setup.outage_s)
     idle.allow_connections()
     time.sleep(trial.random.uniform(1, 2))
     for worker in busy:
