@@ -34,6 +34,7 @@ class Link:
         tasks: Carries the deliveries, and all messages to the sidecar.
         control: Carries what must arrive while the deliveries wait for the pool.
         address: The socket at which pool processes reach the sidecar.
+        secret: Lets them run statements there.
     """
 
     def __init__(self, settings: Settings, *, node: str, exchange: str | None) -> None:
@@ -53,7 +54,8 @@ class Link:
             os.close(descriptor)
         # Linux needs no file, and so no writable folder.
         self.address = ("\0" if sys.platform == "linux" else f"{tempfile.gettempdir()}/") + f"rota-{uuid4().hex}"
-        self.send(protocol.Setup(pickle.dumps(settings), node, exchange, self.address))
+        self.secret = os.urandom(16)
+        self.send(protocol.Setup(pickle.dumps(settings), node, exchange, self.address, self.secret))
 
     def send(self, message: Struct) -> None:
         """Sends a message from any thread. `receive` notices if the sidecar is gone."""

@@ -1,5 +1,6 @@
 """The messages between Celery's worker and its sidecar. A *tag* is the secret name of one delivery of a job."""
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from msgspec import Struct, msgpack
@@ -9,6 +10,8 @@ from rota.worker.child_messages import RunEnded
 
 ALLOWED: Final = b"y"
 REFUSED: Final = b"n"
+REQUEST_BYTES_MAX: Final = 2**20
+"""The size of a `Start` or a `Fetch`. It has room for the tags of the largest prefetch window."""
 
 
 class Setup(Struct, tag=True):
@@ -18,6 +21,7 @@ class Setup(Struct, tag=True):
     node: str
     exchange: str | None
     address: str
+    secret: bytes
 
 
 class Consume(Struct, tag=True):
@@ -86,6 +90,14 @@ class Start(Struct, tag=True):
     pid: int
 
 
+class Fetch(Struct, tag=True):
+    """A process of the worker asks for the rows of a file in `sql/`, with the secret of `Setup`."""
+
+    secret: bytes
+    name: str
+    args: Sequence[Any]
+
+
 class Deliver(Struct, tag=True):
     """A claimed job."""
 
@@ -124,7 +136,7 @@ class Log(Struct, tag=True):
 
 
 _DECODER: Final = msgpack.Decoder(
-    Setup | Consume | Drain | Signalled | Close | Publish | Ended | Start | Deliver | Ready | Command | Stop | Log
+    Setup | Consume | Drain | Signalled | Close | Publish | Ended | Start | Fetch | Deliver | Ready | Command | Stop | Log
 )
 
 

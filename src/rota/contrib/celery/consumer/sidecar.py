@@ -13,7 +13,9 @@ from typing import Any, Final
 
 from rota.app import App
 from rota.app.worker_setup import new_worker, update_worker
-from rota.contrib.celery.broker import OUTAGE_S
+from rota.contrib.celery.broker import OUTAGE_S, SQL
+from rota.contrib.celery.consumer.shared_pool import PoolServer
+from rota.io.postgres.statements import Statements
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker, Forwarder
 from rota.contrib.celery.consumer.relay import Relay
@@ -32,7 +34,6 @@ from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.leases.watchdog_release import expire
 from rota.worker.io.worker import Worker
 
-START_BYTES_MAX: Final = 64 * WINDOW_MAX
 NO_QUEUE: Final = "rota-none"
 """Stands in for an empty list of queues, which would mean all of them."""
 
@@ -71,7 +72,9 @@ class Sidecar:
         """Returns when Celery's worker has shut down or died, and its jobs are settled."""
         logging.root.addHandler(_LogForwarder(self._celery.control, is_read=lambda: self._wanted is not None))
         loop, address = asyncio.get_running_loop(), self._setup.address
-        server = await loop.create_unix_server(partial(_PoolConnection, self._start), address, backlog=socket.SOMAXCONN)
+        pool = PoolServer(Statements(self._forwarder.database, SQL), self._setup.secret)
+        connection = partial(_PoolConnection, self._start, pool)
+        server = await loop.create_unix_server(connection, address, backlog=socket.SOMAXCONN)
         async with self._group as group:
             reading = group.create_task(self._read(messages))
             # The worker's forks may keep its sockets open.
@@ -198,17 +201,27 @@ class Sidecar:
 
 
 class _PoolConnection(asyncio.Protocol):
-    """Any local process can connect, but only the pool knows the tags."""
+    """Any local process can connect, but only the pool knows the tags and the secret."""
 
-    def __init__(self, on_start: Callable[[protocol.Start, Callable[[bytes], None]], None]) -> None:
-        self._on_start, self._decoder = on_start, protocol.decoder(START_BYTES_MAX)
+    def __init__(self, on_start: Callable[[protocol.Start, Callable[[bytes], None]], None], pool: PoolServer) -> None:
+        self._on_start, self._decoder = on_start, protocol.decoder(protocol.REQUEST_BYTES_MAX)
+        self._pool = pool
+        self._fetching: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
 
     def data_received(self, data: bytes) -> None:
-        for start in self._decoder.feed(data):
-            self._on_start(start, self._reply)
+        for message in self._decoder.feed(data):
+            if isinstance(message, protocol.Fetch):
+                self._fetching = asyncio.create_task(self._pool.answer(message, self._transport))
+            else:
+                self._on_start(message, self._reply)
+
+    def connection_lost(self, _error: Exception | None) -> None:
+        # The state of an interrupted task must not overwrite the failure that Celery stores next.
+        if self._fetching is not None:
+            self._fetching.cancel()
 
     def _reply(self, data: bytes) -> None:
         if not self._transport.is_closing():

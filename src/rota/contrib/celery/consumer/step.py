@@ -17,6 +17,7 @@ from rota.contrib.celery.broker import broker_of, uses_rota
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.deliveries import Deliveries
 from rota.contrib.celery.consumer.link import Link
+from rota.contrib.celery.consumer.shared_pool import PoolClient
 from rota.contrib.celery.messages import queue_name
 from rota.contrib.celery.node import Node
 from rota.io.logs.log import get_logger
@@ -57,6 +58,7 @@ class Rota(bootsteps.StartStopStep):
         self._replies: list[protocol.Publish] | None = None
         self._is_ready, self._stopping = False, threading.Event()
         bus.RELAYS[os.getpid(), self._broker] = self._publish
+        self._broker.in_sidecar = PoolClient(link.address, link.secret).fetch
 
     def _publish(self, exchange: str | None, key: str, envelope: str) -> None:
         send = self._link.send if exchange or self._replies is None else self._replies.append
@@ -120,6 +122,7 @@ class Rota(bootsteps.StartStopStep):
         """Ends the sidecar. If a thread is still running a task, the sidecar stays until this process exits."""
         self._stopping.set()
         self._deliveries.watch_shutdown()
+        self._broker.in_sidecar = None
         bus.RELAYS.pop((os.getpid(), self._broker), None)
         if self._link.is_open and (consumer.pool.uses_semaphore or not self._deliveries.has_running()):
             self._link.close()
