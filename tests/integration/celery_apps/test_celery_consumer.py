@@ -97,7 +97,7 @@ def test_a_killed_worker_loses_only_started_tasks_without_acks_late(shop, killed
         waiting = [prefetch(shop, "early"), prefetch(shop, "late")]
         if killed == "machine":
             kill_tree(worker.pid)
-            shop.sql("UPDATE rota.open_jobs SET lease_until = now() RETURNING id")
+            shop.sql("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() RETURNING id")
         else:
             psutil.Process(worker.pid if killed == "worker" else shop.sql("TABLE rota.servers")[0].pid).kill()
         assert worker.status() != 0

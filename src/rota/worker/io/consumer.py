@@ -30,6 +30,8 @@ class Consumer(Protocol):
     """The pool that both use."""
     concurrency: int
     """How many jobs can run at once. The worker's budget also covers those that wait in the consumer."""
+    threads: int
+    """How many of its threads and processes may each open a connection."""
 
     async def run(self, run: JobRun, now: float) -> Write | None:
         """Runs a job and returns its completion. The worker cancels the call to stop the job."""

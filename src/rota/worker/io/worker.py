@@ -697,7 +697,9 @@ class Worker:
         if self._target.pooler != "none":
             return 0
         jobs = threads_max(self._handlers, self._slots.kinds, self._slots.budget, cpus=self._slots.cpus)
-        return jobs + self._options.job_pool_size + OTHER_CONNECTIONS
+        return (
+            jobs + (self._consumer.threads if self._consumer else 0) + self._options.job_pool_size + OTHER_CONNECTIONS
+        )
 
     async def _check_connections(self) -> None:
         allowed = await MonitorQueries(self._database).connections_allowed()

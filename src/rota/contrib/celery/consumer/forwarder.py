@@ -70,7 +70,7 @@ class Forwarder:
         self._shutting_down = asyncio.Event()
         self._random = Random()  # noqa: S311 - jitter
         self._queues: Collection[str] = ()
-        self.database, self.concurrency, self.has_lost_jobs = database, 0, False
+        self.database, self.concurrency, self.threads, self.has_lost_jobs = database, 0, 0, False
 
     def accept(self, queues: Collection[str]) -> None:
         """Gives back the unstarted jobs of all other queues, including those of a claim in flight."""

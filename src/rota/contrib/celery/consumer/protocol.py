@@ -31,6 +31,7 @@ class Consume(Struct, tag=True):
     roles: dict[str, str]
     window: int
     concurrency: int
+    is_green: bool
     ordered: bool
     start_once: frozenset[str]
     """The tasks without `acks_late` that go straight to the pool."""
@@ -136,7 +137,20 @@ class Log(Struct, tag=True):
 
 
 _DECODER: Final = msgpack.Decoder(
-    Setup | Consume | Drain | Signalled | Close | Publish | Ended | Start | Fetch | Deliver | Ready | Command | Stop | Log
+    Setup
+    | Consume
+    | Drain
+    | Signalled
+    | Close
+    | Publish
+    | Ended
+    | Start
+    | Fetch
+    | Deliver
+    | Ready
+    | Command
+    | Stop
+    | Log
 )
 
 

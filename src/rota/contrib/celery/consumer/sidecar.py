@@ -14,16 +14,16 @@ from typing import Any, Final
 from rota.app import App
 from rota.app.worker_setup import new_worker, update_worker
 from rota.contrib.celery.broker import OUTAGE_S, SQL
-from rota.contrib.celery.consumer.shared_pool import PoolServer
-from rota.io.postgres.statements import Statements
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.forwarder import CeleryWorker, Forwarder
 from rota.contrib.celery.consumer.relay import Relay
+from rota.contrib.celery.consumer.shared_pool import PoolServer
 from rota.contrib.celery.consumer.window import MARK_AFTER_S, WINDOW_MAX, Window
 from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.io.health.state import STARTING
 from rota.io.postgres.database import Database
+from rota.io.postgres.statements import Statements
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
 from rota.queue.role import ALL_ROLES
@@ -33,6 +33,7 @@ from rota.worker.handler import PREFORK
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.leases.watchdog_release import expire
 from rota.worker.io.worker import Worker
+from rota.worker.outage_grace import GRACE_S_MAX
 
 NO_QUEUE: Final = "rota-none"
 """Stands in for an empty list of queues, which would mean all of them."""
@@ -121,6 +122,7 @@ class Sidecar:
         elif before is None or (wanted.queues, wanted.roles) != (before.queues, before.roles):
             update_worker(self._forwarder.worker, self._app_for(wanted))
             self._forwarder.worker.change_readiness("resume")
+        self._forwarder.threads = 1 if wanted.is_green else wanted.concurrency + 1
         self._forwarder.accept(wanted.queues)
         self._relay.announce(wanted.queues)
         self._window.resize(wanted.window, wanted.concurrency, wanted.start_once)
@@ -175,7 +177,10 @@ class Sidecar:
         while self._forwarder.has_lost_jobs and lease_clock() < gives_up_at:
             try:
                 await expire(self.app.target, worker.holder)
-                await handle.claim_loop.claimer.store.sweep(grace_s=OUTAGE_S, takes=list(handle.slots.kinds))
+                # An outage may have just ended. The leases that `expire` has marked get no grace period.
+                await handle.claim_loop.claimer.store.sweep(
+                    grace_s=OUTAGE_S, takes=list(handle.slots.kinds), outage_grace_s=GRACE_S_MAX
+                )
                 break
             except (RotaError, OSError):
                 await asyncio.sleep(1)

@@ -157,7 +157,11 @@ class Rota(bootsteps.StartStopStep):
         if consumer.app.conf.get("worker_disable_prefetch"):
             window = concurrency
         once = frozenset(kind for kind in self._roles if _starts_once(consumer.app.tasks.get(kind)))
-        self._link.send(protocol.Consume(list(self._queues), self._roles, window, concurrency, order is not None, once))
+        self._link.send(
+            protocol.Consume(
+                list(self._queues), self._roles, window, concurrency, consumer.pool.is_green, order is not None, once
+            )
+        )
 
     def _wait(self, timeout_s: float) -> bool:
         """Serves a worker without an event loop."""
