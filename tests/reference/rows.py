@@ -27,8 +27,10 @@ class ReferenceRows(MemoryRows):
         """Returns whether no other worker has a free slot for the next job that names a queue."""
         due = [row for row in self.queued() if row.queue and row.run_after <= self._clock()]
         first = min(due, key=lambda row: (-row.priority, row.run_after, row.id), default=None)
-        others = self._subscribers(first.kind, self._clock(), holder) if first else ()
-        return all(first.kind in self._loads[other][0] for other in others if other in self._loads)
+        kinds = [first.kind] if first else self._kinds_in(self._waiting)
+        return all(
+            kind in self._loads[one][0] for kind in kinds for one in self._subscribers(kind, self._clock(), holder)
+        )
 
     def _subscribers(self, kind, at, without):
         return [one for one, (kinds, until) in self._waiting.items() if one != without and until > at and kind in kinds]

@@ -40,6 +40,8 @@ CPUS = 3
 """One of them is reserved if a kind has an urgent priority."""
 IDLE_S = 0.2
 """Covers the wait of a standby, and a few statements."""
+LATE_S = 0.06
+"""The delay of one Celery worker's notifications, in which the others could prefetch its jobs."""
 RESERVE_S = 0.25
 UNSEEN_S = 0.02
 """How long a claim may rely on the last survey, plus its way to the database."""
@@ -259,6 +261,9 @@ class Fleet:
 
     def enqueue(self, jobs):
         self.world.database.enqueue_many(jobs)
+        if self.world.random.random() < 0.5:  # As with COPY, one worker is named for all jobs.
+            self.world.database.notices.clear()
+            self.notify([jobs[0].kind])
         self._deliver()
 
     def notify(self, kinds):
@@ -268,8 +273,9 @@ class Fleet:
     def _deliver(self):
         notices = self.world.database.notices
         for worker in self.workers:
+            late_s = LATE_S if self.budget.spare and worker is self.workers[-1] else 0
             for payload in notices:
-                self.world.after(self.world.random.uniform(0, 0.001), partial(worker.receive, payload))
+                self.world.after(late_s + self.world.random.uniform(0, 0.001), partial(worker.receive, payload))
         notices.clear()
 
     def poll(self):

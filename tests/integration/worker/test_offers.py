@@ -58,6 +58,8 @@ async def test_only_an_idle_worker_that_could_start_the_next_job_prevents_prefet
     assert await store._may_prefetch("own")
     await subscribe(sleepy, "idle", "a")
     assert not await store._may_prefetch("own")
+    await sleepy.conn.execute("DELETE FROM rota.open_jobs")
+    assert not await store._may_prefetch("own"), "the claim could take a job that arrives just then"
 
 
 async def test_the_standby_steps_in_for_a_dead_worker_and_a_stopping_one_is_not_named(sleepy):

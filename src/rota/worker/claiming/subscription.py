@@ -63,11 +63,13 @@ class Subscription:
             self.review_at = now + LOAD_AFTER_S
 
     def jobs_ended(self, slots: Slots, *, now: float) -> None:
-        """Records the end of runs. A series of short jobs must not count as one long job."""
-        if self.row.has_jobs or self.row.no_slot:
+        """Records the end of runs."""
+        shows_load = bool(self.row.kinds) and (self.row.has_jobs or bool(self.row.no_slot))
+        if not any(slots.running.values()):
+            # A series of short jobs must not count as one long job.
+            self.review_at = now if shows_load else inf
+        elif shows_load:
             self.review_soon(now)
-        elif not any(slots.running.values()):
-            self.review_at = inf
 
     def wanted(self, slots: Slots, *, now: float) -> Subscribe | None:
         """Returns the row to store, or None if it can stay."""
