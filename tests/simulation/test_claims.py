@@ -33,13 +33,15 @@ MUTATIONS = (
     Mutation("spinning", "an empty claim changes nothing", method(DueJobs, "record", nothing)),
 )
 RARE = {
-    "a reply erases a notification": 10,
+    "a reply erases a notification": 9,
+    "a full worker relays nothing": 45,
+    "idle workers are ignored": 47,
     "the reserve stays closed": 37,
-    "no timer is set": 37,
+    "no timer is set": 43,
     "kinds do not compete": 14,
-    "a short claim ignores other kinds": 110,
+    "a short claim ignores other kinds": 182,
     "the line does not move": 22,
-    "each kind gets all CPU slots": 33,
+    "each kind gets all CPU slots": 56,
 }
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
