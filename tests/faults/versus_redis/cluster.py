@@ -25,15 +25,7 @@ class Setup:
     prefetch_multiplier: int
     results_in_rota: bool
     queue_order: str
-
-    @property
-    def recovery_s(self):
-        """A task cannot finish while its result backend is unavailable, so its lease must then outlast the outage."""
-        return 20 if self.results_in_rota else 10
-
-    @property
-    def outage_s(self):
-        return 2 if self.results_in_rota else self.recovery_s
+    recovery_s: int = 10
 
     @property
     def window(self):
@@ -42,7 +34,7 @@ class Setup:
 
 SETUPS = [
     Setup(*values)
-    for values in itertools.product(("prefork", "threads"), (4, 1), (False, True), ("priority", "round_robin"))
+    for values in itertools.product(("prefork", "threads"), (4, 1), (True, False), ("priority", "round_robin"))
 ]
 
 

@@ -72,7 +72,7 @@ def outage(trial):
         worker.refuse_connections()
     trial.cluster.broker.disconnect_all()
     trial.open_gate()
-    time.sleep(trial.cluster.setup.outage_s)
+    time.sleep(trial.cluster.setup.recovery_s)
     idle.allow_connections()
     time.sleep(trial.random.uniform(1, 2))
     for worker in busy:

@@ -7,6 +7,7 @@ counts once, and the callback is sent once.
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from contextvars import ContextVar
 from math import inf
 from typing import Any, Final
 
@@ -23,6 +24,8 @@ from rota.reflection.lazy_attribute import lazy_attribute
 POLL_S_MIN: Final = 0.002
 POLL_S_MAX: Final = 0.5
 """Between these, a waiting caller polls after a tenth of the time that it has waited."""
+ON_RETURN: Final = ContextVar[Callable[[str], None] | None]("rota_celery_on_return", default=None)
+"""In Celery's own worker: receives the ID of a task that has returned, before its result is stored."""
 
 log = get_logger("celery.backends.rota")
 
@@ -65,6 +68,14 @@ class Backend(KeyValueStoreBackend):
 
     def _set_with_state(self, key: bytes, value: str | bytes, state: str | None) -> None:
         self._broker.fetch("set.sql", [bytes_to_str(key)], ensure_bytes(value), self._expires_s(state))
+
+    def mark_as_done(
+        self, task_id: str, result: Any, request: Any = None, store_result: bool = True, state: str = states.SUCCESS
+    ) -> None:
+        """Stores a task's result. During an outage, that may take longer than its lease."""
+        if (on_return := ON_RETURN.get()) and (store_result or getattr(request, "chord", None)):
+            on_return(task_id)
+        super().mark_as_done(task_id, result, request, store_result, state)
 
     def _store_result(
         self, task_id: str, result: Any, state: str, traceback: Any = None, request: Any = None, **options: Any

@@ -16,8 +16,10 @@ from msgspec import structs
 from rota.contrib.celery import bus
 from rota.contrib.celery.consumer import ending, protocol
 from rota.contrib.celery.messages import ID
+from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
 from rota.io.timeouts import is_set_within
+from rota.model.lease import Loss
 from rota.queue.metadata import REVOKED, metadata_of
 from rota.worker import transitions
 from rota.worker.io.children.child_socket import ChildSocket
@@ -39,6 +41,7 @@ class Forwarded:
     ended: asyncio.Future[protocol.Ended | None]
     start: protocol.Start | None = None
     is_marked: bool = False
+    has_returned: bool = False
     had_slot: bool = False
     """Whether a slot was idle when the job arrived."""
 
@@ -119,6 +122,12 @@ class Forwarder:
 
     async def _stop(self, tag: str, one: Forwarded) -> protocol.Ended | None:
         """Asks a task to stop, and gives it the grace period. Another cancellation means that its lease is ending."""
+        while one.ended.cancelled() and one.has_returned and one.run.loss is Loss.UNWRITTEN:
+            # Its work is done, and its result waits for the end of the outage, as any completion does.
+            one.run.held.mark_ended(now=lease_clock())
+            one.ended = asyncio.get_running_loop().create_future()
+            with suppress(asyncio.CancelledError):
+                await one.ended
         if not one.ended.cancelled():
             return one.ended.result()
         self._celery.control.send(protocol.Stop(tag))

@@ -3,11 +3,11 @@
 import os
 import socket
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final, NamedTuple
 
 from billiard.einfo import ExceptionInfo
@@ -16,6 +16,7 @@ from celery.exceptions import Reject, SoftTimeLimitExceeded
 from msgspec import structs
 
 from rota.contrib.celery import outcomes
+from rota.contrib.celery.backend import ON_RETURN
 from rota.contrib.celery.broker import IN_TASK, Broker, broker_of
 from rota.contrib.celery.consumer import protocol
 from rota.formats.framing import encode_frame
@@ -61,6 +62,17 @@ class _Process:
         self._turns = threading.Semaphore(SOCKETS_MAX)
 
     def may_start(self, tags: list[str], *, once: bool, timeout_s: float | None) -> bool:
+        with self._socket(timeout_s) as sock:
+            sock.sendall(encode_frame(protocol.Start(tags, once, self._pid)))
+            return sock.recv(1) == protocol.ALLOWED
+
+    def on_return(self, tag: str, request: Any, task_id: str) -> None:
+        if request is not None and task_id == request["id"]:
+            with suppress(OSError), self._socket(None) as sock:
+                sock.sendall(encode_frame(protocol.Storing(tag)))
+
+    @contextmanager
+    def _socket(self, timeout_s: float | None) -> Iterator[socket.socket]:
         with self._turns:
             try:
                 sock, is_new = self._idle.pop(), False
@@ -70,13 +82,11 @@ class _Process:
                 sock.settimeout(timeout_s)
                 if is_new:
                     sock.connect(self._address)
-                sock.sendall(encode_frame(protocol.Start(tags, once, self._pid)))
-                reply = sock.recv(1)
+                yield sock
             except BaseException:
                 sock.close()
                 raise
             self._idle.append(sock)
-            return reply == protocol.ALLOWED
 
 
 _process: Final = cache(_Process)
@@ -101,7 +111,7 @@ def run(
         log.warning("job goes back: it cannot run now", kind=kind, reason=repr(error))
         return Returned(None, protocol.Ended(started=False))
     seen = _Signals()
-    tokens = _SEEN.set(seen), IN_TASK.set(True)
+    tokens = _SEEN.set(seen), IN_TASK.set(True), ON_RETURN.set(partial(process.on_return, tags[0], request))
     holding: Any = nullcontext([]) if request is None else outcomes.holding_retry(process.broker, task, request)
     try:
         with holding as held:
@@ -117,6 +127,7 @@ def run(
     finally:
         _SEEN.reset(tokens[0])
         IN_TASK.reset(tokens[1])
+        ON_RETURN.reset(tokens[2])
 
 
 def final_report(error: Exception) -> RunEnded:

@@ -99,6 +99,12 @@ class Fetch(Struct, tag=True):
     args: Sequence[Any]
 
 
+class Storing(Struct, tag=True):
+    """A pool process reports that a task has returned, and that its result is being stored. There is no reply."""
+
+    tag: str
+
+
 class Deliver(Struct, tag=True):
     """A claimed job."""
 
@@ -146,6 +152,7 @@ _DECODER: Final = msgpack.Decoder(
     | Ended
     | Start
     | Fetch
+    | Storing
     | Deliver
     | Ready
     | Command

@@ -74,7 +74,7 @@ class Sidecar:
         logging.root.addHandler(_LogForwarder(self._celery.control, is_read=lambda: self._wanted is not None))
         loop, address = asyncio.get_running_loop(), self._setup.address
         pool = PoolServer(Statements(self._forwarder.database, SQL), self._setup.secret)
-        connection = partial(_PoolConnection, self._start, pool)
+        connection = partial(_PoolConnection, self._celery, self._start, pool)
         server = await loop.create_unix_server(connection, address, backlog=socket.SOMAXCONN)
         async with self._group as group:
             reading = group.create_task(self._read(messages))
@@ -208,9 +208,14 @@ class Sidecar:
 class _PoolConnection(asyncio.Protocol):
     """Any local process can connect, but only the pool knows the tags and the secret."""
 
-    def __init__(self, on_start: Callable[[protocol.Start, Callable[[bytes], None]], None], pool: PoolServer) -> None:
+    def __init__(
+        self,
+        celery: CeleryWorker,
+        on_start: Callable[[protocol.Start, Callable[[bytes], None]], None],
+        pool: PoolServer,
+    ) -> None:
         self._on_start, self._decoder = on_start, protocol.decoder(protocol.REQUEST_BYTES_MAX)
-        self._pool = pool
+        self._celery, self._pool = celery, pool
         self._fetching: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: Any) -> None:
@@ -220,8 +225,10 @@ class _PoolConnection(asyncio.Protocol):
         for message in self._decoder.feed(data):
             if isinstance(message, protocol.Fetch):
                 self._fetching = asyncio.create_task(self._pool.answer(message, self._transport))
-            else:
+            elif isinstance(message, protocol.Start):
                 self._on_start(message, self._reply)
+            elif isinstance(message, protocol.Storing) and (job := self._celery.jobs.get(message.tag)):
+                job.has_returned = True
 
     def connection_lost(self, _error: Exception | None) -> None:
         # The state of an interrupted task must not overwrite the failure that Celery stores next.
