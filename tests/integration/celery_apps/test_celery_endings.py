@@ -20,7 +20,7 @@ def monitored(*args, **kwargs):
     return trace.trace_task_ret(*args, **kwargs)
 
 request.fast_trace_task = request.trace_task_ret = monitored
-ACTIONS["invalid link"] = lambda task: setattr(task.request, "callbacks", [42])
+ACTIONS["invalid link"] = lambda task: setattr(task.request, "callbacks", 42)
 ACTIONS["terminate"] = lambda task: (os.kill(os.getpid(), signal.SIGTERM), wait(task))
 
 def task_ready(one, original=state.task_ready, **options):
@@ -127,6 +127,7 @@ def test_outcomes_under_a_wrapped_tracer(tmp_path, dsn):
         shop.release(running)
         others = [shop.s("late", action, "ok").delay() for action in ("invalid link", "requeue", "exit")]
         assert ends(shop, running, *others) == [("done", 1, 1), ("failed", 1, 1), ("done", 2, 2), ("failed", 1, 1)]
+        assert "'int'" in shop.ended(others[0]).last_error
         assert "monitored" in shop.events(running)
 
 

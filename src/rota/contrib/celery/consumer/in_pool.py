@@ -142,7 +142,8 @@ def _observed(task: Any, request: Any, value: Any, seen: _Signals, held: list[Ne
         ended.internal_error = report_of(outcomes.of_state(states.FAILURE, seen.internal_error, []))
     # Celery sends no signal for a task that it skips because it has succeeded before.
     if seen.state == states.SUCCESS or (seen.state is None and failed == 0):
-        ended.succeeded, ended.result = True, request and _result_text(task, request, seen.retval, text)
+        ended.succeeded = True
+        ended.result = _result_text(task, request, seen.retval, text) if isinstance(text, str) else None
     elif seen.internal_error is None and (seen.state or failed):
         cause = seen.retval if isinstance(seen.retval, BaseException) else RuntimeError("It has failed: see the log")
         ended.error = report_of(outcomes.of_state(seen.state or states.FAILURE, cause, held))
