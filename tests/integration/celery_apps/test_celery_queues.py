@@ -36,24 +36,27 @@ def held(shop):
 
 @pytest.mark.matrix
 @pytest.mark.parametrize("pool", ["gevent", "prefork", "threads"])
-def test_queues_share_one_window_and_a_cancelled_one_starts_no_task(shop, pool):
+def test_queues_share_one_window_and_a_cancelled_one_gets_no_further_task(shop, pool):
     control = shop.app.control
     running = shop.s("late", "wait").apply_async(queue="video")
     with shop.celery_worker("-P", pool, "-c", "1", "--prefetch-multiplier", "3", "-Q", "celery,video"):
         shop.saw(running, "run")
-        dropped, kept = (shop.s("late", "ok").apply_async(queue=queue) for queue in ("video", "celery"))
+        prefetched, kept = (shop.s("late", "ok").apply_async(queue=queue) for queue in ("video", "celery"))
         until(lambda: len(held(shop)) == 3, "the prefetch")
         added = [shop.s("late", "ok").apply_async(queue=f"q{number}") for number in range(3)]
         for number in range(3):
             assert control.add_consumer(f"q{number}", **REPLIED)
         until(lambda: shop.sql("SELECT FROM rota.role_capacities WHERE 'q2' = ANY (roles)"), "the registration")
         until(lambda: shop.sql("SELECT FROM rota.celery_subscriptions WHERE 'q2' = ANY (queues)"), "the subscription")
-        assert held(shop) == {running.id, dropped.id, kept.id}
+        assert held(shop) == {running.id, prefetched.id, kept.id}
         assert len(shop.sql("TABLE rota.servers")) == 1
 
         assert control.cancel_consumer("video", **REPLIED)
+        dropped = shop.s("late", "ok").apply_async(queue="video")
         shop.release(running)
-        assert {(job.state, job.lease_epoch) for job in map(shop.ended, [running, kept, *added])} == {("done", 1)}
+        assert {(job.state, job.lease_epoch) for job in map(shop.ended, [running, prefetched, kept, *added])} == {
+            ("done", 1)
+        }
         until(lambda: not held(shop), "the return")
         assert [(job.state, job.tries) for job in shop.jobs(dropped)] == [("queued", 0)]
         assert control.add_consumer("video", **REPLIED)

@@ -76,10 +76,14 @@ class Forwarder:
         self.database, self.concurrency, self.threads, self.has_lost_jobs = database, 0, 0, False
 
     def accept(self, queues: Collection[str]) -> None:
-        """Gives back the unstarted jobs of all other queues, including those of a claim in flight."""
+        """Delivers only jobs of these queues from now on. Prefetched ones still run, as on other brokers."""
         self._queues = queues
+
+    def drain(self) -> None:
+        """Gives back all unstarted jobs, including those of a claim in flight."""
+        self._queues = ()
         for one in self._celery.jobs.values():
-            if one.queue not in queues and not one.run.started:
+            if not one.run.started:
                 one.end(None)
 
     async def note_shutdown(self) -> None:

@@ -167,7 +167,7 @@ class Sidecar:
         if self._wanted is not None:
             self._wanted = None
             self._forwarder.worker.change_readiness("drain")
-            self._forwarder.accept(())
+            self._forwarder.drain()
 
     async def _stop_when_written(self, worker: Worker) -> None:
         handle = self._forwarder.worker
