@@ -521,7 +521,6 @@ class Poll(Struct, frozen=True, gc=False):
         overrides: The limits that operators have set in place of the code's, by kind.
         conditions_due_s: The seconds until `Store.admit` has work, or None if it has none.
         schedule_due_s: The seconds until a stored schedule needs a worker, or None if none is active.
-        delayed: Whether `Store.place_delayed` has work.
     """
 
     next_due_s: float | None
@@ -533,7 +532,7 @@ class Poll(Struct, frozen=True, gc=False):
     overrides: dict[str, Override] = {}
     conditions_due_s: float | None = None
     schedule_due_s: float | None = None
-    delayed: bool = False
+    _delayed: bool = False
 
 
 class Admitted(Struct, frozen=True):

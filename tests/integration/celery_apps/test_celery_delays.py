@@ -30,8 +30,8 @@ async def test_a_due_task_overtakes_only_the_jobs_that_were_sent_after_it(migrat
                 await database.fetch("DELETE FROM rota.open_jobs")
                 for job in jobs:
                     await database.fetch(ADD, *job)
-                while (await store.poll([], holder="host:1:one")).delayed:
-                    assert await store.place_delayed(limit=limit)
+                while (await store.poll([], holder="host:1:one"))._delayed:
+                    assert await store._place_delayed(limit=limit)
                 rows = await database.fetch("SELECT kind FROM rota.open_jobs ORDER BY priority DESC, run_after, id")
                 assert [row["kind"] for row in rows] == [job[0] for job in jobs], name
     finally:

@@ -152,8 +152,8 @@ class PollLoop:
             self._claim_loop.conditions.wake()
         if poll.expired:
             await self._sweep(outage_grace_s)
-        if poll.delayed:
-            self._claimer.returned(await self._store.place_delayed(limit=PLACED_MAX))
+        if poll._delayed:
+            self._claimer.returned(await self._store._place_delayed(limit=PLACED_MAX))
         if poll.schedule_due_s is not None and poll.schedule_due_s < 2 * self._poll_s:
             self.schedules.expect(poll.schedule_due_s)
         if poll.webhooks:

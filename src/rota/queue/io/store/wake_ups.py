@@ -65,7 +65,7 @@ class WakeUps(StorePart):
             row["conditions_due_s"], row["schedule_due_s"], row["delayed"],
         )  # fmt: skip
 
-    async def place_delayed(self, *, limit: int) -> list[str]:
+    async def _place_delayed(self, *, limit: int) -> list[str]:
         """Gives Celery's delayed tasks that are due the place of their send. Returns the kind of each."""
         return [row["kind"] for row in await self._sql.fetch("place_delayed.sql", limit)]
 
