@@ -45,7 +45,7 @@ ARGUMENTS = {
     "blocking_jobs": "{ids}, ARRAY['k']",
     "cancel": "{ids}, 'reason', NULL, false",
     "disown": "'h', {ids}, now(), NULL, NULL",
-    "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], false",
+    "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], 6.0, false",
     "poll": "ARRAY['k', 'l'], 'h', 30.0, ARRAY['k'], ARRAY[-1], ARRAY[10], {marks}, NULL, NULL, ARRAY['k'], "
     "ARRAY['q'], ARRAY['l']",
     "set_back": "5.0, NULL",

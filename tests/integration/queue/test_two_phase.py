@@ -17,7 +17,7 @@ from tests.integration.worker.test_worker import is_subscribed, until, working
 bench = test_worker.bench
 OFF = "SET LOCAL rota.notify = off"
 EVER_IDLE = """
-    INSERT INTO rota.waiting VALUES ('idle', '{work,flow,rota.webhook}', 'infinity', '{muted}', 'infinity')"""
+    INSERT INTO rota.waiting VALUES ('idle', '{work,flow,muted,rota.webhook}', 'infinity', '{muted}', 'infinity')"""
 
 
 @contextmanager

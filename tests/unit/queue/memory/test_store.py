@@ -151,7 +151,7 @@ def test_notices_accumulate_until_cleared() -> None:
     queue.wait(HOLDER, kinds=["work"], seconds=60)
     queue.enqueue(NewJob("work"))
     queue.enqueue_many([NewJob("work"), NewJob("other")])
-    assert queue.notices == ["work", "other", "work"]
+    assert queue.notices == ["work", "work"]
     queue.notices.clear()
     (job, _) = queue.claim([ClaimRequest("work", 9, 60.0, 3)], holder=HOLDER)
     queue.cancel([job.id])
