@@ -171,7 +171,7 @@ class Planner:
 
     def completes_soon(self, kinds: Collection[str]) -> bool:
         """Returns whether the end of these kinds' jobs probably leads to a claim that writes their completions."""
-        return (self._completes or self.slots.budget.spare > 1) and self.slots.sharing.issuperset(kinds)
+        return (self._completes or self.slots.uses_spare) and self.slots.sharing.issuperset(kinds)
 
     def _wake_by(self, at: float) -> None:
         self.wake_at = min(self.wake_at, at)
