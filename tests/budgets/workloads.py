@@ -15,8 +15,8 @@ class Work(NamedTuple):
 RECORDED = {
     "enqueue": Work(calls=83.75, statements=1.0, buffers=4.22, wal_bytes=410.0),
     "plain job": Work(calls=34.22, statements=0.036, buffers=27.37, wal_bytes=956.4),
-    "job among 200 kinds": Work(calls=78.47, statements=0.084, buffers=33.74, wal_bytes=991.0),
-    "refill among 100 kinds": Work(calls=405.0, statements=1.036, buffers=61.74, wal_bytes=1069.0),
+    "job among 200 kinds": Work(calls=81.35, statements=0.084, buffers=33.74, wal_bytes=991.0),
+    "refill among 100 kinds": Work(calls=419.1, statements=1.036, buffers=61.74, wal_bytes=1069.0),
     "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6),
 }
 """The counts on Python 3.11 and PostgreSQL 15."""

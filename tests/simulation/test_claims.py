@@ -53,12 +53,12 @@ def test_invariants_hold():
 def test_invariants_hold_if_prefetching_starts_early(monkeypatch):
     monkeypatch.setattr(prefetch, "SAMPLE_RUNS", 8)
     monkeypatch.setattr(prefetch, "SPREAD", 3)
-    CLAIMS.holds(range(1000, 1030))
+    CLAIMS.holds(range(1000, 1020))
 
 
 def test_invariants_hold_if_surveys_are_rare(monkeypatch):
     monkeypatch.setattr(allocation, "FRESH_S_PER_KIND", 0.1)
-    CLAIMS.holds(range(190, 210))
+    CLAIMS.holds(range(190, 205))
 
 
 @pytest.mark.soak

@@ -28,8 +28,8 @@ class Listener:
 
     Args:
         target: The database. The connection goes to its `listen_dsn`, if it has one.
-        on_payload: Called with each notification. On the workers' channel that is a kind, or `!` followed by the
-            name of a worker whose jobs were cancelled.
+        on_payload: Called with each notification. On the workers' channel that is a kind, an offer, or `!`
+            followed by the name of a worker whose jobs were cancelled.
         connected: Called after each new connection, because notifications may have been missed before it.
         lost: Called when a connection has ended, or could not be opened.
         random: The source of jitter for the reconnect backoff.

@@ -64,11 +64,14 @@ class Subscription:
 
     def jobs_ended(self, slots: Slots, *, now: float) -> None:
         """Records the end of runs."""
-        shows_load = bool(self.row.kinds) and (self.row.has_jobs or bool(self.row.no_slot))
-        if not any(slots.running.values()):
-            # A series of short jobs must not count as one long job.
-            self.review_at = now if shows_load else inf
-        elif shows_load:
+        if not (self.row.has_jobs or self.row.no_slot):
+            if not any(slots.running.values()):
+                # A series of short jobs must not count as one long job.
+                self.review_at = inf
+        elif slots.budget.spare and self.row.kinds and not any(slots.running.values()):
+            # Until the row shows it, other workers could prefetch this one's next jobs.
+            self.review_at = now
+        else:
             self.review_soon(now)
 
     def wanted(self, slots: Slots, *, now: float) -> Subscribe | None:
