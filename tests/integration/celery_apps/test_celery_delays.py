@@ -51,5 +51,5 @@ def test_a_countdown_and_a_retry_start_between_the_earlier_and_the_later_tasks(t
         shop.sql("UPDATE rota.open_jobs SET run_after = now() WHERE run_after > now() RETURNING id")
         until(lambda: len(shop.sql("SELECT FROM rota.open_jobs WHERE placed_epoch IS NOT NULL")) == 2, "the placement")
         shop.release(blocker)
-        ends = [shop.ended(one).finished_at for one in (earlier, retried, delayed, later)]
-        assert ends == sorted(ends)
+        starts = [shop.ended(one).started_at for one in (earlier, retried, delayed, later)]
+        assert starts == sorted(starts)
