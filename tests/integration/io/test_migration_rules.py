@@ -55,7 +55,8 @@ async def violations(conn, step):
     for index in step.indexes:
         await conn.execute(index.statement)
     interface, scans = {line for (line,) in await conn.fetch(INTERFACE)}, dict(await conn.fetch(SCANS))
-    await conn.execute(step.for_upgrade(step.indexes))
+    # Only comments remain of a migration that adds just an index, and asyncpg needs a statement.
+    await conn.execute(f"SELECT 1;\n{step.for_upgrade(step.indexes)}")
     found = [f"reads {table}" for table, count in await conn.fetch(SCANS) if count > scans.get(table, count)]
     found += [f"removes {line}" for line in interface - {line for (line,) in await conn.fetch(INTERFACE)}]
     if step.oldest_program is None:
