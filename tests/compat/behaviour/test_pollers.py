@@ -25,5 +25,7 @@ def test_a_poller_with_a_replacing_key_stays_one_open_job(site):
     site.run("[start(key, 1, page) for key in KEYS for page in (None, 1)]")
     for _ in range(2):
         site.worker(ROTA_POLL_S="0.05")
-    site.wait_until("count(*) = 4 FROM rota.jobs WHERE payload -> 'version' = '25' AND run_after > now() + '30 min'")
+    # A job that still waits for its order key is due in the year 9999.
+    has_run = "run_after BETWEEN now() + '30 min' AND now() + '2 hours'"
+    site.wait_until(f"count(*) = 4 FROM rota.jobs WHERE payload -> 'version' = '25' AND {has_run}")
     assert site.sql("SELECT state, count(*) FROM rota.jobs GROUP BY 1 ORDER BY 1") == [("done", 96), ("queued", 4)]
