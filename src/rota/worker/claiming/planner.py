@@ -27,9 +27,9 @@ from rota.worker.claiming.events import Admit, Claim, Command, Disown, Event, Gi
 from rota.worker.claiming.muting import Muting
 from rota.worker.claiming.offers import Offers, Part
 from rota.worker.claiming.prefetch import Prefetcher
+from rota.worker.claiming.prefetch_gate import PrefetchGate
 from rota.worker.claiming.refill import Refills, as_shared
 from rota.worker.claiming.subscription import Subscription
-from rota.worker.claiming.window import Window
 
 COALESCE_S: Final = 0.002
 """How long a freed slot waits for more to free up before the next claim: about the duration of a claim."""
@@ -81,7 +81,7 @@ class Planner:
         """Whether the last shared claim was full, and could write completions."""
         self._subscription = Subscription()
         self._offers = Offers()
-        self._window = Window(slots)
+        self._prefetch_gate = PrefetchGate(slots)
         self._poll_at, self._poll_pause_s = inf, FIRST_POLL_S
         self._keyed: set[str] = set()
         """The kinds of which a job with an order key or a key limit was claimed."""
@@ -113,7 +113,7 @@ class Planner:
                 self._notified(event.kinds, event.part, now)
             case events.BecameDue():
                 self._mark_due(event.kinds)
-                self._window.behind(now)
+                self._prefetch_gate.behind(now)
             case events.TimerFired():
                 self._timer_fired(now)
             case events.Polled():
@@ -162,7 +162,7 @@ class Planner:
             elif self._due.highest or self._subscription.full_since:
                 self._wake_by(now + COALESCE_S)
             # Only the end of a round acts on these times, so an earlier timer could fire in a loop.
-            self._wake_by(max(now + COALESCE_S, min(self._subscription.review_at, self._window.check_at)))
+            self._wake_by(max(now + COALESCE_S, min(self._subscription.review_at, self._prefetch_gate.check_at)))
         if isinstance(statement, Claim):
             self._due.begin_claim()
             self.slots.hold_places(statement.requests, statement.places)
@@ -222,7 +222,7 @@ class Planner:
             yield claim
         if self._listens or slots.budget.spare or self._subscription.row.kinds:
             yield from self._subscribe(surveyed=competing)
-        if self._sent_at >= self._window.check_at:
+        if self._sent_at >= self._prefetch_gate.check_at:
             self._at_once = True
             yield events.CheckPrefetch()
 
@@ -297,7 +297,7 @@ class Planner:
         if kinds:
             self._mark_due(kinds)
             if part in ("anyone", "named", "full"):
-                self._window.behind(now)
+                self._prefetch_gate.behind(now)
 
     def _is_idle_for(self, kind: str) -> bool:
         """Only such a worker can ignore a job. A busy one may have the next free slot, and must know its priority."""
@@ -352,7 +352,7 @@ class Planner:
         if isinstance(statement, Subscribe):
             self._mark_due(self._subscription.stored(statement, sent_at=self._sent_at, now=now))
         if isinstance(statement, events.CheckPrefetch):
-            self._window.checked(may_prefetch=bool(result), now=now)
+            self._prefetch_gate.checked(may_prefetch=bool(result), now=now)
         if not isinstance(statement, Claim):
             return []
         assert isinstance(result, SharedClaim | list), "a claim returns jobs"
@@ -370,7 +370,7 @@ class Planner:
         if jobs := self.prefetcher.receive(requests, jobs, sent_at=self._sent_at, now=now):
             commands.append(self._start(Start(jobs, self._sent_at, prefetched=False), now))
         if self.slots.budget.spare:
-            self._window.claimed(caught_up=not self._allocator.wanted(enough=1), now=now)
+            self._prefetch_gate.claimed(caught_up=not self._allocator.wanted(enough=1), now=now)
         self._end_claim()
         return commands
 

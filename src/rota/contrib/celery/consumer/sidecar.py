@@ -15,8 +15,8 @@ from rota.app import App
 from rota.app.worker_setup import new_worker, update_worker
 from rota.contrib.celery.broker import OUTAGE_S, SQL
 from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.consumer.bus_client import BusClient
 from rota.contrib.celery.consumer.forwarder import CeleryWorker, Forwarder
-from rota.contrib.celery.consumer.relay import Relay
 from rota.contrib.celery.consumer.shared_pool import PoolServer
 from rota.contrib.celery.consumer.window import MARK_AFTER_S, WINDOW_MAX, Window
 from rota.errors import RotaError
@@ -55,9 +55,9 @@ class Sidecar:
         self.app = App(settings=self._settings)
         self.recorder: StatsRecorder | None = None
         database = Database(replace(self.app.target, application="rota worker"), size=self._settings.job_pool_size)
-        self._relay = Relay(database, setup, celery.control)
+        self._bus = BusClient(database, setup, celery.control)
         self._forwarder = Forwarder(
-            celery, database, on_command=self._relay.wake, cancel_grace_s=self._settings.cancel_grace_s
+            celery, database, on_command=self._bus.wake, cancel_grace_s=self._settings.cancel_grace_s
         )
         self._worker: Worker | None = None
         self._wanted: protocol.Consume | None = None
@@ -93,7 +93,7 @@ class Sidecar:
             for task in self._loops:
                 task.cancel()
         server.close()
-        await self._relay.close()
+        await self._bus.close()
         if not address.startswith("\0"):
             Path(address).unlink(missing_ok=True)  # noqa: ASYNC240 - nothing else runs any more
 
@@ -103,7 +103,7 @@ class Sidecar:
                 case protocol.Ended() if job := self._celery.jobs.get(message.tag):
                     job.end(message)
                 case protocol.Publish():
-                    self._relay.publish(message)
+                    self._bus.publish(message)
                 case protocol.Consume():
                     self._consume(message)
                 case protocol.Drain():
@@ -124,7 +124,7 @@ class Sidecar:
             self._forwarder.worker.change_readiness("resume")
         self._forwarder.threads = 1 if wanted.is_green else wanted.concurrency + 1
         self._forwarder.accept(wanted.queues)
-        self._relay.announce(wanted.queues)
+        self._bus.announce(wanted.queues)
         self._window.resize(wanted.window, wanted.concurrency, wanted.start_once)
 
     def _start_worker(self, app: App) -> None:
@@ -133,7 +133,7 @@ class Sidecar:
         )
         self._window = Window(self._celery, self._forwarder)
         self._group.create_task(self._worker.run(wait_for_database=True))
-        self._loops = [self._group.create_task(loop) for loop in (self._window.run(), self._relay.run(self._worker))]
+        self._loops = [self._group.create_task(loop) for loop in (self._window.run(), self._bus.run(self._worker))]
 
     def _app_for(self, wanted: protocol.Consume) -> App:
         queues = tuple(wanted.queues) or (NO_QUEUE,)

@@ -13,7 +13,7 @@ CHECK_EVERY_S: Final = 0.1
 
 
 @dataclass(slots=True)
-class Window:
+class PrefetchGate:
     """Opens and closes the spare places of a budget.
 
     Attributes:

@@ -22,7 +22,7 @@ PUBLISH_EVERY_S: Final = 0.02
 """Events that follow within this time share a statement."""
 
 
-class Relay:
+class BusClient:
     """It ignores database errors, which the sidecar's worker logs."""
 
     def __init__(self, database: Database, setup: protocol.Setup, control: ChildSocket) -> None:
