@@ -73,7 +73,9 @@ def kill_all_later(shop, worker, kill=kill_tree, first=signal.SIGTERM):
     until(lambda: shop.sql("SELECT FROM rota.open_jobs WHERE interrupted_epoch = lease_epoch"), "the shutdown")
     kill(worker.pid)
     if kill is kill_tree:
-        shop.sql("UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased' RETURNING id")
+        shop.sql(
+            "UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased' RETURNING id"
+        )
 
 
 def kill_main_later(shop, worker):
@@ -93,11 +95,14 @@ def cold(shop, worker):
     [
         pytest.param("prefork", [terminate_pool_first, kill_all_later], marks=pytest.mark.ci),
         pytest.param("rota", [kill_all_later], marks=pytest.mark.ci),
+        pytest.param("gevent", [kill_all_later], marks=pytest.mark.ci),
+        pytest.param("threads", [cold_then_kill], marks=pytest.mark.ci),
+        pytest.param("solo", [kill_main_later], marks=pytest.mark.ci),
         pytest.param("rota", [terminate_all], marks=pytest.mark.soak),
         pytest.param("prefork", [terminate_all, cold, kill_main_later], marks=pytest.mark.soak),
-        pytest.param("gevent", [cold_then_kill, kill_main_later, kill_all_later], marks=pytest.mark.soak),
-        pytest.param("threads", [cold_then_kill, kill_main_later, kill_all_later], marks=pytest.mark.soak),
-        pytest.param("solo", [kill_main_later, kill_all_later], marks=pytest.mark.soak),
+        pytest.param("gevent", [cold_then_kill, kill_main_later], marks=pytest.mark.soak),
+        pytest.param("threads", [kill_main_later, kill_all_later], marks=pytest.mark.soak),
+        pytest.param("solo", [kill_all_later], marks=pytest.mark.soak),
     ],
 )
 def test_a_shutdown_uses_no_try_and_repeats_only_tasks_with_acks_late(tmp_path, dsn, pool, shutdowns):
