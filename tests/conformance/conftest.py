@@ -1,11 +1,12 @@
 """The stores that this suite runs against: the in-memory store, and each installed version of PostgreSQL."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack
 from random import Random
 
 import pytest
+import pytest_asyncio
 
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.migrate import up
@@ -56,18 +57,36 @@ def stored(request: pytest.FixtureRequest, databases: Databases) -> Target:
     return databases.on(request.param)
 
 
-@pytest.fixture
-async def queue(target: Target | None) -> AsyncIterator[Queue]:
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def pool_of() -> AsyncIterator[Callable[[Target], Awaitable[Database]]]:
+    """Returns the pool that a file's tests share. A new connection takes longer to prepare statements than a test."""
+    pools: dict[str, Database] = {}
+
+    async def started(target: Target) -> Database:
+        if target.dsn not in pools:
+            pools[target.dsn] = Database(target, size=6)
+            await pools[target.dsn].start()
+        return pools[target.dsn]
+
+    yield started
+    for pool in pools.values():
+        await pool.stop()
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def queue(target: Target | None, pool_of) -> AsyncIterator[Queue]:
     """An empty queue."""
     if target is None:
         yield Queue(random=Random(1))
         return
-    database = Database(target, size=2)
-    await database.start()
+    database = await pool_of(target)
+    await empty(database)
     queue = Queue(Store(database), dsn=target.dsn)
-    try:
-        await empty(database)
-        yield queue
-    finally:
-        await queue.close()
-        await database.stop()
+    yield queue
+    await queue.close()
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Runs each file of this folder in one event loop, which its pool needs. Async fixtures must use that loop too."""
+    if pytest_asyncio.is_async_test(item):
+        item.add_marker(pytest.mark.asyncio(loop_scope="module"), append=False)

@@ -5,18 +5,17 @@ import json
 from random import Random
 
 import pytest
+import pytest_asyncio
 
-from rota.io.postgres.database import Database
 from rota.queue.failures import Failure, fingerprint
 from rota.queue.io.rows import finish_parameters
 from rota.queue.io.statements import queue_statements
-from rota.queue.io.store import Store
 from rota.queue.job import Finish, NewJob, Outcome, State
 from rota.queue.monitor.error_groups import ErrorFilter, ErrorOrder
 from rota.queue.monitor.io.error_groups import ErrorGroups
 from rota.queue.monitor.io.statistics import Statistics
 from rota.queue.monitor.overview import EVERYTHING, Viewer
-from tests.conformance.queues import HOLDER, Queue, empty
+from tests.conformance.queues import HOLDER
 
 FULL, DENIED = Failure("OSError", "full", "Traceback: full"), Failure("PermissionError", "denied")
 RECORD_ALERTS = "CREATE TABLE rota.alerts (name text, tenant text, data jsonb);" + "".join(
@@ -27,15 +26,12 @@ RECORD_ALERTS = "CREATE TABLE rota.alerts (name text, tenant text, data jsonb);"
 
 
 @pytest.fixture
-async def queue(stored):
-    database = Database(stored, size=6)
-    await database.start()
-    await empty(database)
-    yield Queue(Store(database))
-    await database.stop()
+def target(stored):
+    """Leaves out the in-memory store, which has no error groups."""
+    return stored
 
 
-@pytest.fixture
+@pytest_asyncio.fixture(loop_scope="module")
 async def alerts(queue):
     """Records the calls of the two alert functions, and restores the functions afterwards."""
     database = queue.inner.database

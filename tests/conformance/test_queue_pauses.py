@@ -1,6 +1,7 @@
 """Pausing a queue, and moving jobs between queues."""
 
 import pytest
+import pytest_asyncio
 from msgspec import structs
 
 from rota.queue.conditions import Conditions
@@ -14,7 +15,7 @@ from tests.conformance.test_pauses import pause, pauses, resume
 QUEUE = PauseScope.QUEUE
 
 
-@pytest.fixture(autouse=True)
+@pytest_asyncio.fixture(autouse=True, loop_scope="module")
 async def _roles(queue):
     declared = {"work": DeclaredKind(["media", "video"], {}), "mail": DeclaredKind(["default"], {})}
     server = Server(HOLDER, "here", 1, "1", "all", "digest", kinds={}, passes={})

@@ -1,13 +1,13 @@
 """Devices, pairing codes, nonces, pool secrets and the audit trail in PostgreSQL, with explicit times."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import pytest_asyncio
 
 from rota.errors import DeviceNotFound, PairingError
-from rota.io.postgres.database import Database, Target
+from rota.io.postgres.database import Target
 from rota.runners import pairing
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.handshake import credential_digest
@@ -30,16 +30,12 @@ def after(seconds: float) -> datetime:
     return NOW + timedelta(seconds=seconds)
 
 
-@pytest.fixture
-async def devices(stored: Target) -> AsyncIterator[Devices]:
-    database = Database(stored, size=4)
-    await database.start()
-    try:
-        for table in TABLES:
-            await database.fetch(f"DELETE FROM rota.{table}")
-        yield Devices(database)
-    finally:
-        await database.stop()
+@pytest_asyncio.fixture(loop_scope="module")
+async def devices(stored: Target, pool_of) -> Devices:
+    database = await pool_of(stored)
+    for table in TABLES:
+        await database.fetch(f"DELETE FROM rota.{table}")
+    return Devices(database)
 
 
 async def refusal(devices: Devices, code: Code, *, seconds: float = 0) -> str:

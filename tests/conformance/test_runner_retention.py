@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 
 import pytest
+import pytest_asyncio
 
 from rota.errors import JobNotFound
 from rota.model.lease import Lease
@@ -17,7 +18,7 @@ __all__ = ["fleet"]
 DAY_S = 86_400.0
 
 
-@pytest.fixture
+@pytest_asyncio.fixture(loop_scope="module")
 async def retention(fleet: Fleet) -> AsyncIterator[Retention]:
     fetch = fleet.store.database.fetch
     yield Retention(fleet.store.database, keep_s=7 * DAY_S, keep_failed_s=30 * DAY_S, audit_s=365 * DAY_S)

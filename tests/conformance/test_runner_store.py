@@ -1,15 +1,15 @@
 """Runner jobs in PostgreSQL: creating, claiming, renewing, ending and reaping them."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
+import pytest_asyncio
 
 from rota.errors import JobNotFound, OrganisationDisabled
-from rota.io.postgres.database import Database, Target
+from rota.io.postgres.database import Target
 from rota.model.lease import Lease
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
@@ -75,17 +75,13 @@ class Fleet:
         return (await self.store.job(job_id)).protocol_state
 
 
-@pytest.fixture
-async def fleet(stored: Target) -> AsyncIterator[Fleet]:
-    database = Database(stored, size=4)
-    await database.start()
-    try:
-        await empty(database)
-        for table in TABLES:
-            await database.fetch(f"DELETE FROM rota.{table}")
-        yield Fleet(RunnerStore(database))
-    finally:
-        await database.stop()
+@pytest_asyncio.fixture(loop_scope="module")
+async def fleet(stored: Target, pool_of) -> Fleet:
+    database = await pool_of(stored)
+    await empty(database)
+    for table in TABLES:
+        await database.fetch(f"DELETE FROM rota.{table}")
+    return Fleet(RunnerStore(database))
 
 
 async def test_concurrent_creates_with_one_key_give_one_job(fleet: Fleet) -> None:

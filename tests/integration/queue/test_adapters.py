@@ -53,12 +53,12 @@ def shared_dsn(default_server: Server) -> Iterator[str]:
 
 
 @pytest.fixture
-def dsn(shared_dsn: str) -> Iterator[str]:
+def dsn(shared_dsn: str, observer: Any) -> Iterator[str]:
     """The shared database, emptied after each test."""
     yield shared_dsn
-    with psycopg.connect(shared_dsn, autocommit=True) as conn:
-        conn.execute("SET lock_timeout = '5s'")  # An unclosed connection then fails a test instead of hanging it.
-        conn.execute("TRUNCATE rota.open_jobs, rota.ended_jobs, rota.forever_keys, rota.waiting")
+    # TRUNCATE would take longer than the test. The lock reveals a transaction that was left open.
+    tables = ("open_jobs", "ended_jobs", "forever_keys", "waiting")
+    observer.execute("".join(f"LOCK rota.{table}; DELETE FROM rota.{table};" for table in tables))
 
 
 @pytest.fixture
@@ -81,10 +81,11 @@ def caller(request: pytest.FixtureRequest, opened: Opened) -> Caller:
     return made
 
 
-@pytest.fixture
-def observer(dsn: str) -> Iterator[psycopg.Connection[dict[str, Any]]]:
+@pytest.fixture(scope="module")
+def observer(shared_dsn: str) -> Iterator[psycopg.Connection[dict[str, Any]]]:
     """A separate connection, which sees only committed data."""
-    with psycopg.connect(dsn, autocommit=True, row_factory=psycopg.rows.dict_row) as conn:
+    with psycopg.connect(shared_dsn, autocommit=True, row_factory=psycopg.rows.dict_row) as conn:
+        conn.execute("SET lock_timeout = '5s'")  # An unclosed connection then fails a test instead of hanging it.
         yield conn
 
 
