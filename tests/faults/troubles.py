@@ -150,7 +150,11 @@ def plain(ctx: rota.Context, job: Work) -> str | None:
             return None
         recorder.record(MOVE, ctx.job)
         if job.progress and not job.deaf:
-            ctx.progress()
+            try:
+                ctx.progress()
+            except rota.LeaseLost:  # The stop has arrived since the check above.
+                recorder.record(STOPPED, ctx.job)
+                raise
     recorder.record(END, ctx.job)
     return f"by {os.getpid()}"
 
