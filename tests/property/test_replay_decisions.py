@@ -235,6 +235,7 @@ MUTATIONS = {
 }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_each_mutation_causes_a_contradiction(mutation, monkeypatch):
     monkeypatch.setattr(*MUTATIONS[mutation])

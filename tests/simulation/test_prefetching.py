@@ -76,7 +76,7 @@ def simulate(seeds):
     return ends
 
 
-@sized("histories", 10, soak=40)
+@sized("histories", 5, soak=40)
 def test_invariants_hold_with_prefetching(histories):
     assert simulate(range(histories)).keys() >= {
         ("finish", True),

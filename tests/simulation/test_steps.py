@@ -34,7 +34,7 @@ RARE = {
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
 
-@sized("histories", 12, soak=80)
+@sized("histories", 8, soak=80)
 def test_step_invariants_hold(histories: int, seed: int) -> None:
     STEPS.holds({*range(seed, seed + histories), *RARE.values()})
 
