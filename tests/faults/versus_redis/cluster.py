@@ -95,7 +95,10 @@ class Worker:
     def command(self, name, queue):
         """Sends a remote control command, and waits for the reply."""
         send = getattr(self._cluster.app.control, name)
-        assert send(queue, destination=[self.name], reply=True, timeout=WAIT_S), f"no reply to {name}"
+        # On Redis, waiting for a reply fails on a pooled connection that an outage has closed.
+        with self._cluster.app.connection_for_write() as connection:
+            replies = send(queue, destination=[self.name], reply=True, timeout=WAIT_S, connection=connection)
+        assert replies, f"no reply to {name}"
 
     def refuse_connections(self):
         self._link.unlink()
