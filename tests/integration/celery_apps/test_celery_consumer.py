@@ -79,6 +79,7 @@ def test_a_pool_reports_outcomes_and_a_warm_shutdown_returns_prefetched_tasks(sh
             until(lambda: shop.jobs(waiting)[0].state == "queued", "the return")
         shop.release(running)
         assert worker.status() == 0
+    assert "not honoured" not in worker.err
     assert [(job.state, job.tries) for job in shop.jobs(running) + shop.jobs(waiting)] == [("done", 1), ("queued", 0)]
     assert shop.sql("TABLE rota.servers") == shop.sql("TABLE rota.celery_subscriptions") == []
     nothing_runs(shop.folder)

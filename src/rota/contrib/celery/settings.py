@@ -117,6 +117,8 @@ def not_honoured(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
 def ignored_by_celery_worker(celery: Any, options: Options, rotas: Settings) -> Iterator[tuple[str, str]]:
     """Like `not_honoured`, for `celery worker`. It includes Rota's own settings."""
     for name in DEFAULTS:
+        if name == "broker_connection_timeout" and celery.conf.get(name) is None:
+            continue  # Under gevent, Celery itself clears it.
         if name.startswith(_OF_OTHER_BROKERS) and not name.startswith(_OF_ANY_BROKER) and is_changed(celery, name):
             yield name, _NO_EFFECT
     yield from _of_broker(celery, options)
