@@ -10,12 +10,17 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from rota.model.ids import BatchId, JobId
-from rota.queue.job import ENDED, Outcome, State
+from rota.queue.job import ENDED, JobRow, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Every, parse
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.scripts import Program
 from tests.simulation.world import Rows, World
+
+
+def scheduled_runs(rows: Rows, name: str) -> list[JobRow]:
+    """Returns the open runs of a pass, except the manually retried ones, which have an order key."""
+    return [row for row in rows.values() if row.kind == name and row.state not in ENDED and row.order_key is None]
 
 
 @dataclass(slots=True)
@@ -96,7 +101,7 @@ class FlowChecks:
                 raise InvariantViolation(
                     f"passes: {name} is due at {row.due_at}, which is not one of its scheduled times"
                 )
-            runs = [job for job in rows.values() if job.kind == name and job.state not in ENDED]
+            runs = scheduled_runs(rows, name)
             if len(runs) > 1:
                 raise InvariantViolation(f"passes: {name} has {len(runs)} open runs")
             for job in runs:
@@ -109,7 +114,7 @@ class FlowChecks:
         for finish in finishes:
             if finish.follows is None or finish.lease.job_id not in written:
                 continue
-            runs = [job for job in rows.values() if job.kind == finish.follows and job.state not in ENDED]
+            runs = scheduled_runs(rows, finish.follows)
             if not runs:
                 raise InvariantViolation(f"passes: a run of {finish.follows} ended, and no next one is open")
             if runs[0].state is State.QUEUED and runs[0].run_after <= self.world.clock():
@@ -146,6 +151,6 @@ class FlowChecks:
             if counts["jobs"] != counts["done"] + counts["failed"] + counts["cancelled"]:
                 raise InvariantViolation(f"batches: {batch_id} was closed with {counts}")
         for name in self.program.passes:
-            runs = [row for row in rows.values() if row.kind == name and row.state not in ENDED]
+            runs = scheduled_runs(rows, name)
             if len(runs) != 1:
                 raise InvariantViolation(f"passes: {name} has {len(runs)} open runs in the end")
