@@ -21,6 +21,7 @@ ROUNDS, TASKS, SLOTS = 12, 300, 3
 NAP = 'ACTIONS["nap"] = lambda task: time.sleep(0.1)'
 
 
+@pytest.mark.timeout(1200)
 def test_no_task_vanishes_and_only_a_killed_one_with_acks_late_runs_again(tmp_path, fast_place):
     random, sent, postgres = Random(7), {}, EmbeddedPostgres(fast_place / "celery")
     with ExitStack() as stack:

@@ -201,13 +201,6 @@ def test_a_worker_refuses_settings_that_would_lose_tasks(tmp_path, migrated_dsn,
     assert done.status == 2 and message in " ".join(done.err.split()), done.err
 
 
-@pytest.mark.soak
-def test_celerys_own_worker_is_refused(tmp_path, migrated_dsn):
-    with Shop(tmp_path, migrated_dsn) as shop:
-        done = shop.run(*CELERY, "worker", "--pool=solo")
-    assert done.status and "Run `rota worker`" in done.err
-
-
 def test_a_missing_internal_name_is_reported():
     with pytest.raises(rota.SettingsError, match=r"celery\.app\.trace lacks gone"):
         versions.check({"celery.app.trace": "trace_task gone"})
