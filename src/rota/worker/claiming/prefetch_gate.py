@@ -14,7 +14,7 @@ CHECK_EVERY_S: Final = 0.1
 
 @dataclass(slots=True)
 class PrefetchGate:
-    """Opens and closes the spare places of a budget.
+    """Allows claims beyond the pool's size only while jobs are waiting and no other worker is idle.
 
     Attributes:
         check_at: When to check for idle workers.

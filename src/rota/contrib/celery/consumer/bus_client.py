@@ -23,7 +23,7 @@ PUBLISH_EVERY_S: Final = 0.02
 
 
 class BusClient:
-    """It ignores database errors, which the sidecar's worker logs."""
+    """Carries remote control and events. It ignores database errors, which the sidecar's worker logs."""
 
     def __init__(self, database: Database, setup: protocol.Setup, control: ChildSocket) -> None:
         self._setup, self._control, self._address, self._target = setup, control, str(uuid4()), database.target
