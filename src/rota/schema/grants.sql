@@ -35,7 +35,9 @@ AS $$
            (51, false, 'EXECUTE', 'demand',          NULL,      '{workers_needed}'),
            (51, false, 'EXECUTE', 'job_exists',      NULL,      '{runs_after}'),
            (75, true,  NULL,      'celery_values',   NULL,      '{celery_messages}'),
-           (75, false, NULL,      'celery_values',   NULL,      '{celery_subscriptions}')
+           (75, false, NULL,      'celery_values',   NULL,      '{celery_subscriptions}'),
+           (86, true,  NULL,      'servers',         NULL,      '{machine_failures, failing_machines}'),
+           (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.
@@ -172,3 +174,5 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".offer_message, :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals,
     :"schema".refill TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded, :"schema".begin_machine_trial,
+    :"schema".machine_rank TO PUBLIC;

@@ -52,8 +52,9 @@ def test_nor_does_an_upgrade_or_a_process_of_the_previous_release(site, grants):
     tables = "rota.messages, rota.key_holds, rota.celery_messages, rota.celery_subscriptions"
     site.sql(f"REVOKE ALL ON {tables} FROM past_worker, past_reader, past_enqueuer")
     before = table_privileges(site)
+    old_tables = {name for (name,) in site.sql("SELECT relname FROM pg_class")}
     assert "applied" in site.rota("migrate", "up", PYTHONPATH="").out
     start(site, "worker")
     start(site, "console", PYTHONPATH="")
     assert site.rota("migrate", "up").status == 0
-    assert table_privileges(site) == before
+    assert {line for line in table_privileges(site) if line.split()[2] in old_tables} == before

@@ -167,5 +167,6 @@ def test_a_privilege_that_is_revoked_before_the_first_start_stays_revoked(conn):
 
 @pytest.mark.ci
 def test_the_command_grants_all_that_the_last_release_did(conn):
-    conn.execute(PRIVATE_FUNCTIONS + upgrade(is_new=True))
-    assert privileges_after(conn, current_grants("past")) == privileges_after(conn, released_grants("0.5.0", "past"))
+    conn.execute(PRIVATE_FUNCTIONS + upgrade(80, is_new=True))
+    upgraded = privileges_after(conn, released_grants("0.5.0", "past"), upgrade())
+    assert privileges_after(conn, current_grants("past")) == upgraded

@@ -1,6 +1,5 @@
 -- Records what an idle worker can start, so that a notification can name its worker.
 -- oldest program: 74
--- routines: 8bcc07b888
 
 ALTER TABLE :"schema".waiting
     ADD COLUMN queues text[],

@@ -1,9 +1,10 @@
 -- Deletes the batches that were closed longer ago than the retention, and expired throttle keys. A batch is kept while
--- its follow-up is open.
--- Parameters: $1 keep_s float8, $2 limit for each of the two integer, $3 now timestamptz or null.
+-- its follow-up is open. Also deletes the failures of machines after a week.
+-- Parameters: $1 keep_s float8, $2 limit for each table integer, $3 now timestamptz or null.
 -- Rows: one: removed bigint.
 -- Locks: the removed rows, FOR UPDATE SKIP LOCKED.
--- Index: batches_ended and throttle_keys_until to find, open_jobs_pkey, and the primary keys to remove.
+-- Index: batches_ended, throttle_keys_until and machine_failures_age to find, open_jobs_pkey, and the primary keys to
+--   remove.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($3::timestamptz, now()) AS now
 ), batches AS (
@@ -19,5 +20,14 @@ WITH clock AS MATERIALIZED (
         WHERE old.until < (SELECT clock.now FROM clock)
         LIMIT $2 FOR UPDATE SKIP LOCKED))
     RETURNING 1
+), failures AS (
+    DELETE FROM :"schema".machine_failures WHERE ctid = ANY (ARRAY(
+        SELECT old.ctid FROM :"schema".machine_failures AS old
+        WHERE old.failed_at < (SELECT clock.now FROM clock) - interval '7 days' LIMIT $2 FOR UPDATE SKIP LOCKED))
+    RETURNING 1
+), machines AS (
+    DELETE FROM :"schema".failing_machines WHERE ctid = ANY (ARRAY(
+        SELECT old.ctid FROM :"schema".failing_machines AS old
+        WHERE old.failed_at < (SELECT clock.now FROM clock) - interval '7 days' LIMIT $2 FOR UPDATE SKIP LOCKED))
 )
-SELECT (SELECT count(*) FROM batches) + (SELECT count(*) FROM windows) AS removed
+SELECT (SELECT count(*) FROM batches) + (SELECT count(*) FROM windows) + (SELECT count(*) FROM failures) AS removed
