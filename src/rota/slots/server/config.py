@@ -6,8 +6,8 @@ errors too, because a misspelled limit would silently not apply.
 
 import difflib
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal, TypeVar
 
 from rota import settings
@@ -21,6 +21,7 @@ from rota.slots.server.template import (
     OPTION,
     REST,
     SCRATCH,
+    SLOT,
     ArgumentType,
     Template,
     Word,
@@ -245,7 +246,16 @@ def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -
         )
     if REST in service.env_types:
         raise _ConfigError(table.location_of("accepts_env"), "a variable cannot be called *")
+    if SLOT in service.template.types:
+        if SLOT in _placeholders(service.env.values()):
+            raise _ConfigError(table.location_of("args.slot"), "{slot} in env is the slot number; rename the argument")
+    elif SLOT in _placeholders((*service.template.words, *service.env.values())):
+        return replace(service, slot_numbers=range(waitgroups[service.waitgroup].processes))
     return service
+
+
+def _placeholders(words: Iterable[Word]) -> set[str]:
+    return {piece.placeholder for word in words for piece in word if piece.placeholder is not None}
 
 
 def _template(table: _Table) -> Template:
@@ -258,7 +268,7 @@ def _template(table: _Table) -> Template:
         raise _ConfigError(location, 'name the program and its arguments, as ["program", "--option", "{name}"]')
     if any(piece.placeholder is not None for piece in words[0]):
         raise _ConfigError(location, "the program itself cannot be a placeholder: a caller must not choose what runs")
-    used = {piece.placeholder for word in words for piece in word if piece.placeholder is not None} - {SCRATCH}
+    used = _placeholders(words) - ({SCRATCH, SLOT} - types.keys())
     if SCRATCH in types:
         raise _ConfigError(table.location_of("args.scratch"), "{scratch} is the command's folder; rename the argument")
     if options and REST not in used:
@@ -324,9 +334,10 @@ def _env(table: _Table) -> dict[str, Word]:
         if not NAME.fullmatch(name):
             raise _ConfigError(table.location_of(name), "a variable's name must consist of letters, digits and _")
         word = table.take(name, parse_word, empty)
-        if any(piece.placeholder not in (None, SCRATCH) for piece in word):
+        if _placeholders([word]) - {SCRATCH, SLOT}:
             raise _ConfigError(
-                table.location_of(name), "only {scratch} is allowed in a variable; use accepts_env for callers"
+                table.location_of(name),
+                "only {scratch} and {slot} are allowed in a variable; use accepts_env for callers",
             )
         parsed[name] = word
     return parsed

@@ -13,6 +13,7 @@ from rota.slots.server.output import STDERR_BYTES_MAX
 from rota.slots.server.template import (
     ARGUMENTS_BYTES_MAX,
     SCRATCH,
+    SLOT,
     Arguments,
     ArgumentType,
     Template,
@@ -100,6 +101,7 @@ class Service:
         env_types: The variables that a caller may set, with their types.
         files: The files that the command reads and writes in its working directory.
         success_codes: The exit statuses besides 0 that mean success.
+        slot_numbers: The values that `{slot}` can take; empty if the service does not use it.
     """
 
     name: str
@@ -110,6 +112,7 @@ class Service:
     env_types: Mapping[str, ArgumentType] = field(default_factory=dict)
     files: Files = field(default_factory=Files)
     success_codes: frozenset[int] = frozenset()
+    slot_numbers: range = range(0)
     _fixed: Plan | None = field(init=False, default=None, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -120,7 +123,7 @@ class Service:
             and all(p.placeholder is None for word in words for p in word)
         ):
             # Without placeholders, the plan can be computed once.
-            object.__setattr__(self, "_fixed", self._plan((), "", {}, None))
+            object.__setattr__(self, "_fixed", self._plan((), "", 0, {}, None))
 
     @property
     def program(self) -> str:
@@ -128,13 +131,20 @@ class Service:
         return "".join(piece.literal for piece in self.template.words[0])
 
     def plan(
-        self, args: Arguments, *, scratch: str, env: Mapping[str, Value] | None = None, timeout_s: float | None = None
+        self,
+        args: Arguments,
+        *,
+        scratch: str,
+        slot: int = 0,
+        env: Mapping[str, Value] | None = None,
+        timeout_s: float | None = None,
     ) -> Plan:
         """Returns the plan for one job.
 
         Args:
             args: The arguments, by name or as a list; see `Template.fill`.
             scratch: The command's working directory.
+            slot: The number of its slot.
             env: The variables that the caller sets.
             timeout_s: The caller's own time limit. It can only shorten the service's.
 
@@ -143,19 +153,21 @@ class Service:
         """
         if self._fixed is not None and not args and not env and timeout_s is None:
             return self._fixed
-        return self._plan(args, scratch, env or {}, timeout_s)
+        return self._plan(args, scratch, slot, env or {}, timeout_s)
 
-    def _plan(self, args: Arguments, scratch: str, env: Mapping[str, Value], timeout_s: float | None) -> Plan:
+    def _plan(
+        self, args: Arguments, scratch: str, slot: int, env: Mapping[str, Value], timeout_s: float | None
+    ) -> Plan:
         if timeout_s is not None and not timeout_s > 0:
             raise ArgumentsError(f"timeout_s is {timeout_s:g}: use more than 0 seconds, or leave it out.")
         limits = self.limits
         if timeout_s is not None and timeout_s < limits.timeout_s:
             limits = replace(limits, timeout_s=timeout_s)
-        filled = self.template.fill(args, scratch=scratch)
-        return Plan(filled.argv, self._env(env, scratch), limits, filled.paths, self.success_codes)
+        filled = self.template.fill(args, scratch=scratch, slot=slot)
+        return Plan(filled.argv, self._env(env, scratch, slot), limits, filled.paths, self.success_codes)
 
-    def _env(self, given: Mapping[str, Value], scratch: str) -> dict[str, str]:
-        env = {name: fill_word(word, {SCRATCH: scratch}) for name, word in self.env.items()}
+    def _env(self, given: Mapping[str, Value], scratch: str, slot: int) -> dict[str, str]:
+        env = {name: fill_word(word, {SCRATCH: scratch, SLOT: str(slot)}) for name, word in self.env.items()}
         for name, declared in self.env_types.items():
             if declared.default is not None:
                 env[name] = declared.default

@@ -18,6 +18,8 @@ REST: Final = "*"
 """The name of the placeholder that passes a list of arguments through."""
 SCRATCH: Final = "scratch"
 """The name of the placeholder for the command's working directory."""
+SLOT: Final = "slot"
+"""The name of the placeholder for the number of the command's slot, unless the service has an argument of that name."""
 ARGUMENT_BYTES_MAX: Final = 32 * 1024
 """The size limit for one argument or variable. Linux allows 128 KiB."""
 ARGUMENTS_BYTES_MAX: Final = 96 * 1024
@@ -217,20 +219,20 @@ class Template:
     types: Mapping[str, ArgumentType]
     options: Mapping[str, ArgumentType | None] = field(default_factory=dict)
 
-    def fill(self, given: Arguments, *, scratch: str) -> Filled:
+    def fill(self, given: Arguments, *, scratch: str, slot: int = 0) -> Filled:
         """Returns the command line for the given arguments.
 
         Args:
             given: The arguments, by name or as a list. If the command has `{*}`, a list is passed through. Otherwise it
                 is parsed as `--name value`, `--name=value`, and positional arguments in declaration order.
             scratch: The command's working directory.
+            slot: The number of its slot.
 
         Raises:
             ArgumentsError: An argument is missing, unknown or invalid.
         """
         named, rest = self._split(given)
-        values = self._values(named)
-        values[SCRATCH] = scratch
+        values = {SCRATCH: scratch, SLOT: str(slot)} | self._values(named)
         argv: list[str] = []
         paths = [(values[name], kind.folder) for name, kind in self.types.items() if kind.folder and name != REST]
         options_ended = False

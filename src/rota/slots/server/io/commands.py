@@ -76,6 +76,7 @@ class Commands:
         self._pipe_client = PipeClient(pipe_hosts)
         self._subreapers = SubreaperPool()
         self._running: dict[str, CommandRun] = {}
+        self._slots: dict[str, tuple[str, int]] = {}  # The waitgroup and number of each command that uses `{slot}`.
         self._waiting: set[asyncio.Task[None]] = set()
         self._idle = asyncio.Event()
         self._idle.set()
@@ -150,6 +151,10 @@ class Commands:
         if poison is not None:
             self._ended(job_id, refused(poison))
             return
+        slot = self._free_slot(service) if service.slot_numbers else 0
+        if slot is None:
+            self._ended(job_id, refused("A reload has removed the slot that was offered.", retryable=True))
+            return
         try:
             folder = self._scratch.take()
         except OSError as error:
@@ -158,7 +163,7 @@ class Commands:
             self._ended(job_id, refused(message, retryable=True))
             return
         try:
-            plan = service.plan(job.args, scratch=folder, env=job.env, timeout_s=job.timeout_s)
+            plan = service.plan(job.args, scratch=folder, slot=slot, env=job.env, timeout_s=job.timeout_s)
             routes = service.files.routes(job)
             self._check(plan, job)
         except ArgumentsError as error:
@@ -168,7 +173,13 @@ class Commands:
         except BaseException:
             self._scratch.give_back(folder)
             raise
+        if service.slot_numbers:
+            self._slots[job_id] = service.waitgroup, slot
         self._launch(_Job(job_id, subject, folder, CommandRun(routes, plan, folder, self._pipe_client)))
+
+    def _free_slot(self, service: Service) -> int | None:
+        taken = set(self._slots.values())
+        return next((number for number in service.slot_numbers if (service.waitgroup, number) not in taken), None)
 
     def _launch(self, job: "_Job") -> None:
         self._running[job.id] = job.running
@@ -213,6 +224,7 @@ class Commands:
     def _finish(self, job: "_Job", receipt: Receipt) -> None:
         self._scratch.give_back(job.folder)
         del self._running[job.id]
+        self._slots.pop(job.id, None)
         self._last_reports.pop(job.id, None)
         if not self._running:
             self._idle.set()
