@@ -167,7 +167,8 @@ class Options(TypedDict, total=False):
         inputs: The content of the service's input files, by name. Each is of a type that `stdin` accepts. A service's
             only input file can also be passed as `stdin`.
         outputs: The local paths for the service's output files, by name. They appear only if the command succeeds. A
-            service's only output file takes the place of stdout unless it is named here.
+            service's only output file takes the place of stdout unless it is named here. The path for a folder or
+            pattern, such as `page-*.png`, is a folder of its own.
     """
 
     env: Mapping[str, str]

@@ -9,7 +9,7 @@ import contextlib
 import errno
 import os
 import stat
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -85,15 +85,19 @@ def grant_owner(name: str | Path, parent: int | None, permissions: int) -> None:
             os.chmod(name, stat.S_IMODE(status.st_mode) | permissions, dir_fd=parent, follow_symlinks=False)
 
 
-def walk(folder: int, *, depth: int | None = None, ignore_errors: bool = False) -> Generator[Entry]:
+def walk(
+    folder: int, *, depth: int | None = None, ignore_errors: bool = False, select: Callable[[str], bool] | None = None
+) -> Generator[Entry]:
     """Yields everything below a folder, each folder after its content. What moves during the walk may be left out.
 
     Args:
         folder: The folder's descriptor, which stays open.
         depth: The number of levels to visit. `None` visits all.
         ignore_errors: Whether to leave out what cannot be read, instead of raising `OSError`.
+        select: Chooses by name which entries of the first level to visit.
     """
     levels = [_enter(".", folder)]
+    levels[0].names = list(filter(select, levels[0].names))
     folders: list[str] = []
     try:
         while levels[-1].names or len(levels) > 1:

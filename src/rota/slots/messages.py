@@ -100,6 +100,7 @@ class Work(Struct, frozen=True, omit_defaults=True):
     subject: Subject | None = None  # Identifies the work across retries, so that poison work can be recognised.
     inputs: dict[str, str] = {}  # The pipe URL of each input file, by the name that the service declares.
     outputs: dict[str, str] = {}  # The pipe URL of each output file that the client wants.
+    folders: bool = False  # The client unpacks the outputs that are folders or patterns.
 
 
 class Job(Struct, frozen=True, tag_field="type", tag="JOB", omit_defaults=True):

@@ -17,8 +17,10 @@ from rota.interfaces.commands import Args, Call, ExecCapacity, QueuePosition, Re
 from rota.model.metrics import ExecStats
 from rota.slots.client.io.call import error_of
 from rota.slots.client.io.call_files import check_files
+from rota.slots.client.io.pending_folder import PendingFolder
 from rota.slots.client.io.sources import chunks_of
 from rota.slots.digest import digest_of
+from rota.slots.folders import header_line, is_folder
 from rota.slots.messages import EndedBy
 from rota.slots.messages import Receipt as Report
 
@@ -57,7 +59,7 @@ class _Answer:
     output: Output
     report: Report
     error: Exception | None
-    outputs: Mapping[str, Output]
+    outputs: Mapping[str, Output | Mapping[str, Output]]
 
 
 class Answers:
@@ -84,7 +86,7 @@ class Answers:
         duration_s: Duration = 0.0,
         stderr: str = "",
         success: bool = False,
-        outputs: Mapping[str, Output] | None = None,
+        outputs: Mapping[str, Output | Mapping[str, Output]] | None = None,
     ) -> None:
         """Adds an answer for a service. Several answers are used in order, and the last one is repeated.
 
@@ -101,6 +103,7 @@ class Answers:
             stderr: All that the command wrote to stderr.
             success: Whether the service declares a nonzero `exit` a success.
             outputs: The content of each output file, like `output`. It is written to the paths that the call names.
+                For a folder or pattern, give a mapping of file names to their content.
         """
         report = Report(
             ended_by=ended_by, exit=exit if ended_by == EndedBy.EXIT else None, stderr_line=stderr_line,
@@ -120,10 +123,11 @@ class Answers:
             raise answer.error
         files = {}
         for name, target in targets.items() if answer.report.ok else ():
-            if name not in answer.outputs:
+            if name not in answer.outputs or is_folder(name) != isinstance(answer.outputs[name], Mapping):
+                example = "{'a.png': b…}" if is_folder(name) else "b…"
                 raise NoAnswer(
                     f"A task asked the service {call.service!r} for the file {name!r}, and this test has no answer "
-                    f"for it. Add one with queue.answer({call.service!r}, outputs={{{name!r}: b…}})."
+                    f"for it. Add one with queue.answer({call.service!r}, outputs={{{name!r}: {example}}})."
                 )
             files[target] = _content(answer.outputs[name], asked)
         call.moved()
@@ -167,6 +171,7 @@ class AnsweredRun:
         self, call: Call, output: bytes, report: Report, *, bytes_in: int, files: Mapping[Path, bytes] | None = None
     ) -> None:
         self._files = files or {}
+        self._names = {Path(path).resolve(): name for name, path in call.outputs.items()}
         self._reading = False
         self._call = call
         self._output = output
@@ -201,7 +206,7 @@ class AnsweredRun:
             raise error_of(self._call.service, self._receipt)
         if self._receipt.ok:
             for target, content in self._files.items():
-                target.write_bytes(content)
+                _store(self._names.get(target, ""), target, content)
 
     @property
     def receipt(self) -> Receipt:
@@ -230,7 +235,23 @@ class AnsweredRun:
         self._cancelled = True
 
 
-def _content(output: Output, asked: Asked) -> bytes:
+def _store(name: str, target: Path, content: bytes) -> None:
+    if not is_folder(name):
+        target.write_bytes(content)
+        return
+    folder = PendingFolder(target, name)
+    try:
+        folder.write(content)
+        folder.prepare()
+        folder.commit()
+    finally:
+        folder.discard()
+
+
+def _content(output: Output | Mapping[str, Output], asked: Asked) -> bytes:
+    if isinstance(output, Mapping):
+        files = {path: _content(file, asked) for path, file in output.items()}
+        return b"".join(header_line(path, len(content)) + content for path, content in files.items())
     return output if isinstance(output, bytes) else output(asked)
 
 

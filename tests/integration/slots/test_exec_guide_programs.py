@@ -1,4 +1,4 @@
-"""The command lines of docs/guide/exec-servers.md work with the real ffmpeg, ffprobe and qpdf."""
+"""The command lines of docs/guide/exec-servers.md work with the real ffmpeg, ffprobe, qpdf and pdftoppm."""
 
 import json
 import shlex
@@ -96,3 +96,15 @@ async def test_qpdf_stamps_a_document_despite_warnings(server):
     plain = subprocess.run(["qpdf", "--qdf", "out.pdf", "-"], check=True, capture_output=True).stdout
     assert b"%report" in plain
     assert b"%stamps" in plain
+
+
+async def test_pdftoppm_delivers_a_file_for_each_page(server):
+    need("qpdf")
+    need("pdftoppm")
+    Path("one.pdf").write_bytes(DAMAGED_PDF)
+    for numbers in ([f"{number:02}" for number in range(1, 13)], ["1", "2"]):
+        pages = ["--pages", "one.pdf", ",".join("1" * len(numbers)), "--"]
+        subprocess.run(["qpdf", "--warning-exit-0", "--empty", *pages, "report.pdf"], check=True)
+        assert await run(server, *documented("pages")) == (0, b"", "")
+        found = {page.name: page.read_bytes()[:4] for page in Path("pages").glob("*.png")}
+        assert found == {f"page-{number}.png": b"\x89PNG" for number in numbers}

@@ -84,7 +84,7 @@ def exec_command(  # noqa: PLR0917 - the options of a command
     ] = None,
     files_out: Annotated[
         list[str] | None,
-        typer.Option("--file-out", help="Receive one of the service's output files.", metavar="NAME=FILE"),
+        typer.Option("--file-out", help="Receive one of the service's output files or folders.", metavar="NAME=FILE"),
     ] = None,
 ) -> None:
     """Run a declared command on an exec server: `cat in.wav | rota exec transcribe > out.txt`.

@@ -14,7 +14,8 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import ExecRefused
-from rota.interfaces.commands import Call
+from rota.interfaces.commands import Call, check_file_types
+from rota.slots.folders import is_folder
 from rota.slots.messages import Job, Want, Work, encode
 
 TENANT_LENGTH_MAX: Final = 100  # The limit of `messages.Name`.
@@ -36,6 +37,9 @@ def build_request(call: Call, job_id: str) -> tuple[Want, Work]:
         "tenant": tenant_of(call.tenant),
     }  # fmt: skip
     work_fields = {"args": _args(call), "timeout_s": call.timeout_s, "env": _plain(call.env), "subject": call.name}
+    if call.outputs != {}:
+        check_file_types(call)
+        work_fields["folders"] = any(map(is_folder, call.outputs))
     try:
         want, work = msgspec.convert(want_fields, Want), msgspec.convert(work_fields, Work)
         # A string of the right type may still be unencodable, for example with a lone surrogate.

@@ -8,6 +8,7 @@ import difflib
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final, Literal, TypeVar
 
 from rota import settings
@@ -235,7 +236,7 @@ def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -
         ),
         env=_env(table.table("env")),
         env_types=_types(table.table("accepts_env")),
-        files=Files(table.take("inputs", file_names, ()), table.take("outputs", file_names, ())),
+        files=Files(table.take("inputs", file_names, ()), table.take("outputs", partial(file_names, folders=True), ())),
         success_codes=table.take("success_codes", _exit_statuses, frozenset[int]()),
     )
     table.done()
@@ -246,6 +247,9 @@ def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -
         )
     if REST in service.env_types:
         raise _ConfigError(table.location_of("accepts_env"), "a variable cannot be called *")
+    for file in (*service.files.inputs, *service.files.outputs):
+        if any(output.startswith(f"{file}/") for output in service.files.outputs):
+            raise _ConfigError(table.location_of("outputs"), f"'{file}' is declared as both a file and a folder")
     if SLOT in service.template.types:
         if SLOT in _placeholders(service.env.values()):
             raise _ConfigError(table.location_of("args.slot"), "{slot} in env is the slot number; rename the argument")

@@ -6,17 +6,21 @@ Only the service names files. A caller chooses among those names, so it can neve
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import Final
 
 from msgspec import Struct
 
 from rota.errors import ArgumentsError
+from rota.slots.folders import is_folder
 from rota.slots.messages import Work
 
 FILES_MAX: Final = 32
 """The limit on a service's input files, and on its output files. Each needs a connection and a buffer."""
 FILE_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """A name that no program takes for an option, a URL or a path outside its working directory."""
+FOLDER_NAME: Final = re.compile(rf"({FILE_NAME.pattern}/)?[A-Za-z0-9_.*-]{{0,100}}")
+"""A folder, a pattern, or a pattern in a folder."""
 
 
 class Routes(Struct, frozen=True):
@@ -28,6 +32,7 @@ class Routes(Struct, frozen=True):
         inputs: The pipe of each input file.
         outputs: The pipe of each output file that the caller wants.
         as_stdout: The output file that the caller receives in place of stdout.
+        folders: The folders to create for the command, whether or not the caller wants their files.
     """
 
     stdin: str | None = None
@@ -35,6 +40,14 @@ class Routes(Struct, frozen=True):
     inputs: Mapping[str, str] = {}
     outputs: Mapping[str, str] = {}
     as_stdout: str | None = None
+    folders: tuple[str, ...] = ()
+
+    def selects(self, output: str, entry: str) -> bool:
+        """Returns whether an entry of an output's folder belongs to it. `*` skips hidden files and the inputs."""
+        folder, _, pattern = output.rpartition("/")
+        hidden = entry.startswith(".") and not pattern.startswith(".")
+        is_input = not folder and entry in self.inputs
+        return not pattern or (fnmatchcase(entry, pattern) and not hidden and not is_input)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,11 +77,18 @@ class Files:
                 raise ArgumentsError(f"The service writes {', '.join(self.outputs)}: name the output files to receive.")
             as_stdout = self.outputs[0]
             outputs, stdout = {as_stdout: stdout}, None
-        return Routes(stdin, stdout, inputs, outputs, as_stdout)
+        for name in outputs:
+            if is_folder(name) and (as_stdout or not work.folders):
+                raise ArgumentsError(
+                    f"The output '{name}' has many files: name a folder for it in outputs or with --file-out. "
+                    "If you did, upgrade the client."
+                )
+        folders = tuple({name.partition("/")[0] for name in self.outputs if "/" in name}) if self.outputs else ()
+        return Routes(stdin, stdout, inputs, outputs, as_stdout, folders)
 
 
-def file_names(value: object) -> tuple[str, ...]:
-    """Parses the `inputs` or `outputs` of a service.
+def file_names(value: object, *, folders: bool = False) -> tuple[str, ...]:
+    """Parses the `inputs` or `outputs` of a service. `folders` also allows folders and patterns.
 
     Raises:
         ValueError: The declaration is invalid.
@@ -76,11 +96,14 @@ def file_names(value: object) -> tuple[str, ...]:
     names = [value] if isinstance(value, str) else value
     if not isinstance(names, list) or len(names) > FILES_MAX:
         raise ValueError(f'expected a list of at most {FILES_MAX} file names, such as ["in.pdf"]')
+    hint = '; a folder or pattern is written as "pages/", "page-*.png" or "pages/*.png"' if folders else ""
     for name in names:
+        if folders and isinstance(name, str) and is_folder(name) and FOLDER_NAME.fullmatch(name):
+            continue
         if not isinstance(name, str) or not FILE_NAME.fullmatch(name):
             raise ValueError(
                 f"{str(name)[:100]!r} is not a plain file name: use up to 100 letters, digits and _.-, "
-                "not starting with a dot or dash"
+                f"not starting with a dot or dash{hint}"
             )
     # Some file systems ignore case.
     if len({name.lower() for name in names}) < len(names):

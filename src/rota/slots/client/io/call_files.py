@@ -7,13 +7,18 @@ the receipt.
 import asyncio
 import os
 from collections.abc import AsyncIterator, Mapping
+from itertools import permutations
 from pathlib import Path
+
+from msgspec import DecodeError
 
 from rota.errors import ExecFailed, ExecRefused, PipeError
 from rota.interfaces.commands import Call, Stdin, check_file_types
 from rota.slots.client.io.pending_file import PendingFile
+from rota.slots.client.io.pending_folder import PendingFolder, earlier_result
 from rota.slots.client.io.sources import check_stdin, chunks_of
 from rota.slots.digest import Digest
+from rota.slots.folders import is_folder
 from rota.slots.io.pipe_server import Pipe, Pipes
 from rota.slots.messages import FileReceipt, Receipt
 
@@ -46,9 +51,9 @@ class CallFiles:
         self._targets = check_files(call)
         self._inputs: dict[str, _Transfer] = {}
         self._outputs: dict[str, _Transfer] = {}
-        self._pending: dict[str, PendingFile] = {}
+        self._pending: dict[str, PendingFile | PendingFolder] = {}
         self._receiving: set[asyncio.Task[None]] = set()
-        self._write_error: tuple[str, OSError] | None = None
+        self._write_error: tuple[str, Exception] | None = None
         self._mismatched = False
 
     @property
@@ -97,10 +102,13 @@ class CallFiles:
         if self._write_error is None:
             self._verify("input", self._inputs, receipt.inputs, receipt)
             self._verify("output", self._outputs, receipt.outputs, receipt)
-            for name, file in self._pending.items():
+            # Preparing a folder can fail, so it comes before any output appears.
+            steps = [(name, file.prepare) for name, file in self._pending.items() if isinstance(file, PendingFolder)]
+            steps += [(name, file.commit) for name, file in self._pending.items()]
+            for name, step in steps:
                 try:
-                    await asyncio.to_thread(file.commit)
-                except OSError as error:
+                    await asyncio.to_thread(step)
+                except (OSError, ValueError) as error:
                     self._write_error = name, error
                     break
         if (found := self.local_error()) is not None:
@@ -147,13 +155,14 @@ class CallFiles:
             self._file(name)
         except PipeError:
             pass  # The receipt has the cause.
-        except OSError as error:
+        except (OSError, ValueError, DecodeError) as error:
             self._write_error = name, error
             pipe.discard()
 
-    def _file(self, name: str) -> PendingFile:
+    def _file(self, name: str) -> PendingFile | PendingFolder:
         if name not in self._pending:
-            self._pending[name] = PendingFile(self._targets[name])
+            target = self._targets[name]
+            self._pending[name] = PendingFolder(target, name) if is_folder(name) else PendingFile(target)
         return self._pending[name]
 
 
@@ -178,8 +187,10 @@ def check_files(call: Call) -> dict[str, Path]:
                 )
         # Write through a symlink, as any program would.
         targets = {name: Path(os.path.realpath(path)) for name, path in call.outputs.items()}
-        for target in targets.values():
-            if target.exists() and not target.is_file():
+        for name, target in targets.items():
+            if is_folder(name):
+                earlier_result(target, name)
+            elif target.exists() and not target.is_file():
                 raise ExecRefused(f"The output {str(target)!r} is not a regular file.")
             if not target.parent.is_dir():
                 raise ExecRefused(f"There is no folder {str(target.parent)!r} for the output: create it first.")
@@ -187,4 +198,6 @@ def check_files(call: Call) -> dict[str, Path]:
         raise ExecRefused(f"{call.service} was not run: one of its files cannot be used ({error}).") from None
     if len(set(targets.values())) < len(targets):
         raise ExecRefused(f"{call.service} was not run: two of its outputs have the same path.")
+    if any(one.is_relative_to(other) for one, other in permutations(targets.values(), 2)):
+        raise ExecRefused(f"{call.service} was not run: one of its outputs is inside another.")
     return targets

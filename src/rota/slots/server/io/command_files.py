@@ -9,11 +9,15 @@ import contextlib
 import errno
 import os
 import stat
-from collections.abc import AsyncIterator, Callable
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from functools import partial
 from typing import BinaryIO, Final
 
 from rota.errors import PipeError
+from rota.io.tree import opened_folder, walk
 from rota.slots.digest import Digest
+from rota.slots.folders import DEPTH_MAX, check_limits, check_path, header_line, is_folder
 from rota.slots.messages import EndedBy, FileReceipt
 from rota.slots.server.files import Routes
 from rota.slots.server.io.pipe_client import PipeClient
@@ -21,6 +25,8 @@ from rota.slots.server.receipts import Reason
 from rota.slots.server.service import Limits
 
 READ_BYTES: Final = 512 * 1024
+MEASURE_PAUSE_S: Final = 0.0005
+"""The pause between two measurements of a folder, for each of its files. It keeps them to a few percent of a CPU."""
 
 
 class FileProblem(Exception):
@@ -55,6 +61,8 @@ class CommandFiles:
         self.bytes_fetched = 0
         self.bytes_sent = 0
         self.stdout_bytes = 0
+        self._measured_bytes = 0
+        self._measure_at = 0.0
 
     def close(self) -> None:
         """Releases the folder. Idempotent."""
@@ -63,11 +71,16 @@ class CommandFiles:
             os.close(folder)
 
     async def fetch(self) -> None:
-        """Fetches all input files. They are fetched concurrently, because a pipe expires if it is left waiting.
+        """Creates the output folders, and fetches all input files at once, because a pipe that waits expires.
 
         Raises:
             FileProblem: A file is incomplete, is too large, or cannot be stored.
         """
+        for name in self._routes.folders:
+            try:
+                os.mkdir(name, dir_fd=self._folder)
+            except OSError as error:
+                raise _not_stored(name, error, kind="output folder") from None
         tasks = [asyncio.create_task(self._fetch(name, url)) for name, url in self._routes.inputs.items()]
         try:
             await asyncio.gather(*tasks)
@@ -82,11 +95,19 @@ class CommandFiles:
         Raises:
             FileProblem: A file is too large.
         """
-        total = 0
+        if time.monotonic() < self._measure_at:
+            return self._measured_bytes
+        found: list[os.stat_result] = []
         for name in self._routes.outputs if self._folder >= 0 else ():
             with contextlib.suppress(OSError):
-                total += self._checked_size(name, os.lstat(name, dir_fd=self._folder).st_size)
-        return total
+                if is_folder(name):
+                    found += self._scan(name).values()
+                else:
+                    found.append(os.lstat(name, dir_fd=self._folder))
+                    self._checked_size(name, found[-1].st_size)
+        self._measure_at = time.monotonic() + len(found) * MEASURE_PAUSE_S
+        self._measured_bytes = sum(status.st_size for status in found)
+        return self._measured_bytes
 
     async def send(self, take_stdout: Callable[[bytes], object]) -> None:
         """Sends the output files. Nothing is sent unless all of them are valid.
@@ -98,11 +119,16 @@ class CommandFiles:
             FileProblem: A file is missing, is not a regular file, is too large, or was not accepted.
         """
         with contextlib.ExitStack() as stack:
-            files = {name: stack.enter_context(self._open_output(name)) for name in self._routes.outputs}
+            names = self._routes.outputs
+            files = {name: stack.enter_context(self._open_output(name)) for name in names if not is_folder(name)}
+            folders = {name: self._list_output(name) for name in names if is_folder(name)}
             if self._routes.as_stdout is not None:
                 self.stdout_bytes = os.fstat(files[self._routes.as_stdout].fileno()).st_size
             for name, file in files.items():
-                await self._send(name, file, take_stdout if name == self._routes.as_stdout else None)
+                await self._send(name, self._read(name, file), take_stdout if name == self._routes.as_stdout else None)
+            for name, paths in folders.items():
+                async with contextlib.aclosing(self._read_folder(name, paths)) as content:
+                    await self._send(name, content, None)
 
     async def _fetch(self, name: str, url: str) -> None:
         count, digest = 0, Digest()
@@ -128,6 +154,36 @@ class CommandFiles:
         except OSError as error:
             raise _not_stored(name, error) from None
         self.inputs[name] = FileReceipt(count, digest.text)
+
+    def _scan(self, name: str) -> dict[str, os.stat_result]:
+        """Returns the files of a folder or pattern, and enforces its limits."""
+        files, size = {}, 0
+        with (
+            opened_folder(os.path.dirname(name) or ".", self._folder) as folder,
+            contextlib.closing(walk(folder, depth=DEPTH_MAX + 1, select=partial(self._routes.selects, name))) as found,
+        ):
+            for count, entry in enumerate(found, 1):
+                if not stat.S_ISDIR(entry.status.st_mode):
+                    files[entry.path] = entry.status
+                    size = self._checked_size(name, size + entry.status.st_size)
+                try:
+                    check_limits(entry.path, files=count, size=size)
+                except ValueError as error:
+                    raise FileProblem(EndedBy.OUTPUT, f"Its output '{name}' cannot be sent: {error}.") from None
+        return files
+
+    def _list_output(self, name: str) -> list[str]:
+        """Validates a finished folder or pattern, and returns the paths of its files."""
+        try:
+            files = self._scan(name)
+            for path, status in files.items():
+                check_path(path)
+                self._check_output(path, status)
+        except (OSError, ValueError) as error:
+            raise FileProblem(EndedBy.EXIT, f"Its output '{name}' cannot be sent: {error}.") from None
+        if not files and "*" in name:
+            raise FileProblem(EndedBy.EXIT, f"It wrote no file that matches its output '{name}'.")
+        return sorted(files)
 
     def _open_output(self, name: str) -> BinaryIO:
         try:
@@ -158,13 +214,25 @@ class CommandFiles:
             raise FileProblem(EndedBy.OUTPUT, f"Its output file '{name}' is over its limit of {bytes_max:,} bytes.")
         return size
 
-    async def _send(self, name: str, file: BinaryIO, take: Callable[[bytes], object] | None) -> None:
+    async def _read(self, name: str, file: BinaryIO) -> AsyncIterator[bytes]:
+        while chunk := await asyncio.to_thread(file.read, READ_BYTES):
+            self._checked_size(name, file.tell())
+            yield chunk
+
+    async def _read_folder(self, name: str, paths: list[str]) -> AsyncGenerator[bytes, None]:
+        for path in paths:
+            with self._open_output(os.path.join(os.path.dirname(name), path)) as file:
+                yield header_line(path, os.fstat(file.fileno()).st_size)
+                async for chunk in self._read(name, file):
+                    yield chunk
+
+    async def _send(self, name: str, content: AsyncIterator[bytes], take: Callable[[bytes], object] | None) -> None:
         count, digest = 0, Digest()
 
         async def chunks() -> AsyncIterator[memoryview]:
             nonlocal count
-            while chunk := await asyncio.to_thread(file.read, READ_BYTES):
-                count = self._checked_size(name, count + len(chunk))
+            async for chunk in content:
+                count += len(chunk)
                 digest.update(chunk)
                 if take is not None:
                     take(chunk)
@@ -178,6 +246,6 @@ class CommandFiles:
         self.outputs[name] = FileReceipt(count, digest.text)
 
 
-def _not_stored(name: str, error: OSError) -> FileProblem:
-    message = f"The input file '{name}' cannot be stored: {error.strerror}. Check server.scratch."
+def _not_stored(name: str, error: OSError, *, kind: str = "input file") -> FileProblem:
+    message = f"The {kind} '{name}' cannot be stored: {error.strerror}. Check server.scratch."
     return FileProblem(EndedBy.REFUSED, message, retryable=True)

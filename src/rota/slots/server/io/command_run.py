@@ -84,7 +84,7 @@ class CommandRun:
         if self._reason is not None:
             on_done(self._receipt())
             return
-        if self._routes.inputs or self._routes.outputs:
+        if self._routes.inputs or self._routes.outputs or self._routes.folders:
             self._files = CommandFiles(self._routes, self._plan.limits, self._folder, self._pipe_client)
         self.started_at = time.monotonic()
         self._on_done = on_done

@@ -1,0 +1,196 @@
+"""A folder or pattern arrives whole or not at all, and costs the caller none of its own files."""
+
+import contextlib
+import json
+import os
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+import rota
+from rota.errors import ArgumentsError, ExecFailed, ExecRefused, SettingsError
+from rota.interfaces.commands import Call
+from rota.io.run_command import run_buffered
+from rota.slots import folders
+from rota.slots.client.io.pending_folder import PendingFolder
+from rota.slots.digest import digest_of
+from rota.slots.folders import MANIFEST, header_line
+from rota.slots.messages import FileReceipt, Receipt, Work
+from rota.slots.server.config import read_exec_config
+from rota.slots.server.files import Files
+from rota.testing.answers import Answers
+from tests.integration.slots.exec_stand_in import StandIn
+from tests.integration.slots.real_exec_server import real_exec_server
+from tests.integration.slots.test_exec_jobs import bench_of
+from tests.integration.slots.test_failed_output import SHELL
+from tests.integration.slots.test_legacy import client_of, until
+
+SERVICES = f"""
+[services.sh]
+{SHELL}inputs = ["in.txt"]
+outputs = ["out/", "*.txt", "out/*.txt", "log"]
+output_max = "2 MiB"
+"""
+
+
+@pytest.fixture
+async def sh():
+    async with real_exec_server(SERVICES) as server, client_of(server) as client:
+        yield lambda code, outputs: run_buffered(client, Call("sh", [code], b"input", outputs=outputs))
+
+
+def content(folder):
+    files = (path for path in folder.rglob("*") if path.is_file() and path.name != MANIFEST)
+    return {str(path.relative_to(folder)): path.read_text() for path in files}
+
+
+async def test_folders_and_patterns_select_their_files(sh, tmp_path):
+    code = "touch a.txt .b.txt c; cd out; mkdir sub; printf 1 > 'sub/-é \"*'; touch .d; truncate -s 1M e.txt"
+    await sh(code, {"out/": tmp_path / "all", "*.txt": tmp_path / "top", "out/*.txt": f"{tmp_path}/some/"})
+    sizes = {path: len(text) for path, text in content(tmp_path).items()}
+    assert sizes == {'all/sub/-é "*': 1, "all/.d": 0, "all/e.txt": 2**20, "top/a.txt": 0, "some/e.txt": 2**20}
+
+
+@pytest.mark.ci
+async def test_a_retry_removes_stale_files_and_keeps_those_of_the_caller(sh, tmp_path):
+    out = tmp_path / "out"
+    out.mkdir(0o700)
+    await sh("cd out; mkdir a b; touch 1 2 a/3 b/4", {"out/": out})
+    (out / "a/mine").write_text("mine")
+    (out / "link").symlink_to("nowhere")
+    await sh("printf new > out/1", {"out/": out})
+    with pytest.raises(ExecFailed, match="File exists"):
+        await sh("mkdir out/a; touch log out/a/mine", {"log": tmp_path / "log", "out/": out})
+    assert content(tmp_path) == {"out/1": "new", "out/a/mine": "mine"}
+    await sh("true", {"out/": out})
+    assert (sorted(os.listdir(out)), out.stat().st_mode & 0o777) == ([MANIFEST, "a", "link"], 0o700)
+
+
+@pytest.mark.ci
+async def test_a_destination_that_holds_something_else_is_refused(sh, tmp_path, monkeypatch):
+    out = tmp_path / "out"
+    await sh("touch out/1", {"out/": out})
+    (tmp_path / "here").mkdir()
+    monkeypatch.chdir(tmp_path / "here")
+    for outputs, message in (
+        ({"out/": tmp_path}, "is not empty"),
+        ({"*.txt": out}, "not an earlier result"),
+        ({"out/": out / "1"}, "Not a directory"),
+        ({"out/": "."}, "working directory"),
+        ({"out/": out, "log": out / "log"}, "inside another"),
+    ):
+        with pytest.raises(ExecRefused, match=message):
+            await sh("true", outputs)
+
+
+@pytest.mark.ci
+async def test_an_invalid_output_leaves_the_earlier_result(sh, tmp_path, monkeypatch):
+    monkeypatch.setattr(folders, "FILES_MAX", 30)
+    outputs = {"out/": tmp_path / "out", "*.txt": tmp_path / "top"}
+    await sh("touch out/old old.txt", outputs)
+    for code, message in (
+        ("exit 1", "status 1"),
+        ("rm new.txt", "no file that matches"),
+        ("ln -s .. out/x", "is a link"),
+        ("ln in.txt out/x", "is a link"),
+        ("mv out else; ln -s else out", "cannot be sent"),
+        ("mkfifo out/x", "not a regular file"),
+        ("touch 'out/a\nb'", "cannot be sent.*not allowed"),
+        ("touch out/$(printf '\\377')", "cannot be sent.*not allowed"),
+        ("mkdir -p out" + "/a" * 20, "16 levels"),
+        ("cd out; touch $(seq 30)", "cannot be sent.*30 files"),
+        ("truncate -s 1500K out/a out/b; sleep 600", "2,097,152 bytes"),
+    ):
+        with pytest.raises(ExecFailed, match=message):
+            await sh(f"touch out/new new.txt; {code}", outputs)
+        assert content(tmp_path) == {"out/old": "", "top/old.txt": ""}
+
+
+async def test_the_caller_checks_what_the_server_sends(tmp_path, monkeypatch):
+    monkeypatch.setattr(folders, "FILES_MAX", 2)
+    cases = [
+        *((header_line(path, 0), "not allowed") for path in ("../x", f"{tmp_path}/x", "", MANIFEST)),
+        (header_line("a/" * 16 + "a", 0), "16 levels"),
+        (header_line("a" * 513, 0), "512 bytes"),
+        (header_line("a", folders.BYTES_MAX), "limit of 68,"),
+        (header_line("a", 0) + header_line("b", 0), "2 files"),
+        (header_line("first", 0), "File exists"),
+        (header_line("a", 2) + b"1", "last file is incomplete"),
+        (header_line("a", -1), ">= 0"),
+        (b" " * 5000, "too long"),
+        (b"nonsense\n", "malformed"),
+        (b"", "damaged"),
+    ]
+
+    async def sends(streams, args):
+        rest = cases[args[0]][0]
+        data = header_line("first", 1) + b"1" + rest
+        with contextlib.suppress(aiohttp.ClientError):
+            (await streams.session.put(streams.job.job.outputs["out/"], data=data)).close()
+        digest = digest_of(data if rest else b"other")
+        return Receipt(ended_by="exit", exit=0, outputs={"out/": FileReceipt(len(data), digest)})
+
+    async with StandIn({"sends": sends}) as server, client_of(server) as client:
+        for number, (_, message) in enumerate(cases):
+            with pytest.raises(ExecFailed, match=message):
+                await run_buffered(client, Call("sends", [number], outputs={"out/": tmp_path / "out"}, output=False))
+            assert os.listdir(tmp_path) == []
+
+
+@pytest.mark.ci
+async def test_a_cancelled_transfer_leaves_nothing(tmp_path):
+    async with real_exec_server(SERVICES.replace("2 MiB", "64 GiB")) as server, client_of(server) as client:
+        call = Call("sh", ["touch out/a; truncate -s 10G out/b"], b"", outputs={"out/": tmp_path / "out"})
+        async with client.exec(call) as run:
+            await until(lambda: any(tmp_path.glob("*/b")), "the transfer has begun")
+            run.cancel()
+    assert os.listdir(tmp_path) == []
+
+
+def test_a_file_that_is_added_at_the_last_moment_is_not_lost(tmp_path):
+    first, second = (PendingFolder(tmp_path / "out", "out/") for _ in range(2))
+    for byte in header_line("a", 2) + b"1\n" + header_line("b", 0):
+        first.write(bytes([byte]))
+    first.prepare()
+    first.commit()
+    second.prepare()
+    (tmp_path / "out/mine").touch()
+    with pytest.raises(ValueError, match="something else is writing"):
+        second.commit()
+    assert content(tmp_path) == {"out/a": "1\n", "out/b": "", "out/mine": ""}
+
+
+def test_a_client_that_expects_one_file_is_refused():
+    for work in (Work(outputs={"out/": "url"}), Work(stdout="url", folders=True)):
+        with pytest.raises(ArgumentsError, match="has many files"):
+            Files(outputs=("out/",)).routes(work)
+
+
+@pytest.mark.parametrize("names", [["../"], ["/"], ["/*"], ["../*"], ["*/a"], ["a/b/"], ["a?*"], ["a", "a/"]])
+def test_an_invalid_declaration_is_refused(names):
+    with pytest.raises(SettingsError, match=r"outputs: .*folder"):
+        read_exec_config(f'[services.a]\ncommand = ["true"]\noutputs = {names}')
+
+
+async def test_a_fake_answer_fills_a_folder(tmp_path):
+    answers = Answers()
+    answers.answer("sh", outputs={"*.txt": {"a.txt": b"1"}})
+    await run_buffered(answers, Call("sh", outputs={"*.txt": tmp_path / "out"}))
+    assert content(tmp_path) == {"out/a.txt": "1"}
+
+
+def split(ctx: rota.Context, folder: str) -> dict[str, str]:
+    ctx.run_sync("sh", ["split -b 1 in.txt out/"], inputs={"in.txt": b"12"}, outputs={"out/": folder})
+    return content(Path(folder))
+
+
+@pytest.mark.ci
+async def test_a_child_process_replaces_the_result_of_app_run(migrated_dsn, tmp_path):
+    async with real_exec_server(SERVICES) as server, bench_of(migrated_dsn, server) as jobs:
+        kind = jobs.app.job("split", isolation="process", exec=["sh"])(split)
+        await jobs.app.run("sh", ["touch out/stale"], inputs={"in.txt": b""}, outputs={"out/": tmp_path / "out"})
+        job = await jobs.app.enqueue(kind, str(tmp_path / "out"))
+        async with jobs.working():
+            row = await jobs.wait_for(job.id, lambda row: row.finished_at is not None or row.last_error)
+    assert (row.last_error, json.loads(row.result)) == (None, {"aa": "1", "ab": "2"})
