@@ -12,6 +12,8 @@ from typing import Annotated, Any, ClassVar, Final
 
 from msgspec import Meta, Struct, structs
 
+from rota.model.runner_labels import Labels
+
 PROTOCOL_VERSION: Final = "1.0"
 HEARTBEAT_S: Final = 15
 DEAD_AFTER_S: Final = 45
@@ -126,6 +128,8 @@ class Capabilities(Part, frozen=True):
     """A Rota extension: the sandbox layers that confine ffmpeg. If empty, only the argv gate protects the machine."""
     templates: Annotated[tuple[Word, ...], Meta(max_length=TEMPLATES_MAX)] | None = None
     """A Rota extension: the image's templates, as `NAME:VERSION` or `NAME`. If unset, the runner takes any template."""
+    labels: Labels = ()
+    """A Rota extension: labels such as `region=eu`, which a job can require or prefer."""
 
 
 class Hello(Message, frozen=True):

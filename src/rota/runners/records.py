@@ -123,6 +123,7 @@ class RunnerClaimRequest:
         free: The number of free slots.
         without: Jobs to skip because the runner declined them recently.
         templates: The tags of its templates, or None if it takes any.
+        labels: Its labels.
     """
 
     runner_id: str
@@ -135,6 +136,7 @@ class RunnerClaimRequest:
     free: int = 1
     without: tuple[UUID, ...] = ()
     templates: tuple[str, ...] | None = None
+    labels: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,8 @@ AS $$
            (75, true,  NULL,      'celery_values',   NULL,      '{celery_messages}'),
            (75, false, NULL,      'celery_values',   NULL,      '{celery_subscriptions}'),
            (86, true,  NULL,      'servers',         NULL,      '{machine_failures, failing_machines}'),
+           (86, false, NULL,      'gateways',        NULL,      '{runner_connections}'),
+           (86, false, 'SELECT',  'gateways',        NULL,      '{connected_runners}'),
            (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}')
 $$;
 

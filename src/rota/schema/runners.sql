@@ -88,6 +88,8 @@ CREATE TABLE :"schema".runner_jobs (
     engine_until      timestamptz,  -- after this, a job that waits for the same execution cancels this one
     template          text,  -- NAME or NAME:VERSION
     work_key          text,  -- the jobs of an execution that share it are charged once
+    required_labels   text[]      NOT NULL DEFAULT '{}',
+    preferred_labels  text[]      NOT NULL DEFAULT '{}',
     CONSTRAINT runner_jobs_pkey PRIMARY KEY (job_id),
     CONSTRAINT runner_jobs_key UNIQUE (idempotency_key)
 ) WITH (fillfactor = 80);
@@ -125,8 +127,35 @@ CREATE UNLOGGED TABLE :"schema".gateways (
     address               text        NOT NULL,
     seen_at               timestamptz NOT NULL,
     housekeeping_failures jsonb,  -- as in servers
+    lists_runners         boolean     NOT NULL DEFAULT false,  -- its release fills runner_connections
     CONSTRAINT gateways_pkey PRIMARY KEY (instance)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
+
+-- The runners of all replicas. Unlogged: each replica restores its rows within seconds.
+CREATE UNLOGGED TABLE :"schema".runner_connections (
+    runner_id         text    PRIMARY KEY,
+    gateway_instance  text    NOT NULL,
+    target            text    NOT NULL,
+    org_id            text,  -- null in the pool
+    job_types         text[]  NOT NULL,
+    runtime_digest    text,
+    fontset_key       numeric[],
+    output_bytes_max  bigint  NOT NULL,
+    templates         text[],  -- null: any
+    labels            text[]  NOT NULL,
+    takes_work        boolean NOT NULL,
+    slots             integer NOT NULL,  -- in use, or reported as free
+    org_cap           integer  -- its gateway's limit on the pool slots of one organisation
+);
+
+-- Those whose gateway is alive. A gateway registers every 10 seconds.
+CREATE VIEW :"schema".connected_runners AS
+SELECT c.*, greatest(c.slots - coalesce(held.jobs, 0), 0) AS free_slots
+FROM :"schema".runner_connections AS c
+JOIN :"schema".gateways AS g ON g.instance = c.gateway_instance AND g.seen_at >= now() - interval '30 seconds'
+LEFT JOIN (SELECT o.leased_by, count(*) AS jobs FROM :"schema".open_jobs AS o
+           WHERE o.state = 'leased' AND o.place <> 'worker' GROUP BY o.leased_by) AS held
+       ON held.leased_by = 'runner:' || c.runner_id;
 
 -- What happened to an organisation's devices and jobs; org_id is null for the pool.
 CREATE TABLE :"schema".runner_audit (

@@ -246,3 +246,14 @@
         cancelled = counted.cancelled, expired = counted.expired, then_id = followed.then_id
     FROM counted LEFT JOIN followed ON followed.id = counted.id
     WHERE b.id = counted.id
+
+-- Whether the runner c, a row like those of connected_runners, may run the job j, whose row in runner_jobs is r.
+-- runners/matching.py has the same rules. create_job.sql explains the font-set key of a job that requires labels.
+:runner_fits(c, j, r) =
+    ({j}.place = {c}.target AND ({c}.org_id IS NULL OR {j}.tenant = {c}.org_id) AND {j}.kind = ANY ({c}.job_types)
+     AND ({r}.runtime_digest IS NULL OR {r}.runtime_digest = {c}.runtime_digest)
+     AND CASE WHEN cardinality({r}.required_labels) = 0 THEN {r}.fontset_key IS NULL OR {r}.fontset_key <= {c}.fontset_key
+              ELSE {r}.fontset_version IS NULL OR {r}.fontset_key[2:] <= {c}.fontset_key END
+     AND ({r}.template IS NULL OR {c}.templates IS NULL
+          OR {r}.template IN (SELECT unnest(ARRAY[tag, split_part(tag, ':', 1)]) FROM unnest({c}.templates) AS tag))
+     AND {r}.output_bytes_max <= {c}.output_bytes_max AND {r}.required_labels <@ {c}.labels)

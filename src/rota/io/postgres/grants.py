@@ -58,14 +58,15 @@ _PRIVILEGES: Final = {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
             steps step_generations dependencies messages streams stream_items machine_failures failing_machines
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
+            runner_connections connected_runners
             runner_jobs runner_rejections runner_devices gateways disabled_organisations {_SUMMARIES}""",
         _CALL: _MONITORING,
     },
     Use.GATEWAY: {
         _WRITE: """open_jobs ended_jobs gateways runner_jobs runner_sessions runner_rejections usage_records
             runner_devices runner_nonces pairing_codes pool_credentials runner_audit disabled_organisations
-            machine_failures failing_machines""",
-        "SELECT ON": "jobs pauses queue_pauses retention runner_credits steps",
+            runner_connections machine_failures failing_machines""",
+        "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners steps",
     },
     Use.CONSOLE: {
         _WRITE: """console_accounts console_sessions console_links console_tokens auth_failures console_audit

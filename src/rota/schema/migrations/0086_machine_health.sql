@@ -1,6 +1,5 @@
 -- Records the failures of exec servers and runners.
 -- oldest program: 74
--- routines: 558be98e11
 
 CREATE TABLE :"schema".machine_failures (
     work      text        NOT NULL,

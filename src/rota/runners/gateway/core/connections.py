@@ -49,6 +49,7 @@ class Connections:
     def welcomed(self, conn: RunnerConnection) -> None:
         """Marks a connection as open, and sets the time at which it counts as alive without having sent a message."""
         conn.phase, conn.welcomed_at = Phase.OPEN, self._out.now
+        self.registry.update_idle(conn)
         self._timers.set(("alive", conn.number), self._out.now + ALIVE_S)
 
     def bytes_received(self, event: events.BytesReceived) -> None:
@@ -86,6 +87,7 @@ class Connections:
         if self.draining is not None:
             return
         self.draining = event
+        self.registry.changed.update(self.registry.of_runner)
         for conn in self.registry.connections.values():
             if conn.phase is Phase.OPEN:
                 self.send_drain(conn)

@@ -36,6 +36,7 @@ class Heartbeats:
         """Records the runner's free slots and queues the renewal of its leases."""
         listed = {held.job_id for held in heartbeat.running}
         conn.reported_free = heartbeat.free_slots - sum(job_id not in listed for job_id in conn.jobs)
+        conn.slotless_heartbeats = 0 if conn.offered_slots else conn.slotless_heartbeats + 1
         self._connections.registry.update_idle(conn)
         if len(conn.heartbeats) >= PENDING_HEARTBEATS_MAX:
             return

@@ -86,6 +86,8 @@ class RunnerConnection:
     version: str = ""
     reported_free: int = 0
     """The free slots that the runner last reported, minus the jobs assigned since."""
+    slotless_heartbeats: int = 0
+    """The number of consecutive heartbeats with neither a job nor a free slot."""
     draining: bool = False
     outdated: bool = False
     welcomed_at: float = inf
@@ -127,6 +129,16 @@ class RunnerConnection:
             and not self.outdated
             and bool(usable_job_types(self.capabilities))
         )
+
+    @property
+    def offered_slots(self) -> int:
+        """The slots that are in use or reported as free."""
+        return min(self.slots, len(self.jobs) + max(0, self.reported_free))
+
+    @property
+    def takes_work(self) -> bool:
+        """Whether a job may wait for this runner. It offers no slot for a moment whenever it cleans up after a job."""
+        return self.is_available and (self.offered_slots > 0 or self.slotless_heartbeats <= 1)
 
     @property
     def free(self) -> int:
@@ -171,12 +183,15 @@ class Registry:
     """The newest authenticated connection of each runner."""
     checking: dict[int, RunnerConnection] = field(default_factory=dict)
     """The connections that are being authenticated, usually a few among thousands."""
+    changed: set[str] = field(default_factory=set)
+    """The runners whose row in the database may be out of date. The driver empties this set."""
     _idle: dict[tuple[str, str | None], OrderedDict[int, RunnerConnection]] = field(default_factory=dict)
 
     def update_idle(self, conn: RunnerConnection) -> None:
         """Updates the index of connections with a free slot. Call this after every change to a connection."""
         if conn.identity is None:
             return
+        self.changed.add(conn.identity.runner_id)
         key = (target_of(conn.identity.kind), conn.identity.org_id)
         queue = self._idle.get(key)
         if conn.free > 0:

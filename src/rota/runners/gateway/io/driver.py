@@ -29,6 +29,7 @@ from rota.runners.gateway.core import events
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.io.authenticator import Authenticator
 from rota.runners.gateway.io.devices import Devices
+from rota.runners.gateway.io.presence import Presence
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
 from rota.runners.matching import RunnerKind, Target, usable_job_types
@@ -101,6 +102,7 @@ class GatewayDriver(Driver[events.Event]):
         self._pool_digests: dict[str, bytes] = {}  # the digest of the secret that each pool runner presented
         self._answers: dict[int, asyncio.Future[OpAnswer]] = {}
         self._authenticator = Authenticator(devices, store, instance=self._instance)
+        self._presence = Presence(store.database, gateway, org_cap=org_cap)
         # Each batcher runs one statement at a time, so a burst of runners leaves most database connections free.
         self._hellos = Batcher(self._writes, self._authenticate, most=BATCH_MAX, gather_s=GATHER_S)
         self._resumptions = Batcher(self._writes, self._check_held, most=BATCH_MAX, gather_s=GATHER_S)
@@ -108,6 +110,7 @@ class GatewayDriver(Driver[events.Event]):
         self._renewals = Batcher(self._writes, self._renew, most=BATCH_MAX, gather_s=GATHER_S)
         self._presence_changes = Batcher(self._writes, self._record_presence, most=BATCH_MAX, gather_s=GATHER_S)
         self._announcements = Batcher(self._writes, self._announce, most=BATCH_MAX, gather_s=GATHER_S)
+        self._listings = Batcher(self._writes, self._presence.write, most=BATCH_MAX, gather_s=GATHER_S)
 
     # Events
 
@@ -187,6 +190,11 @@ class GatewayDriver(Driver[events.Event]):
             for runner_id in sorted(name for name, digest in self._pool_digests.items() if digest in ended):
                 self.post(events.Revoked(runner_id, "the pool's secret was replaced"))
 
+    async def repair_listing(self) -> None:
+        """Corrects the database's list of this replica's runners. Raises `DatabaseAway` if it is unavailable."""
+        for runner_id in await self._presence.outdated():
+            self._listings.put(runner_id)
+
     async def stop(self) -> None:
         """Closes all connections and flushes the pending writes. Idempotent."""
         self.post(events.Stop("this gateway ends"))
@@ -196,6 +204,8 @@ class GatewayDriver(Driver[events.Event]):
     def _handle(self, event: events.Event) -> None:
         for command in self.gateway.handle(event, self._clock(), time.time()):
             self._execute(command)
+        while self.gateway.registry.changed:
+            self._listings.put(self.gateway.registry.changed.pop())
         at = self.gateway.next_at()
         if at is not None and at < self._timer_at:
             self._set_timer(max(at, self._postponed_to))
@@ -332,7 +342,7 @@ class GatewayDriver(Driver[events.Event]):
             claim.identity.runner_id, claim.target, claim.org_id, usable_job_types(claim.capabilities),
             claim.capabilities.runtime_image_digest, version_key(claim.capabilities.fontset_version),
             claim.capabilities.max_output_bytes, claim.slots, tuple(UUID(job_id) for job_id in claim.without),
-            claim.capabilities.templates,
+            claim.capabilities.templates, claim.capabilities.labels,
         )  # fmt: skip
         try:
             claimed = await self.store.claim(request, instance=self._instance, org_cap=self._org_cap)

@@ -37,7 +37,7 @@ class LeaseStore(GatewayTables):
             request.runner_id, request.target, request.org_id, list(request.job_types), request.runtime_digest,
             None if request.fontset_key is None else list(request.fontset_key),
             request.output_bytes_max, request.free, lease_s, org_cap, instance, list(request.without),
-            request.templates, now,
+            request.templates, request.labels, now,
         )  # fmt: skip
         if request.target == POOL:
             async with self.database.transaction() as conn:

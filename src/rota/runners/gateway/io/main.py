@@ -356,6 +356,7 @@ class Replica:
     async def _reap(self) -> None:
         store = self.driver.store
         await store.register_gateway(self._rules.instance, self._address)
+        await self.driver.repair_listing()
         done = await store.reap()
         for job_id, state in done.items():
             log.info("runner job is over", job_id=str(job_id), state=state)

@@ -5,13 +5,17 @@
 -- Parameters: $1 runner_id text, $2 target text, $3 org_id text (null for the pool: any), $4 job types text[], $5
 --   runtime digest text or null, $6 font-set version key numeric[], $7 max output bytes bigint, $8 free slots integer,
 --   $9 lease_s float8, $10 pool slots per organisation integer or null, $11 gateway instance text, $12 jobs to skip
---   uuid[], $13 template tags text[] (null: any), $14 now timestamptz or null.
+--   uuid[], $13 template tags text[] (null: any), $14 labels text[], $15 now timestamptz or null.
 -- Rows: the claimed jobs with their sessions, unordered.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. For the pool, the caller holds the lock of lock_pool.sql.
 -- Index: open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey, runner_rejections_pkey, open_jobs_pkey,
 --   disabled_organisations_pkey.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($14::timestamptz, now()) AS now
+    SELECT coalesce($15::timestamptz, now()) AS now
+), runner AS NOT MATERIALIZED (
+    SELECT $1::text AS runner_id, $2::text AS target, $3::text AS org_id, $4::text[] AS job_types,
+           $5::text AS runtime_digest, $6::numeric[] AS fontset_key, $7::bigint AS output_bytes_max,
+           $13::text[] AS templates, $14::text[] AS labels
 ), held AS MATERIALIZED (
     SELECT o.tenant, count(*) AS jobs FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place <> 'worker' AND o.place = 'CloudPool' AND $2 = 'CloudPool' GROUP BY o.tenant
@@ -20,17 +24,11 @@ WITH clock AS MATERIALIZED (
            coalesce(held.jobs, 0)
            + row_number() OVER (PARTITION BY o.tenant ORDER BY o.priority DESC, o.created_at, o.id) AS slot
     FROM :"schema".open_jobs AS o
-    CROSS JOIN clock
+    CROSS JOIN clock CROSS JOIN runner
     JOIN :"schema".runner_jobs AS r ON r.job_id = o.id
     LEFT JOIN held ON held.tenant = o.tenant
-    WHERE o.state = 'queued' AND o.place <> 'worker' AND o.place = $2 AND o.run_after <= clock.now
-      AND ($3::text IS NULL OR o.tenant = $3)
-      AND o.kind = ANY ($4::text[]) AND o.id <> ALL ($12::uuid[])
-      AND (r.runtime_digest IS NULL OR r.runtime_digest = $5::text)
-      AND (r.fontset_key IS NULL OR r.fontset_key <= $6::numeric[])
-      AND (r.template IS NULL OR $13::text[] IS NULL
-           OR r.template IN (SELECT unnest(ARRAY[tag, split_part(tag, ':', 1)]) FROM unnest($13::text[]) AS tag))
-      AND r.output_bytes_max <= $7::bigint
+    WHERE o.state = 'queued' AND o.place <> 'worker' AND o.run_after <= clock.now
+      AND :runner_fits(runner, o, r) AND o.id <> ALL ($12::uuid[])
       AND NOT EXISTS (SELECT FROM :"schema".runner_rejections AS x
                       WHERE x.job_id = o.id AND x.runner_id = $1 AND x.until > clock.now)
       AND NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = o.tenant)

@@ -1,5 +1,5 @@
 -- Deletes a batch of old nonces, expired rejections and pool secrets, pairing codes that expired a day ago, and
--- replicas that have not registered for a day.
+-- replicas that have not registered for a day. Also deletes the runners of replicas that have been silent for 10 minutes.
 -- Parameters: $1 nonce retention in seconds float8, $2 limit of nonces integer, $3 now timestamptz or null.
 -- Rows: one: removed (the number of deleted nonces).
 -- Locks: the deleted rows.
@@ -17,6 +17,12 @@ WITH clock AS MATERIALIZED (
     DELETE FROM :"schema".runner_rejections AS x WHERE x.until < (SELECT clock.now FROM clock)
 ), credentials AS (
     DELETE FROM :"schema".pool_credentials AS p WHERE p.expires_at < (SELECT clock.now FROM clock)
+), runners AS (
+    DELETE FROM :"schema".runner_connections WHERE runner_id IN (
+        SELECT c.runner_id FROM :"schema".runner_connections AS c
+        WHERE NOT EXISTS (SELECT FROM :"schema".gateways AS g CROSS JOIN clock
+                          WHERE g.instance = c.gateway_instance AND g.seen_at > clock.now - interval '10 minutes')
+        FOR UPDATE SKIP LOCKED)
 ), replicas AS (
     DELETE FROM :"schema".gateways AS g WHERE g.seen_at < (SELECT clock.now FROM clock) - interval '1 day'
 )

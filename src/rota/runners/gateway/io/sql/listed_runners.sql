@@ -1,0 +1,6 @@
+-- Returns the runners that are listed for one replica.
+-- Parameters: $1 gateway instance text.
+-- Rows: runner_id.
+-- Locks: none.
+-- Index: none; a replica has a large share of the rows.
+SELECT c.runner_id FROM :"schema".runner_connections AS c WHERE c.gateway_instance = $1

@@ -1,0 +1,24 @@
+-- Lists the connected runners, and stores the labels that a runner job requires or prefers.
+-- oldest program: 74
+-- routines: 04e3deb832
+
+ALTER TABLE :"schema".runner_jobs
+    ADD COLUMN required_labels text[] NOT NULL DEFAULT '{}',
+    ADD COLUMN preferred_labels text[] NOT NULL DEFAULT '{}';
+ALTER TABLE :"schema".gateways ADD COLUMN lists_runners boolean NOT NULL DEFAULT false;
+
+CREATE UNLOGGED TABLE :"schema".runner_connections (
+    runner_id         text    PRIMARY KEY,
+    gateway_instance  text    NOT NULL,
+    target            text    NOT NULL,
+    org_id            text,
+    job_types         text[]  NOT NULL,
+    runtime_digest    text,
+    fontset_key       numeric[],
+    output_bytes_max  bigint  NOT NULL,
+    templates         text[],
+    labels            text[]  NOT NULL,
+    takes_work        boolean NOT NULL,
+    slots             integer NOT NULL,
+    org_cap           integer
+);
