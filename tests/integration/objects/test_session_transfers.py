@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+from types import SimpleNamespace
 
 import pytest
 
@@ -43,3 +44,9 @@ async def test_a_transfer_lasts_as_long_as_its_runner_reports_progress(tmp_path,
                 await session.stage("in.mp4", source="uploads/in.mp4")
             assert gateway.states() == ["Cancelled"]
             done.set()
+
+
+@pytest.mark.parametrize(("op_id", "counts"), [(None, True), ("this", True), ("other", False)])
+def test_progress_counts_unless_it_names_another_op(op_id, counts):
+    job = SimpleNamespace(progress={"opId": op_id, "stage": "ffmpeg"})
+    assert (channel.progress_of(job, "this") is not None) is counts

@@ -97,7 +97,7 @@ class FfmpegTask:
 def progress_of(job: JobView, op_id: str) -> FfmpegProgress | None:
     """Returns the job's latest progress report, or `None` if it is missing, malformed or about another op."""
     report = job.progress
-    if report is None or report.get("opId", op_id) != op_id:
+    if report is None or report.get("opId") not in (None, op_id):
         return None
     stage, percent, detail = report.get("stage"), report.get("percent"), report.get("detail")
     if not isinstance(stage, str):

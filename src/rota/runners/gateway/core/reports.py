@@ -8,6 +8,8 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.runners import messages
 from rota.runners.codes import SESSION_LOST, CancelReason, FailureClass, Outcome
 from rota.runners.frames import Frame
@@ -115,6 +117,8 @@ class Reports:
         live.gate.progressed(self._out.now)
         if live.state is State.RUNNING and self._out.now >= live.progress_at:
             live.progress_at = self._out.now + PROGRESS_EVERY_S
+            if message.op_id is None and live.gate.op is not None:
+                message = structs.replace(message, op_id=live.gate.op.op_id)
             self._out.emit(events.NoteProgress(live.job.lease, message))
 
     def _op_response(self, _link: RunnerConnection, live: LiveJob, message: messages.OpResponse) -> None:

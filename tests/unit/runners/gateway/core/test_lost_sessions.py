@@ -210,3 +210,11 @@ def test_every_heartbeat_is_answered_in_order_while_the_database_is_slow():
         gateway.receive(HEARTBEAT)
     answers = [answer for _ in range(4) for answer in messages_of(gateway(events.Renewed(1, ())))]
     assert [len(answer.leases) for answer in answers] == [1, 1, 1, 1, 0, 0]
+
+
+@pytest.mark.parametrize(("sent", "stored"), [(None, "op-1"), ("op-0", "op-0")])
+def test_progress_without_an_op_id_counts_for_the_op_in_flight(sent, stored):
+    gateway, proof = running()
+    gateway.request_op(op="ffmpeg")
+    commands = gateway.receive(messages.Progress(**proof, stage="ffmpeg", op_id=sent), job_id=JOB)
+    assert of(events.NoteProgress, commands)[0].progress.op_id == stored
