@@ -362,7 +362,7 @@ class Session(Protocol):
     ) -> Awaitable[Transferred]:
         """Downloads an object from the object store into the session.
 
-        A download that fails with a retryable error is attempted up to three times in total.
+        A download is retried for 90 seconds while the store is unavailable, and twice after other retryable errors.
 
         Args:
             path: The path of the new file. An existing file is replaced.
@@ -487,7 +487,7 @@ class Session(Protocol):
     ) -> Awaitable[Published]:
         """Uploads a file from the session, verifies it, and only then stores it at its final key.
 
-        An upload that fails with a retryable error is attempted up to three times in total.
+        An upload is retried for 90 seconds while the store is unavailable, and twice after other retryable errors.
 
         Args:
             path: The file to publish.

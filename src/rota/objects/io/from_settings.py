@@ -28,7 +28,7 @@ MOUNT_PATH: Final = "/objects"
 log = get_logger("rota.objects")
 
 
-def store_of(settings: Settings, *, needs_urls: bool = True) -> ObjectStore:
+def store_of(settings: Settings, *, needs_urls: bool = True, outlasts_outage: bool = False) -> ObjectStore:
     """Returns the configured object store. Without `needs_urls`, a folder store does not require `objects_url`.
 
     Raises:
@@ -59,6 +59,7 @@ def store_of(settings: Settings, *, needs_urls: bool = True) -> ObjectStore:
             encryption=_encryption_of(settings),
             stall_s=settings.objects_stall_s,
             visible_s=settings.objects_visible_s,
+            outlasts_outage=outlasts_outage,
         )
     )
 

@@ -25,6 +25,7 @@ from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to
 from rota.objects.credentials import Credentials
 from rota.objects.io.chunks import chunks_of
+from rota.objects.io.outage import Outage
 from rota.objects.io.providers import CredentialCache, Provider
 from rota.objects.io.s3_network import tls_context
 from rota.objects.io.stall import StallTimeout
@@ -64,6 +65,7 @@ class S3Settings:
         stall_s: How long a request may be inactive.
         visible_s: How long to wait for a written object to appear.
         retry_s: The longest pause before the first retry. It doubles for each further one.
+        outlasts_outage: Whether a request is retried for as long as `Outage` allows, instead of `TRIES` times.
     """
 
     endpoint: str
@@ -77,6 +79,7 @@ class S3Settings:
     stall_s: float = STALL_S
     visible_s: float = VISIBLE_S
     retry_s: float = 0.1
+    outlasts_outage: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,6 +175,7 @@ class S3Client:
     async def _retry(self, attempt: Callable[[Credentials], Awaitable[T]]) -> T:
         first_s, stalls, refreshed = self._settings.retry_s, 0, False
         backoff = Backoff(Random(), first_s=first_s, cap_s=RETRY_GROWTH_MAX * first_s)  # noqa: S311 - jitter
+        outage = Outage() if self._settings.outlasts_outage else None
         while True:
             credentials = await self.credentials.get()
             try:
@@ -182,6 +186,9 @@ class S3Client:
                     refreshed = True
                     if await self.credentials.replace(credentials):
                         continue
+                if outage is not None and error.transient:
+                    await outage.back_off(error)
+                    continue
                 stalls += error.stalled
                 if not error.transient or backoff.failures + 1 == TRIES or stalls == STALLS_MAX:
                     raise

@@ -1,5 +1,6 @@
-"""Decides what an op's failure means for a workspace: whether to rebuild it, and whether to retry the op."""
+"""Decides what an op's failure means for its session: whether to retry the op, and whether to rebuild a workspace."""
 
+import re
 from typing import Final, TypeGuard
 
 from rota.errors import (
@@ -12,7 +13,7 @@ from rota.errors import (
     SessionLost,
     SessionNotFound,
 )
-from rota.runners.client.responses import JobView
+from rota.runners.client.responses import ChecksumRequired, JobView
 from rota.runners.codes import FailureClass, OpCode
 from rota.runners.journal.marker import REPLACED
 
@@ -23,6 +24,22 @@ REFUSALS: Final = frozenset(
     }
 )  # fmt: skip
 """The error codes after which a file is as it was before the op."""
+_NEEDS_NO_WAIT: Final = re.compile(
+    r" 40[0-7]\b| (SHA-?256|digest|certificate)\b|became shorter|cannot be used|^The session received",
+    re.IGNORECASE,
+)
+"""The retryable failures that a new URL or another try cures at once or never. Only an error's message has its cause.
+
+"Cannot be used" is about a runner's proxy setting, or about the store of a local session, whose client has waited.
+"""
+
+
+def is_store_outage(error: OpFailed) -> bool:
+    """Returns whether waiting may cure the failure of a transfer."""
+    if error.code not in (OpCode.STAGE_FAILED, OpCode.PUBLISH_FAILED) or isinstance(error, ChecksumRequired):
+        return False
+    cause = str(error).rpartition("cannot be restored.")[2]  # without the name of a workspace's file
+    return error.retryable and not _NEEDS_NO_WAIT.search(cause)
 
 
 def may_be_loss(error: BaseException) -> TypeGuard[SessionError]:

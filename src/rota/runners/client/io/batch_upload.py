@@ -13,9 +13,11 @@ import msgspec
 
 from rota.errors import OpFailed
 from rota.objects.io.cleanup import Cleanup
+from rota.objects.io.outage import Outage
 from rota.objects.store import ObjectStore
 from rota.runners import ops
 from rota.runners.client.io.http import GatewayClient
+from rota.runners.client.recovery import is_store_outage
 from rota.runners.client.responses import ChecksumRequired, op_error
 from rota.runners.client.results import invalid_result
 from rota.runners.codes import OpCode
@@ -61,18 +63,26 @@ class _Channel(Protocol):
 
 
 class BatchUpload:
-    """One call of `SessionChannel.upload_all`. `tries_max` limits the attempts at each file."""
+    """One call of `SessionChannel.upload_all`. `tries_max` limits the attempts at each file, except in an outage."""
 
     def __init__(self, channel: _Channel, files: Sequence[BatchFile], *, tries_max: int) -> None:
         self._channel, self._tries_max = channel, tries_max
         self._pending = deque(files)
         self._maybe_staged: set[int] = set()
+        self._outage_error: OpFailed | None = None
 
     async def run(self) -> None:
         """Sets `n` and `claimed` of every file. If that fails, deletes all that has been staged."""
+        outage = Outage()
         try:
             while self._pending:
+                pending_before = len(self._pending)
                 await (self._send_one() if "publishFiles" in self._channel.unsupported else self._send_batch())
+                if len(self._pending) < pending_before:
+                    outage = Outage()
+                if self._outage_error is not None:
+                    await outage.back_off(self._outage_error)
+                    self._outage_error = None
         except Exception:
             # After a cancellation the op may still be uploading, so the sweep of old staging objects deletes its files.
             await self._discard()
@@ -137,9 +147,12 @@ class BatchUpload:
 
     def _note_failure(self, file: BatchFile, error: OpFailed) -> None:
         """Raises the error unless the file may be attempted again."""
+        error.add_note(f"The upload stopped at {file.path!r}.")
+        if is_store_outage(error):
+            self._outage_error = error
+            return
         file.failures += 1
         if not error.retryable or file.failures >= self._tries_max:
-            error.add_note(f"The upload stopped at {file.path!r}.")
             raise error
         if isinstance(error, ChecksumRequired):
             file.content_md5 = error.content_md5

@@ -7,6 +7,7 @@ new staging key. Responses from the runner are untrusted: they are validated, an
 import asyncio
 import contextlib
 import mimetypes
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
@@ -27,6 +28,7 @@ from rota.errors import (
 from rota.interfaces.sessions import Published, SessionRequest, Transferred, marked
 from rota.io.logs.log import get_logger
 from rota.model.failure_classes import is_platform_fault
+from rota.objects.io.outage import Outage
 from rota.objects.keys import staging_key
 from rota.objects.store import CONTENT_TYPE, ObjectStore
 from rota.runners import ops
@@ -42,7 +44,8 @@ from rota.runners.client.io.op_queue import OpQueue
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.job_request import default_publish_bytes_max
 from rota.runners.client.output_rules import MediaRules, wrong_extension
-from rota.runners.client.responses import ChecksumRequired, JobView, result_or_raise
+from rota.runners.client.recovery import is_store_outage
+from rota.runners.client.responses import ChecksumRequired, JobView, OpAnswer, result_or_raise
 from rota.runners.codes import JobType, OpCode
 from rota.runners.media.file_types import formats_differ
 from rota.runners.messages import Part
@@ -55,7 +58,7 @@ OUTCOME_WAIT_S: Final = 2
 """How long to wait for the outcome of a lost session's job. A gateway may answer 410 before it has stored it."""
 TRANSFER_TRIES: Final = 3
 """The number of attempts for a transfer that fails with a retryable error, such as a URL that expired while the
-runner's machine was asleep.
+runner's machine was asleep. Attempts during an outage of the store do not count.
 """
 
 P = TypeVar("P", bound=Part)
@@ -105,6 +108,9 @@ class SessionChannel:
     poll_s: float = PROGRESS_POLL_S
     op_queue: OpQueue = field(init=False)
     _rejecting: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    _ops_in_flight: int = field(init=False, default=0)
+    _used_at: float = field(init=False, default_factory=time.monotonic)
+    _ping: asyncio.Task[None] | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
         self.op_queue = OpQueue("This session is closed. Open a new one.", watch=self._watch_progress)
@@ -123,7 +129,7 @@ class SessionChannel:
         if self.closed:
             raise SessionLost("This session is closed. Open a new one.", reason="closed")
         op_id = op_id or str(uuid4())
-        pending = self.client.op(self.session_id, op_id=op_id, op=op, args=ops.plain(args), timeout_s=timeout_s)
+        pending = self._send(op, op_id, args, timeout_s)
         if op in WATCHED_OPS:
             pending = CommandWatch(self.request, op, op_id).during(pending, self.fetch_job)
         if self.request.job_type != JobType.REMOTION:  # a workspace's queue keeps its whole op running
@@ -148,6 +154,30 @@ class SessionChannel:
                 f"A {self.request.job_type} session defines {op} differently. Use the ops of that job type."
             )
         return reply
+
+    async def _send(self, op: str, op_id: str, args: Part, timeout_s: int) -> OpAnswer:
+        self._ops_in_flight += 1
+        try:
+            if self._ping is not None and self._ping is not asyncio.current_task():
+                await asyncio.wait({self._ping})
+            return await self.client.op(self.session_id, op_id=op_id, op=op, args=ops.plain(args), timeout_s=timeout_s)
+        finally:
+            self._ops_in_flight -= 1
+            self._used_at = time.monotonic()
+
+    def keep_alive(self) -> None:
+        """Keeps the calling job's lease and the session, which is not idle while Rota waits for the store."""
+        self.request.moved()
+        is_due = time.monotonic() - self._used_at >= self.request.idle_s / 3
+        if is_due and self._ping is None and not (self._ops_in_flight or self.closed):
+            self._ping = asyncio.create_task(self._send_ping())
+
+    async def _send_ping(self) -> None:
+        is_workspace = self.request.job_type == JobType.REMOTION
+        op, args = ("status", ops.Nothing()) if is_workspace else ("stat", ops.PathArgs(path="ping"))
+        with contextlib.suppress(RotaError):  # The next op reports a lost session.
+            await self._send(op, str(uuid4()), args, SHORT_OP_TIMEOUT_S)
+        self._ping = None
 
     def classified(self, error: OpFailed) -> OpFailed:
         """Sets the failure class of an op's error if the platform is responsible for it, and returns the error."""
@@ -320,7 +350,7 @@ class SessionChannel:
         """Awaits `work` while reporting progress periodically. This is safe only for work that has a timeout."""
         task = asyncio.ensure_future(work)
         try:
-            with keepalive(self.request.moved):
+            with keepalive(self.keep_alive):
                 await asyncio.wait({task})
             return task.result()
         finally:
@@ -358,12 +388,16 @@ def no_source(source: str) -> OpFailed:
 
 async def retry_transfer(issue: Callable[[], Awaitable[T]]) -> T:
     """Calls `issue`, which sends a transfer op with a fresh URL, again after each retryable failure."""
-    tries = 0
+    tries, outage = 0, Outage()
     while True:
-        tries += 1
         try:
             return await issue()
         except OpFailed as error:
+            if is_store_outage(error):
+                log.info("transfer waits for the object store", error=str(error))
+                await outage.back_off(error)
+                continue
+            tries += 1
             if not error.retryable or tries == TRANSFER_TRIES:
                 raise
             log.info("op is issued anew", code=error.code, tries=tries)

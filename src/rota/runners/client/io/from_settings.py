@@ -18,7 +18,7 @@ def engine_of(settings: Settings) -> Engine:
         GatewayAbsent: No gateway is configured. A handler can catch this and do the work locally.
         SettingsError: A setting is invalid.
     """
-    client, objects = client_of(settings), store_of(settings)
+    client, objects = client_of(settings), store_of(settings, outlasts_outage=True)
     outputs = Promotion(objects, ffmpeg=settings.ffmpeg, visible_s=settings.objects_visible_s)
     return Engine(SessionServices(client, objects, outputs), options_of(settings))
 

@@ -346,7 +346,7 @@ class RunnerWorkspace:
         self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool = False
     ) -> T:
         async def run() -> T:
-            with keepalive(self._request.session.moved):
+            with keepalive(lambda: self._sessions.channel.keep_alive()):  # noqa: PLW0108 - a rebuild replaces it
                 if self._state.should_compact:
                     await self._compact()
                 return await self._sessions.run(op, action, changes_files=changes_files)

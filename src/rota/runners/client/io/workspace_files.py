@@ -14,6 +14,7 @@ from rota.objects.io.visibility import require, when_visible
 from rota.objects.store import VISIBLE_S
 from rota.runners import ops
 from rota.runners.client.io.channel import SessionChannel, Upload, content_type_of, no_source
+from rota.runners.client.io.keepalive import keepalive
 from rota.runners.client.io.source_folder import read_chunks
 from rota.runners.client.results import check_stored, invalid_result
 from rota.runners.client.workspace_ops import INLINE_BYTES_MAX, canonical, write_args
@@ -112,7 +113,10 @@ async def read_upload(channel: SessionChannel, upload: Upload) -> AsyncGenerator
         raise mismatch
     digest, size = hashlib.sha256(), 0
     async with contextlib.aclosing(channel.objects.read(key)) as chunks:
-        async for chunk in chunks:
+        while True:
+            with keepalive(channel.keep_alive):
+                if (chunk := await anext(chunks, None)) is None:
+                    break
             size += len(chunk)
             if size > claimed.bytes:
                 raise mismatch

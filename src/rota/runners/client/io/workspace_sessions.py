@@ -64,7 +64,7 @@ class WorkspaceSessions:
             tries += 1
             await self._enter()
             try:
-                with keepalive(self._request.moved):
+                with keepalive(self.channel.keep_alive):
                     return await restore(self.channel, self._state)
             except BaseException as error:
                 try:

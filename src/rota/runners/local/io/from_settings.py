@@ -33,7 +33,7 @@ def local_sessions_of(settings: Settings, policy: PolicyLookup) -> LocalSessions
     settings = local_settings(settings)
     folder, scratch = local_folder(settings), local_scratch(settings)
     outputs = Outputs(scratch.open)
-    objects = None if settings.objects is None else store_of(settings, needs_urls=False)
+    objects = None if settings.objects is None else store_of(settings, needs_urls=False, outlasts_outage=True)
     store = LocalStore(objects, outputs, journals=lambda: local_journals_of(settings))
     admission = Admission(folder / "locks", slots=settings.runner_slots, floor_bytes=settings.runner_floor_mib * MIB)
     host = LocalHost(settings, scratch, LocalTransfers(store))

@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import itertools
 
 import pytest
 
@@ -276,3 +277,24 @@ async def test_a_damaged_archive_is_named(rig):
         rig.data[key] = rig.data[key].replace(b"blue", b"pink")
         with pytest.raises(rota.JournalCorrupt, match=key):
             await assert_rebuilt_equal(rig, ws)
+
+
+async def test_a_render_and_a_rebuild_outlast_an_outage_of_the_store(rig, monkeypatch):
+    def failing(transfer, code):
+        calls = itertools.count(1)
+
+        async def attempt(*args, **options):
+            if next(calls) % 6:
+                raise OpFailure(code, "The object store answered 502.", retryable=True)
+            return await transfer(*args, **options)
+
+        return attempt
+
+    monkeypatch.setattr("rota.io.backoff.Backoff.next_s", lambda _: 0)
+    monkeypatch.setattr(workspace_rig._Transfers, "put", failing(workspace_rig._Transfers.put, "publish_failed"))
+    monkeypatch.setattr(workspace_rig._Transfers, "get", failing(workspace_rig._Transfers.get, "stage_failed"))
+    rig.command = shell("echo film >out/a.txt; echo run >>runs")
+    async with rig.process().workspace() as ws:
+        await ws.render("Main", output="out/a.txt")
+        await assert_rebuilt_equal(rig, ws)
+        assert await ws.read("runs") == b"run\n"
