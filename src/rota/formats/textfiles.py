@@ -40,8 +40,9 @@ def read_bytes(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX)
     Raises:
         TextFileError: The file is unreadable or too large. Its `__cause__` is the `OSError`, if there was one.
     """
+    is_stdin = path == "/dev/stdin"  # Windows has no such file.
     try:
-        with open(path, "rb") as file:
+        with open(0 if is_stdin else path, "rb", closefd=not is_stdin) as file:
             data = file.read(bytes_max + 1)
     except OSError as error:
         raise TextFileError(error.strerror or str(error)) from error

@@ -139,3 +139,12 @@ def test_an_env_file_keeps_its_bytes_in_an_ascii_locale(rota):
     ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     done = rota("jobs", "add", "forever", "--app", "city", "--env-file", ".env", environ=ascii_locale)
     assert (done.status, done.err) == (0, f"{'Zürich'.encode()}\n")
+
+
+@pytest.mark.ci
+def test_a_typed_result_is_printed_as_json(rota):
+    task = "@app.task\nasync def typed() -> tuple[Email, set[int]]: return Email(7), {1}"
+    (rota.folder / "mail.py").write_text(MAIL + task)
+    with rota.start("worker", "mail:app", "--alone"):
+        done = rota("jobs", "add", "typed", "{}", "--app", "mail", "--wait", "--json")
+    assert json.loads(done.out)[0]["result"] == [{"user_id": 7}, [1]]

@@ -27,7 +27,9 @@ from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.queue.admin.manual import check_kind
 from rota.queue.after import checked_after
+from rota.queue.client.io.results import Results
 from rota.queue.job import Enqueued, NewJob, State
+from rota.queue.payloads.noted import json_values
 
 STANDARD_INPUT: Final = "-"
 CHUNK_JOBS: Final = 5000
@@ -171,7 +173,8 @@ def app_for_jobs(name: str | None, *, dsn: str | None, schema: str | None) -> Ap
 def _has_piped_input() -> bool:
     status = os.fstat(0)
     if stat.S_ISFIFO(status.st_mode):
-        return bool(select.select([0], [], [], PIPE_WAIT_S)[0] and os.read(0, 1))
+        with contextlib.suppress(OSError):  # On Windows, select takes only sockets.
+            return bool(select.select([0], [], [], PIPE_WAIT_S)[0] and os.read(0, 1))
     return stat.S_ISREG(status.st_mode) and status.st_size > 0
 
 
@@ -241,7 +244,12 @@ async def _enqueue(
             return
         if not as_json:
             sys.stderr.write(f"{_describe(added[0])}. Waiting for its result; Ctrl-C does not cancel it.\n")
-        result = await app.result(added[0].id)
+        # `app.result` would convert the stored JSON to the task's return type.
+        results = Results(store.results, lambda _, text: json_values(text))
+        try:
+            result = await results.wait(added[0].id, timeout_s=None)
+        finally:
+            await results.stop()
         terminal.print_json([_as_json(added[0]) | {"result": result}] if as_json else result)
 
 

@@ -15,7 +15,6 @@ from rota.cli import messages
 from rota.cli.queue.filters import Selection
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
-from rota.cli.runtime import on_signals
 from rota.errors import RotaError, SettingsError
 from rota.formats.vocabulary import label
 from rota.io import terminal
@@ -156,6 +155,8 @@ class FilterCommand:
             stopping.set()
 
         if threading.current_thread() is threading.main_thread():
+            from rota.cli.runtime import on_signals  # noqa: PLC0415 - `rota jobs` must load without POSIX modules
+
             on_signals(stop)
         try:
             async with App(settings=self.settings) as app:
