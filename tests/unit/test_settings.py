@@ -111,6 +111,7 @@ INVALID: dict[str, list[Any]] = {
     "timeout_grace_s": [-1, 3601],
     "lifespan_timeout_s": [0, "never"],
     "prefetch": ["maybe", 4],
+    "runner_low_priority": ["maybe", 4],
     "fork": ["maybe", 4],
     "max_jobs_per_worker": [0, 1.5],
     "concurrency": [0, 1.5],
@@ -468,3 +469,28 @@ def test_a_path_expands_a_known_home_folder(monkeypatch: pytest.MonkeyPatch) -> 
     assert path_of(Path("/srv/~x")) == Path("/srv/~x")
     with pytest.raises(SettingsError, match="'~nobody-of-that-name/x': the home folder is unknown"):
         path_of("~nobody-of-that-name/x")
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "exec_addresses",
+        "gateway_names",
+        "gateway_key",
+        "console_trusted_proxies",
+        "webhook_allow_private",
+        "role",
+        "queue",
+        "console_hidden_fields",
+    ],
+)
+def test_a_setting_with_several_values_takes_a_list_or_text(name: str, tmp_path: Path) -> None:
+    given: Any
+    wrong: Any
+    values = ("10.1.0.0/16", "10.2.0.0/16")
+    expected = getattr(loaded(tmp_path, flags={name: values}), name)
+    for given in (values, list(values), ",".join(values)):
+        assert tuple(getattr(Settings(**{name: given}), name)) == tuple(expected)
+    for wrong in (8080, [8080], b"host"):
+        with pytest.raises(SettingsError, match=f"Invalid {name} in Settings"):
+            Settings(**{name: wrong})

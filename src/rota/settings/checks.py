@@ -53,7 +53,7 @@ def _to_text(value: Any) -> str | None:
 
 
 def _to_comma_separated(value: Any) -> str | None:
-    return ",".join(map(text, value)) if isinstance(value, list) else _to_text(value)
+    return ",".join(map(text, value)) if isinstance(value, list | tuple) else _to_text(value)
 
 
 def _to_names(value: Any) -> tuple[str, ...] | None:

@@ -4,7 +4,7 @@ To add a setting, add one field to `Settings`. docs/reference/settings.md is gen
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import timedelta
 from decimal import Decimal
@@ -57,8 +57,15 @@ if TYPE_CHECKING:
         def __get__(self, instance: object, owner: object) -> float: ...
         def __set__(self, instance: object, value: Duration) -> None: ...
 
+    class _Listed:
+        """Tells type checkers that a field may be given as a list, and is read as comma-separated text."""
+
+        def __get__(self, instance: object, owner: object) -> str | None: ...
+        def __set__(self, instance: object, value: Sequence[str] | None) -> None: ...
+
 else:
     _Duration = float
+    _Listed = str | None
 
 
 # Sentinels for "not set", which differs from setting the same number. A flag cannot replace them, because
@@ -80,6 +87,20 @@ def in_unit_of(name: str, value: Any) -> Any:
     return value / timedelta(days=1) if name.endswith("_days") else value.total_seconds()
 
 
+def _in_list_form(name: str, value: Any) -> Any:
+    """Converts a list or comma-separated text to the form that a setting holds. Raises `SettingsError`."""
+    holds_names = CHECKS[name] is checks.names
+    if isinstance(value, str):
+        return tuple(word.strip() for word in value.split(",") if word.strip()) if holds_names else value
+    if CHECKS[name] is checks.switch_or_networks and (value is True or not value):
+        return bool(value)
+    if isinstance(value, Collection) and all(isinstance(item, str) for item in value):
+        return value if holds_names else ",".join(value)
+    if value:
+        raise SettingsError(f"Invalid {name} in Settings: use a string or a list of strings.")
+    return value
+
+
 def _setting(default: Any, check: Check[Any], group: str, help: str, *, secret: bool = False) -> Any:
     """Declares a setting with a single value. The value of a secret is left out of `repr` and of all messages."""
     metadata = {"check": check, "allowed": check.allowed, "group": group, "help": help, "secret": secret}
@@ -99,6 +120,7 @@ class Settings:
     `App` loads them from `rota.toml` and the environment. A setting has the name of its field in the file, and that
     name in upper case with the prefix `ROTA_` in the environment. A `Settings` that you construct yourself is used as
     given: its values are not validated. A duration may be a `timedelta`, which is converted to seconds or days.
+    A setting with several values takes a list or comma-separated text, and raises `SettingsError` for other types.
     """
 
     dsn: str | None = _setting(
@@ -237,7 +259,7 @@ class Settings:
         "The ffmpeg that runners, output verification and the demo use: the program, or a folder that holds ffmpeg "
         "and ffprobe. If unset, it is found on `PATH`.",
     )
-    exec_addresses: str | None = _setting(
+    exec_addresses: _Listed = _setting(
         None,
         checks.comma_separated,
         EXEC_SERVERS,
@@ -307,7 +329,7 @@ class Settings:
     gateway_port: int = _setting(
         8760, checks.port, GATEWAY, "The port on which the gateway listens. 0 picks a free port."
     )
-    gateway_names: str | None = _setting(
+    gateway_names: _Listed = _setting(
         None,
         checks.comma_separated,
         GATEWAY,
@@ -332,9 +354,9 @@ class Settings:
         "The token of the internal API, which engines send. Without it, that API is off and answers 503.",
         secret=True,
     )
-    gateway_key: str | None = _setting(
+    gateway_key: _Listed = _setting(
         None,
-        checks.text,
+        checks.comma_separated,
         GATEWAY,
         "The key that signs job tokens: at least 32 characters, and the same on all replicas. To rotate it, give "
         "several keys separated by commas: the first one signs, and all are accepted.",
@@ -869,8 +891,13 @@ class Settings:
         "How soon this worker's jobs are retried if its machine dies. It shortens longer leases, but not the time for "
         "which a job may run without progress. A database outage of more than half this time can stop running jobs.",
     )
+    runner_low_priority: bool = _setting(
+        False, checks.switch, RUNNER, "Whether ffmpeg and the commands of workspaces run at a low CPU priority."
+    )
 
     def __post_init__(self) -> None:
+        for name in _LISTS:
+            object.__setattr__(self, name, _in_list_form(name, getattr(self, name)))
         # Code that builds its own Settings often reads a secret from a file, with the trailing newline.
         for name in SECRET:
             if isinstance(value := getattr(self, name), str):
@@ -932,6 +959,8 @@ TABLE_CHECKS: Final[Mapping[str, Check[Any]]] = _metadata("entry_check")
 """The check for the values of each setting that is a table."""
 DURATIONS: Final = frozenset(name for name in CHECKS if name.endswith(("_s", "_days")) and not name.endswith("_per_s"))
 """The settings that also accept a `timedelta`."""
+_LIST_CHECKS: Final = (checks.comma_separated, checks.names, checks.proxies, checks.switch_or_networks)
+_LISTS: Final = tuple(name for name, check in CHECKS.items() if check in _LIST_CHECKS)
 SECRET: Final = frozenset(_metadata("secret"))
 """The settings whose values never appear in a message. A DSN counts, because it may contain a password."""
 

@@ -203,3 +203,17 @@ async def test_a_runner_without_its_own_ffmpeg_runs_media_sessions(migrated_dsn,
             async with app.session("video.compile") as opened:
                 await opened.ffmpeg([*TONE, "tone.wav"])
                 assert (await opened.publish("tone.wav", expect=rota.Media(duration_s=1))).from_runner
+
+
+async def test_a_low_priority_applies_to_the_whole_container(session, settings):
+    limits = container_limits(replace(settings, runner_low_priority=True))
+    container, output = await DETECTED[settings.runner_container].runtime.start(session.folder, limits), bytearray()
+    try:
+        script = (
+            "cat /sys/fs/cgroup/cpu/cpu.shares || cat /sys/fs/cgroup/cpu.weight || perl -e 'print getpriority 0, 0'"
+        )
+        await container.run(["sh", "-c", script], stdout=output.extend, stderr=lambda _: None)
+    finally:
+        await container.stop()
+    # The defaults are 1024, 100 and 0. Runtimes convert shares to a weight in different ways.
+    assert int(output) == 102 or 0 < int(output) < 20

@@ -119,6 +119,7 @@ def run(
     pool: Annotated[bool, typer.Option("--pool", help="Join the pool, using ROTA_RUNNER_CREDENTIAL.")] = False,
     gateway: Gateway = None,
     name: Name = None,
+    low_priority: Annotated[bool, typer.Option("--low-priority", help="Run ffmpeg at a low CPU priority.")] = False,
 ) -> None:
     """Execute jobs for a gateway until stopped by a signal.
 
@@ -127,7 +128,7 @@ def run(
     """
     health = ServiceHealth()
     with health.opening():
-        settings = _settings(gateway, name)
+        settings = read_settings(runner_gateway=gateway, runner_name=name, runner_low_priority=low_priority or None)
     log.setup(settings)
     health.configure(settings)
     if pool:

@@ -67,6 +67,7 @@ class Limits:
     file_bytes: int
     memory_bytes: int
     open_files: int = 1024
+    low_priority: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +150,8 @@ class Sandbox:
         if SandboxLayer.BUBBLEWRAP in self.layers and self.bubblewrap is not None:
             options["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.layers else None
             command = [*self._bubblewrap_command(self.bubblewrap, installed, folder), *argv]
+            if limits.low_priority:  # It stays in the launcher's session, which has no terminal either.
+                command.remove("--new-session")
         else:
             options["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.layers
             options["seccomp"] = SandboxLayer.SECCOMP in self.layers

@@ -33,9 +33,11 @@ def run_arguments(
     """
     arguments = [
         "--unshare-all", "--unshare-user", "--disable-userns", "--uid", str(USER_ID), "--gid", str(USER_ID),
-        "--cap-drop", "ALL", "--as-pid-1", "--die-with-parent", "--new-session", "--clearenv",
+        "--cap-drop", "ALL", "--as-pid-1", "--die-with-parent", "--clearenv",
         "--hostname", "workspace",
     ]  # fmt: skip
+    if not limits.low_priority:  # Otherwise it stays in the launcher's session, which has no terminal either.
+        arguments.append("--new-session")
     for name, target in sorted(entries.items()):
         if name not in _REPLACED:
             arguments += ["--ro-bind", f"{root}/{name}"] if target is None else ["--symlink", target]

@@ -15,6 +15,9 @@ V2_CONTROLLERS: Final = ("pids", "memory", "cpu")
 V2: Final = ""
 """Stands for cgroup v2 where the name of a v1 controller is expected."""
 PERIOD_US: Final = 100_000
+LOW_SHARES: Final = 102
+LOW_WEIGHT: Final = 10
+"""A tenth of the default CPU share, in cgroup v1 and v2."""
 COUNTER_FILES: Final = (
     "pids.events", "memory.events", "cpu.stat", "pids/pids.events", "memory/memory.oom_control", "cpuacct/cpuacct.usage"
 )  # fmt: skip
@@ -74,4 +77,6 @@ def limit_files(controller: str, limits: ContainerLimits) -> dict[str, int | str
         "memory": {"memory.limit_in_bytes": memory, "memory.memsw.limit_in_bytes": memory, "memory.swappiness": 0},
         "cpu": {"cpu.cfs_period_us": PERIOD_US, "cpu.cfs_quota_us": quota_us},
     }
+    if limits.low_priority:
+        files["cpu"]["cpu.shares"], files[V2]["cpu.weight"] = LOW_SHARES, LOW_WEIGHT
     return files.get(controller, {})

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
+from rota.runners.workspaces.cgroups import LOW_SHARES
 from rota.runners.workspaces.runtime import USER_ID, WORKSPACE, ContainerLimits, Unusable
 
 EngineName = Literal["podman", "docker"]
@@ -107,6 +108,7 @@ def run_arguments(
         f"--memory={limits.memory_bytes}", f"--memory-swap={limits.memory_bytes}",
         f"--tmpfs=/tmp:rw,exec,nosuid,nodev,mode=1777,size={limits.tmp_bytes}", f"--shm-size={limits.shm_bytes}",
         f"--volume={folder}:{WORKSPACE}:{'rw,Z' if engine.selinux else 'rw'}", f"--workdir={WORKSPACE}",
+        *([f"--cpu-shares={LOW_SHARES}"] if limits.low_priority else []),
         *engine.run_options,
         f"--entrypoint={program[0]}", image, *program[1:],
     ]  # fmt: skip

@@ -51,6 +51,7 @@ class ContainerLimits:
     pids: int
     memory_bytes: int
     cpus: float
+    low_priority: bool = False
 
     @property
     def tmp_bytes(self) -> int:

@@ -185,7 +185,12 @@ async def run_runner(
     host = await with_runtime(host, settings, scratch=folder or scratch_folder(settings))
     tools = host.image_tools
     if tools is None and host.tools and host.isolation:
-        tools = ToolRunner(host.tools, host.isolation, memory_bytes_max=_memory_bytes_per_slot(settings))
+        tools = ToolRunner(
+            host.tools,
+            host.isolation,
+            memory_bytes_max=_memory_bytes_per_slot(settings),
+            is_low_priority=settings.runner_low_priority,
+        )
     agent = Agent(host.capabilities, Random())  # noqa: S311 - jitter, and ids for logs
     if health is not None:
         health.watch_loop()

@@ -90,6 +90,8 @@ async def _with_tools(found: Found, settings: Settings, folder: Path) -> Found:
     sandbox = ", ".join(host.isolation.layers) or "none"
     return replace(
         found,
-        tools=ToolRunner(host.tools, host.isolation, memory_bytes_max=limits.memory_bytes),
+        tools=ToolRunner(
+            host.tools, host.isolation, memory_bytes_max=limits.memory_bytes, is_low_priority=limits.low_priority
+        ),
         ffmpeg=f"{host.capabilities.ffmpeg_version}, sandbox: {sandbox}",
     )

@@ -17,6 +17,7 @@ from typing import Final
 from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.host import memory_bytes
+from rota.io.process import low_priority
 from rota.io.process.command import RunningCommand, start_command
 from rota.io.process.subreaper_pool import SubreaperDied, SubreaperPool
 from rota.io.process.usage import sample_usage
@@ -62,9 +63,13 @@ class ToolRunner:
         tools: The paths of ffmpeg and ffprobe.
         isolation: The sandbox to run them in.
         memory_bytes_max: The memory limit of one run. The default is `MEMORY_SHARE` of the available memory.
+        is_low_priority: Whether the tools yield the CPU to other programs.
     """
 
-    def __init__(self, tools: Tools, isolation: Sandbox, *, memory_bytes_max: int | None = None) -> None:
+    def __init__(
+        self, tools: Tools, isolation: Sandbox, *, memory_bytes_max: int | None = None, is_low_priority: bool = False
+    ) -> None:
+        self._is_low_priority = is_low_priority
         self._programs = {"ffmpeg": str(tools.ffmpeg), "ffprobe": str(tools.ffprobe)}
         self._sandbox = isolation
         self._memory_bytes_max = int(memory_bytes() * MEMORY_SHARE) if memory_bytes_max is None else memory_bytes_max
@@ -153,7 +158,7 @@ class ToolRunner:
         # ffmpeg and the allocator size their threads and arenas by the machine's CPUs, whatever the CPU quota is.
         machine_cpus = min(os.cpu_count() or 1, CPUS_MAX)
         return Limits(
-            cpu_s=cpu_limit_s(timeout_s), file_bytes=file_bytes,
+            cpu_s=cpu_limit_s(timeout_s), file_bytes=file_bytes, low_priority=self._is_low_priority,
             memory_bytes=self._memory_bytes_max + MAPPED_BYTES + machine_cpus * MAPPED_BYTES_PER_CPU,
         )  # fmt: skip
 
@@ -172,6 +177,8 @@ class ToolRunner:
         """Runs a tool in the sandbox for the duration of an `async with` block."""
         program = self._programs[tool]
         command = self._sandbox.command(program, argv, folder=str(folder), limits=limits)
+        if limits.low_priority:
+            command = [*low_priority.command(), *command]
         try:
             # Bubblewrap would run an empty file as a shell script, which succeeds.
             if await asyncio.to_thread(os.path.getsize, program) == 0:

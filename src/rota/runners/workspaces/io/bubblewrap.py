@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Self
 
+from rota.io.process import low_priority
 from rota.io.process.tree import children_of
 from rota.runners.workspaces import bubblewrap
 from rota.runners.workspaces.io import bubblewrap_launcher, cgroups
@@ -106,7 +107,8 @@ class _Launch:
             program=PROGRAM,
         )
         launcher = [os.path.realpath(sys.executable), "-I", "-S", bubblewrap_launcher.__file__]
-        return [*launcher, json.dumps(options), self._runtime.program, *arguments]
+        prefix = low_priority.command() if self._limits.low_priority else []
+        return [*prefix, *launcher, json.dumps(options), self._runtime.program, *arguments]
 
     async def kill(self, pid: int) -> None:
         # Bubblewrap's child is process 1. Bubblewrap exits when that and all others in the container are gone.

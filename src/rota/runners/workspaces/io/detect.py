@@ -39,7 +39,10 @@ def container_limits(settings: Settings) -> ContainerLimits:
     host = usable_resources()
     memory_mib = settings.runner_memory_mib or int(host.memory_bytes * MEMORY_SHARE) // settings.runner_slots // MIB
     return ContainerLimits(
-        pids=settings.runner_pids, memory_bytes=memory_mib * MIB, cpus=min(settings.runner_cpus or host.cpus, host.cpus)
+        pids=settings.runner_pids,
+        memory_bytes=memory_mib * MIB,
+        cpus=min(settings.runner_cpus or host.cpus, host.cpus),
+        low_priority=settings.runner_low_priority,
     )
 
 
