@@ -1,5 +1,7 @@
 """The functions of `schema/machines.sql` in memory, for the simulations. Times are in seconds."""
 
+# ruff: noqa: PLR0917 - the parameters of the SQL functions
+
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 

@@ -82,6 +82,7 @@ def _counts_one_more(ledger: Ledger) -> int:
 
 def _never_parks_again(demand: Demand, event: Any) -> list[Any]:
     demand._connections[event.connection] = event
+    demand._name_machines()
     return []
 
 

@@ -45,7 +45,7 @@ COMMANDS: Final = {
     "admin": Entry("queue.admin", "app", "Count jobs by task and state, and list the latest failures."),
     "probe": Entry("probe", "app", "Check that a running service is live or ready."),
     "pause": Entry("queue.pause", "pause", "Pause a task, a queue, a tenant or all jobs."),
-    "resume": Entry("queue.pause", "resume", "Resume a paused task, queue or tenant, or all jobs."),
+    "resume": Entry("queue.pause", "resume", "Resume a task, a queue, a tenant, a machine or all jobs."),
     "limit": Entry("queue.limit", "limit", "Change a task's concurrency or rate on running workers."),
     "keys": Entry("queue.keys", "app", "List the keys that jobs wait for, and change their limits."),
     "accounts": Entry("accounts.accounts", "app", "Manage the console's accounts and API tokens."),

@@ -15,6 +15,7 @@ from rota.io.health.state import Health
 from rota.io.logs import log
 from rota.io.postgres import served
 from rota.model.metrics import Family, labelled
+from rota.queue.io.machines import MachineStore
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.metrics import QueueMetrics, QueueSnapshot, StatsFolder
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -114,7 +115,8 @@ def _queue_metrics(app: App, read_stats: ReadStats) -> QueueMetrics:
         queries = MonitorQueries(database)
         orphans = [orphan.kind for orphan in await Store(database).orphan_kinds()]
         counts, demanded = await queries.counts(ended=ended), await queries.demanded(orphans)
-        return QueueSnapshot(counts, orphans, demanded, (await queries.queues()).queues)
+        resting = await MachineStore(database).resting()
+        return QueueSnapshot(counts, orphans, demanded, (await queries.queues()).queues, resting)
 
     initial = zeros(app.handlers, exec_calls=bool(app.settings.exec_addresses))
     return QueueMetrics(lambda: add_up([initial, read_stats()]), query_snapshot)

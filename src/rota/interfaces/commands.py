@@ -14,6 +14,7 @@ from typing import Any, BinaryIO, Final, Protocol, Self, TypedDict, runtime_chec
 
 from rota.errors import ExecRefused
 from rota.formats.durations import Duration, to_seconds
+from rota.interfaces.machines import Attempt, HealthStore
 from rota.model.metrics import ExecStats
 
 REPORTED_CALLS_MAX: Final = 50
@@ -216,6 +217,8 @@ class Call:
     unclaimed: Callable[[], Awaitable[int]] | None = None
     inputs: Mapping[str, Stdin] = field(default_factory=dict)
     outputs: Mapping[str, str | PathLike[str]] = field(default_factory=dict)
+    _attempt: Attempt = field(default=Attempt(), compare=False, repr=False)
+    _health: HealthStore | None = field(default=None, compare=False, repr=False)
 
 
 def call_of(service: str, args: Args, stdin: Stdin | None, **fields: Any) -> Call:

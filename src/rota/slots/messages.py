@@ -60,6 +60,7 @@ class Hello(Struct, frozen=True, tag_field="type", tag="HELLO", omit_defaults=Tr
     clients: Count
     draining: bool = False
     frame_bytes_max: Count = FRAME_BYTES_MAX
+    name: Name | None = None  # Unlike the instance ID, it survives a restart.
 
 
 class Want(Struct, frozen=True, tag_field="type", tag="WANT", omit_defaults=True):

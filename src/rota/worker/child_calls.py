@@ -23,6 +23,7 @@ from rota.errors import (
     SettingsError,
 )
 from rota.interfaces.commands import Call, Completed, Options, Stdin, check_file_types
+from rota.interfaces.machines import Attempt
 
 INPUT_BYTES_MAX: Final = 32 * 1024 * 1024
 """The largest input that a child sends to its worker; both hold it in memory. A `Path` is sent by name."""
@@ -69,6 +70,7 @@ class ExecRequest(Struct, frozen=True, tag=True):
     path: str | None
     options: dict[str, Any]
     inputs: dict[str, tuple[bytes | None, str | None]] = {}
+    attempt: Attempt = Attempt()
 
 
 class ExecReply(Struct, frozen=True, tag=True):
@@ -98,7 +100,7 @@ def request_message(number: int, call: Call) -> ExecRequest:
         "outputs": {name: str(Path(target).absolute()) for name, target in call.outputs.items()},
     }  # fmt: skip
     args = dict(call.args) if isinstance(call.args, Mapping) else list(call.args)
-    return ExecRequest(number, call.service, args, data, path, dict(options), inputs)
+    return ExecRequest(number, call.service, args, data, path, dict(options), inputs, call._attempt)
 
 
 def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], None]) -> Call:
@@ -107,7 +109,8 @@ def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], No
     inputs: dict[str, Stdin] = {
         file: (data or b"") if path is None else Path(path) for file, (data, path) in message.inputs.items()
     }
-    return Call(message.service, message.args, stdin, name=name, moved=moved, inputs=inputs, **message.options)
+    options = message.options | {"inputs": inputs, "_attempt": message.attempt}
+    return Call(message.service, message.args, stdin, name=name, moved=moved, **options)
 
 
 def reply_message(number: int, done: Completed) -> ExecReply:

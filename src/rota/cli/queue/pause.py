@@ -14,6 +14,7 @@ from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.errors import SettingsError
 from rota.formats.vocabulary import label
 from rota.io import terminal
+from rota.queue.io.machines import MachineStore
 from rota.queue.io.statements import queue_statements
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import Pause, PauseScope
@@ -28,6 +29,10 @@ Queue = Annotated[
 ]
 Tenant = Annotated[
     str | None, filter_option("--tenant", help="This tenant's jobs, of all tasks.", metavar="T", changes=True)
+]
+Machine = Annotated[
+    str | None,
+    filter_option("--machine", help="A resting exec server or runner: see rota doctor.", metavar="NAME", changes=True),
 ]
 All = Annotated[bool, typer.Option("--all", help="All jobs.")]
 Note = Annotated[str | None, typer.Option("--note", help="The reason, which is shown with the pause.", metavar="TEXT")]
@@ -92,11 +97,17 @@ def resume(  # noqa: PLR0917 - the options of a command
     queue: Queue = None,
     tenant: Tenant = None,
     everything: All = False,
+    machine: Machine = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Resume a paused task, queue or tenant, or all jobs."""
+    """Resume a paused task, queue or tenant, all jobs, or a resting machine."""
+    if machine is not None:
+        if everything or (kind, queue, tenant) != (None, None, None):
+            raise SettingsError("Give --machine without a task, --queue, --tenant or --all.")
+        with_app(lambda program: _resume_machine(program, machine, as_json=as_json), dsn=dsn, schema=schema)
+        return
     _require_one(kind, queue, tenant, everything)
 
     async def work(program: App) -> None:
@@ -124,6 +135,20 @@ def resume(  # noqa: PLR0917 - the options of a command
         terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
 
     with_app(work, dsn=dsn, schema=schema)
+
+
+async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
+    store = MachineStore(await program.database())
+    services = await store.resume(machine)
+    if as_json:
+        terminal.print_json({"machine": machine, "services": services} if services else None)
+    elif services:
+        terminal.out.print(terminal.plain(f"Resumed {machine} for {', '.join(services)}."))
+    else:
+        hint = suggestion(machine, [row.machine for row in await store.resting()])
+        terminal.out.print(terminal.plain(f"That machine is not resting.{hint} `rota doctor` lists those that are."))
+    if not services:
+        raise typer.Exit(1)
 
 
 async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:

@@ -13,6 +13,8 @@ HEADROOM: Final = 2
 """Jobs claimed beyond the share, so that a freed slot finds a want waiting instead of waiting for the next claim."""
 LEGACY_SHARE: Final = 2
 """The share assumed for a legacy address, which does not report its number of slots."""
+SELECTIVE_MAX: Final = 100
+"""This many jobs can wait for particular servers outside the share, so that the other servers still get work."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +77,7 @@ def room(
     running: Mapping[str, int],
     instances: Sequence[Instance],
     legacy: int = 0,
+    selective: Mapping[str, int] | None = None,
 ) -> int:
     """Returns how many more jobs of a kind that needs slots may be claimed.
 
@@ -86,17 +89,19 @@ def room(
         running: The number of jobs of each kind that run in this process.
         instances: The connected exec servers, without duplicates.
         legacy: The number of legacy addresses.
+        selective: By service, the number of waiting calls that avoid one of the servers.
 
     Returns:
         The smallest remaining share among the kind's services; never negative.
     """
-    return min(
-        (
-            max(0, share(service, instances, legacy=legacy) - _held(service, services, running, instances))
-            for service in services[kind]
-        ),
-        default=0,
-    )
+
+    def left(service: str) -> int:
+        held = _held(service, services, running, instances)
+        if selective:
+            held -= min(held, SELECTIVE_MAX, sum(selective.get(name, 0) for name in pool_of([service], instances)))
+        return max(0, share(service, instances, legacy=legacy) - held)
+
+    return min(map(left, services[kind]), default=0)
 
 
 def pool_of(services: Sequence[str], instances: Sequence[Instance]) -> tuple[str, ...]:

@@ -4,6 +4,8 @@ A want is parked (queued) on every connection whose exec server offers its servi
 further offer is declined immediately, and the want is withdrawn from the other servers. When a connection drops, only
 the commands running on it are lost: the other wants keep waiting, and are parked again after a reconnect.
 
+A want leaves out the servers that rest or on which its job has failed, while a better one is connected. See `rank`.
+
 A legacy address appears here as a connection that may offer any service.
 """
 
@@ -14,6 +16,7 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
+from rota.model.machines import FailingMachine, rank
 from rota.slots.messages import (
     Cancel,
     ClientMessage,
@@ -32,6 +35,23 @@ UNRELATED_TO_JOB: Final = frozenset({ErrorCode.RUNNING, ErrorCode.UNKNOWN_JOB, E
 STALE_ERRORS: Final = NOT_RUN | {ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT}
 """Errors caused by messages crossing in flight. They do not affect a want that is still waiting."""
 
+Failing = Mapping[tuple[str, str], FailingMachine]
+"""The failing exec servers, by service and machine."""
+
+
+class Preference(Struct, frozen=True):
+    """The machines on which a call has failed, whether this is its last try, and the one whose trial it is."""
+
+    failed_on: frozenset[str] = frozenset()
+    last_try: bool = False
+    trial: str | None = None
+
+
+class HealthChanged(Struct, frozen=True):
+    """Event: there is a new list of failing exec servers."""
+
+    failing: Failing
+
 
 class SlotRequested(Struct, frozen=True):
     """Event: a caller needs a slot.
@@ -39,10 +59,12 @@ class SlotRequested(Struct, frozen=True):
     Attributes:
         want: The message to park.
         give_up_at: When to stop waiting; `None` waits forever.
+        preference: Where it should run.
     """
 
     want: Want
     give_up_at: float | None = None
+    preference: Preference = Preference()
 
 
 class Withdrawn(Struct, frozen=True):
@@ -66,12 +88,16 @@ class Announced(Struct, frozen=True):
             `None` for all.
         services: The services offered; `None` for a legacy server, which may offer any.
         draining: Whether the server has stopped accepting work.
+        instance: Identifies this start of the server.
+        name: Stays the same when the server restarts, if it has one.
     """
 
     connection: int
     addresses: Mapping[int, str | None]
     services: frozenset[str] | None
     draining: bool = False
+    instance: str = ""
+    name: str | None = None
 
     def offers(self, service: str) -> bool:
         """Returns whether a want for this service may be parked on this connection."""
@@ -180,6 +206,7 @@ Event = (
     | Withdrawn
     | CancelRequested
     | Announced
+    | HealthChanged
     | Dropped
     | Offered
     | CallEnded
@@ -198,10 +225,13 @@ class _Entry:
     want: Want
     since: float
     give_up_at: float | None
+    preference: Preference
     parked: set[int] = field(default_factory=set)
     rejected_by: set[int] = field(default_factory=set)
     """Connections that rejected the want. It is retried there after their next announcement."""
     placed: int | None = None
+    is_selective: bool = False
+    """Whether it leaves out a server that other jobs can use."""
 
 
 @dataclass(slots=True)
@@ -212,6 +242,9 @@ class Demand:
     _connections: dict[int, Announced] = field(default_factory=dict)
     _full: set[int] = field(default_factory=set)
     """Connections whose exec server has reached its limit of wants. They are retried on the next tick."""
+    _failing: Failing = field(default_factory=dict)
+    machines: dict[int, str] = field(default_factory=dict)
+    """The name under which the health of each connection's server is recorded."""
 
     def handle(self, event: Event, now: float) -> list[Command]:  # noqa: PLR0912 - one arm for each event
         """Applies one event.
@@ -224,9 +257,9 @@ class Demand:
             The commands to execute, in order. After `Settle`, `Lose`, `Refuse` or `GiveUp`, the want is forgotten.
         """
         match event:
-            case SlotRequested(want, give_up_at):
+            case SlotRequested(want, give_up_at, preference):
                 assert want.job_id not in self._entries, "exec call ids must be unique"
-                entry = self._entries[want.job_id] = _Entry(want, now, give_up_at)
+                entry = self._entries[want.job_id] = _Entry(want, now, give_up_at, preference)
                 return self._park(entry)
             case Withdrawn(job_id):
                 return self._withdrawn(job_id)
@@ -236,6 +269,9 @@ class Demand:
                 return self._withdrawn(job_id)
             case Announced():
                 return self._announced(event)
+            case HealthChanged(failing):
+                self._failing = failing
+                return self._park_all()
             case Dropped(connection):
                 return self._dropped(connection)
             case Offered(connection, job_id):
@@ -269,7 +305,7 @@ class Demand:
     def waiting_since(self, address: int) -> float | None:
         """Returns the start time of the oldest waiting want that another connection to this address might serve.
 
-        That is a want that is already parked at this address, or one that is not parked anywhere.
+        That is a want that is parked at this address, that avoids a server there, or that is not parked anywhere.
         """
         return min(
             (entry.since for entry in self._entries.values() if self._could_serve(entry, address)),
@@ -279,6 +315,22 @@ class Demand:
     def offers(self, service: str) -> bool:
         """Returns whether any connection would accept a want for this service."""
         return any(connection.offers(service) for connection in self._connections.values())
+
+    def offering(self, service: str) -> list[str]:
+        """Returns the connected machines that offer a service."""
+        return [self.machines[number] for number, server in self._connections.items() if server.offers(service)]
+
+    def lacks_good_server(self, want: Want, preference: Preference) -> bool:
+        """Returns whether the want avoids every connected server that offers its service."""
+        return all(value > 0 for value in self._ranks(want, preference).values())
+
+    def is_resting(self, service: str, connection: int) -> bool:
+        """Returns whether a server rests for all tenants, while another one does its work."""
+        return bool(self._failing) and connection in _worse(self._ranks(Want("", service), Preference()))
+
+    def selective(self) -> Mapping[str, int]:
+        """Counts by service the waiting wants that leave out a server which other jobs can use."""
+        return Counter(e.want.service for e in self._entries.values() if e.is_selective and e.placed is None)
 
     def waiting(self) -> list[str]:
         """Returns the ids of the wants without a slot, oldest first."""
@@ -308,23 +360,43 @@ class Demand:
             return False
         if not entry.parked:
             return True
-        return any(address in self._connections[connection].addresses for connection in entry.parked)
+        avoided = _worse(self._ranks(entry.want, entry.preference))
+        return any(address in self._connections[connection].addresses for connection in entry.parked | avoided)
+
+    def _ranks(self, want: Want, preference: Preference) -> dict[int, int]:
+        """Ranks the connections that offer the want's service. The lowest rank is the best."""
+        ranks = {}
+        for number, machine in self.machines.items():
+            if not self._connections[number].offers(want.service):
+                continue
+            row = self._failing.get((want.service, machine))
+            resting = row is not None and row.rests_for(want.tenant)
+            if resting and machine == preference.trial:
+                ranks[number] = -1
+            else:
+                ranks[number] = rank(
+                    resting=resting, failed=machine in preference.failed_on, last_try=preference.last_try
+                )
+        return ranks
 
     def _park(self, entry: _Entry) -> list[Command]:
-        return [
-            command
-            for number in sorted(self._connections)
-            for command in self._park_on(self._connections[number], entry)
-        ]
+        """Parks a waiting want on its best connections, and withdraws it from the others."""
+        if entry.placed is not None:
+            return []
+        ranks = self._ranks(entry.want, entry.preference)
+        for number in entry.rejected_by:
+            ranks.pop(number, None)
+        avoided = _worse(ranks)
+        entry.is_selective = any(not self.is_resting(entry.want.service, number) for number in avoided)
+        best = ranks.keys() - avoided
+        commands = self._unpark(entry, entry.parked - best)
+        for number in sorted(best - entry.parked - self._full):
+            entry.parked.add(number)
+            commands.append(Send(number, entry.want))
+        return commands
 
-    def _park_on(self, connection: Announced, entry: _Entry) -> list[Command]:
-        number = connection.connection
-        if entry.placed is not None or number in entry.parked or number in entry.rejected_by:
-            return []
-        if number in self._full or not connection.offers(entry.want.service):
-            return []
-        entry.parked.add(number)
-        return [Send(number, entry.want)]
+    def _park_all(self) -> list[Command]:
+        return [command for entry in self._in_order() for command in self._park(entry)]
 
     def _unpark(self, entry: _Entry, connections: Iterable[int]) -> list[Command]:
         commands: list[Command] = [Send(number, Unwant(entry.want.job_id)) for number in sorted(connections)]
@@ -340,17 +412,26 @@ class Demand:
         return self._unpark(entry, set(entry.parked))
 
     def _announced(self, event: Announced) -> list[Command]:
+        is_unchanged = self._connections.get(event.connection) == event
+        if is_unchanged and not any(entry.rejected_by for entry in self._entries.values()):
+            return []
         self._connections[event.connection] = event
-        commands: list[Command] = []
-        for entry in self._in_order():
+        self._name_machines()
+        for entry in self._entries.values():
             entry.rejected_by.discard(event.connection)
-            if event.connection in entry.parked and not event.offers(entry.want.service):
-                commands += self._unpark(entry, {event.connection})
-            commands += self._park_on(event, entry)
-        return commands
+        return self._park_all()
+
+    def _name_machines(self) -> None:
+        # Cloned hosts can have the same name.
+        uses = Counter(server.name for server in self._connections.values())
+        self.machines = {
+            number: server.name if server.name and uses[server.name] == 1 else server.instance
+            for number, server in self._connections.items()
+        }
 
     def _dropped(self, connection: int) -> list[Command]:
         self._connections.pop(connection, None)
+        self._name_machines()
         self._full.discard(connection)
         lost: list[Command] = []
         for job_id, entry in list(self._entries.items()):
@@ -359,13 +440,16 @@ class Demand:
             if entry.placed == connection:
                 del self._entries[job_id]
                 lost.append(Lose(job_id))
-        return lost
+        return lost + self._park_all()
 
     def _offered(self, connection: int, job_id: str) -> list[Command]:
         entry = self._entries.get(job_id)
         if entry is None or entry.placed is not None:
             # Another exec server was faster, or the want was withdrawn.
             return [Send(connection, Decline(job_id))]
+        if connection not in entry.parked and connection in _worse(self._ranks(entry.want, entry.preference)):
+            # The offer has crossed the UNWANT, which frees the slot.
+            return []
         entry.parked.discard(connection)
         entry.placed = connection
         return [Accept(connection, job_id), *self._unpark(entry, set(entry.parked))]
@@ -396,7 +480,7 @@ class Demand:
             self._full.add(event.connection)
         else:
             entry.rejected_by.add(event.connection)
-        return []
+        return self._park(entry)
 
     def _ticked(self, now: float) -> list[Command]:
         commands: list[Command] = []
@@ -408,7 +492,7 @@ class Demand:
                 del self._entries[job_id]
         if self._full:
             self._full.clear()
-            commands += [command for entry in self._in_order() for command in self._park(entry)]
+            commands += self._park_all()
         return commands
 
     def _in_order(self) -> list[_Entry]:
@@ -418,3 +502,9 @@ class Demand:
     def _placed_on(self, connection: int, job_id: str) -> _Entry | None:
         entry = self._entries.get(job_id)
         return entry if entry is not None and entry.placed == connection else None
+
+
+def _worse(ranks: Mapping[int, int]) -> set[int]:
+    """Returns the connections that do not have the best rank."""
+    best = min(ranks.values(), default=0)
+    return {number for number, value in ranks.items() if value > best}

@@ -156,6 +156,11 @@ class Pool:
         return self._dial_at if self._dialling is None and self._below_target() else None
 
     @property
+    def is_dialling(self) -> bool:
+        """Whether a connection is being opened."""
+        return self._dialling is not None
+
+    @property
     def live(self) -> int:
         """The number of connections that could serve a want."""
         return len(self.instances) - len(self._draining)

@@ -62,6 +62,7 @@ class Broker:
         self.rules = rules
         self.load = load or RunTimes()
         self.draining = False
+        self.name: str | None = None
         self.clients: dict[int, Client] = {}
         self.groups: dict[str, Group] = {}
         self._group_of: dict[str, Group] = {}
@@ -127,7 +128,7 @@ class Broker:
         """Returns a HELLO with the current state."""
         return messages.Hello(
             self.rules.instance_id, dict(self.rules.services), dict(self.rules.waitgroups), self._clients_count,
-            self.draining, self.rules.frame_bytes_max,
+            self.draining, self.rules.frame_bytes_max, name=self.name,
         )  # fmt: skip
 
     # Configuration

@@ -59,12 +59,13 @@ class CurrentStep:
     """
 
     __slots__ = (
-        "_before_record", "_delegated", "_generation", "_must_stop", "_services", "_state", "_stop_seen", "_threads",
-        "_timed_out", "name", "tries",
+        "_before_record", "_delegated", "_generation", "_max_tries", "_must_stop", "_services", "_state", "_stop_seen",
+        "_threads", "_timed_out", "name", "tries",
     )  # fmt: skip
 
     _threads: StepThreads
-    """Set by the try."""
+    _max_tries: int | None
+    """The try sets these two."""
 
     def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
         self.name = name
@@ -173,7 +174,7 @@ class StepTry(Struct):
     async def run(self, *, blocking: bool) -> Tried:
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
         name, services = self.call.name, self.services
-        self.current._threads = self.threads
+        self.current._threads, self.current._max_tries = self.threads, self.call.max_tries
         if self.threads.is_used:
             await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():

@@ -47,6 +47,7 @@ from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.history import TryEnd
+from rota.queue.io.machines import MachineStore
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -239,6 +240,7 @@ class Worker:
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
+        machines = MachineStore(self._database)
         self._executor: Executor = (partial(ConsumerExecutor, consumer) if consumer else Executor)(
             handlers,
             leases=self._leases,
@@ -248,7 +250,7 @@ class Worker:
             cancel_grace_s=self._options.cancel_grace_s,
             job_pool_size=self._options.job_pool_size,
             recorder=self._recorder,
-            commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
+            commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed, machines),
             sessions=None if sessions is None else lambda: self._job_sessions(sessions()),
             lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
             memory=MemorySampler(self._lock_file.record_memory),

@@ -18,6 +18,7 @@ import msgspec
 from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
+from rota.model.machines import FailingMachine
 from rota.model.metrics import ExecStats, Family, Metric, collect
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.overview import JobCount
@@ -42,6 +43,7 @@ class QueueSnapshot:
     orphans: Sequence[str] = ()
     demanded: Sequence[str] = ()
     queues: Sequence[QueueSummary] = ()
+    resting: Sequence[FailingMachine] = ()
 
 
 WORKER_METRICS: Final[Sequence[Metric[WorkerStats]]] = (
@@ -219,6 +221,13 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
         "queue_paused", "gauge", ("queue",),
         "1 if the queue is paused, otherwise 0.",
         lambda now: {row.queue: int(row.paused) for row in now.queues},
+    ),
+    Metric(
+        "machines_resting", "gauge", ("pool",),
+        "Exec servers (`exec`) and runners (`runner`) that rest. `rota doctor` shows their names and last errors.",
+        lambda now: {
+            pool: len({row.machine for row in now.resting if row.pool == pool}) for pool in ("exec", "runner")
+        },
     ),
 )  # fmt: skip
 

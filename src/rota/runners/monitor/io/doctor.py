@@ -4,6 +4,7 @@ It is in this package because no lower one may import both the queue and the run
 """
 
 from rota.io.postgres.database import Database
+from rota.queue.io.machines import MachineStore
 from rota.queue.monitor.fleet_health import examine_fleet
 from rota.queue.monitor.health import Check, examine
 from rota.queue.monitor.io.conditions import check_conditions
@@ -18,6 +19,7 @@ from rota.queue.monitor.io.health import (
 )
 from rota.queue.monitor.io.statistics import Spawn
 from rota.queue.monitor.io.webhooks import troubled_targets
+from rota.queue.monitor.machine_health import examine_machines
 from rota.queue.monitor.webhook_health import examine_webhooks
 from rota.runners.monitor.health import examine_runners
 from rota.runners.monitor.io.status import QUERY_TIMEOUT_S, RunnerStatus
@@ -46,4 +48,5 @@ async def run_checks(
     webhooks = examine_webhooks(await troubled_targets(database))
     schedules = await check_schedules(database)
     storage = await check_storage(database) if spawn is None else []  # a page would repeat it several times a minute
-    return examine(health) + storage + fleet + waits + schedules + webhooks + examine_runners(runners)
+    machines = examine_machines(await MachineStore(database).resting())
+    return examine(health) + storage + fleet + waits + schedules + webhooks + examine_runners(runners) + machines

@@ -11,7 +11,7 @@ import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Final
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, ExecStopped
 from rota.interfaces.commands import Call, QueuePosition
@@ -30,6 +30,12 @@ LATE_OUTPUT_S: Final = 10.0
 """How long to wait for the request that carries a failed command's output, if its receipt has overtaken it."""
 STOPPED_WAIT_S: Final = 5.0
 """The retry delay of a job whose command was handed back. A server that is shutting down is gone by then."""
+
+
+class Verdict(Struct, frozen=True):
+    """What a call shows about its server: an error, or `None` for a success."""
+
+    error: str | None
 
 
 class ExecRun:
@@ -64,6 +70,9 @@ class ExecRun:
         self.wanted_at = lease_clock()
         self.last_position: QueuePosition | None = None
         """The last known position in the exec server's queue, not counting unclaimed jobs."""
+        self.machine = ""
+        """The exec server whose offer was accepted."""
+        self.verdict: Verdict | None = None
         self.cancelled = False
         self.reading = False
         self._stop = stop

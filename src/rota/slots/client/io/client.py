@@ -10,9 +10,10 @@ While no call is waiting, only pings are sent. See docs/protocol/slots.md.
 import asyncio
 import contextlib
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from math import inf
 from random import Random
 from typing import Final, assert_never
 from uuid import uuid4
@@ -27,9 +28,10 @@ from rota.slots.client import claim_share, demand, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
-from rota.slots.client.io.call import ExecRun
+from rota.slots.client.io.call import ExecRun, Verdict, error_of
 from rota.slots.client.io.connection import Connection, NoBroker, SocketConnection
 from rota.slots.client.io.endpoint import Endpoint
+from rota.slots.client.io.health import ServerHealth
 from rota.slots.client.io.legacy import LegacyConnection
 from rota.slots.client.pool import Pool
 from rota.slots.client.requests import build_request
@@ -48,6 +50,7 @@ from rota.slots.messages import (
     Queued,
     Receipt,
     ServerMessage,
+    Want,
     encode,
 )  # fmt: skip
 from rota.slots.runtimes import RunTimes
@@ -58,6 +61,9 @@ NO_SLOT_WAIT_S: Final = 60.0
 """The minimum retry delay of a job that got no slot in time."""
 TOO_MANY_PIPES_WAIT_S: Final = 5.0
 """The retry delay of a job that got a slot while its own process had too many pipes open."""
+SEARCH_S: Final = 2.0
+SEARCH_POLL_S: Final = 0.01
+"""How long a call that avoids all connected servers waits for connections that are being opened, and how it polls."""
 
 log = get_logger("rota.exec")
 
@@ -89,6 +95,7 @@ class SlotClient:
         self._options = options
         self._random = random or Random()  # noqa: S311 - jitter
         self._demand = Demand()
+        self._health = ServerHealth(self._health_changed)
         self._run_times = RunTimes()
         self._endpoints = [
             Endpoint(number, address, Pool(self._random, connections_max=options.connections_max))
@@ -104,8 +111,8 @@ class SlotClient:
         self._wake = asyncio.Event()
         self._tick_at: float | None = None
         self._closing_legacy: list[LegacyConnection] = []
-        self._opening: set[asyncio.Task[None]] = set()
-        """Tasks that are opening pipe servers for legacy addresses."""
+        self._tasks: set[asyncio.Task[None]] = set()
+        """Tasks that open pipe servers for legacy addresses, or read the servers' health."""
         self._last_number = 0
         self._ticking: asyncio.Task[None] | None = None
 
@@ -139,10 +146,10 @@ class SlotClient:
         for conn in connections:
             conn.close()
         await asyncio.gather(*(conn.closed() for conn in connections))
-        for opening in self._opening:
-            opening.cancel()
-        if self._opening:
-            await asyncio.wait(set(self._opening))
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(set(self._tasks))
         for pipes in self._pipes.values():
             await pipes.stop()
         self._pipes.clear()
@@ -153,6 +160,7 @@ class SlotClient:
             endpoint.legacy = None
             endpoint.pool = Pool(self._random, connections_max=self._options.connections_max)
         self._demand = Demand()
+        self._health = ServerHealth(self._health_changed)
         # The client may be restarted on another event loop.
         self._wake, self._tick_at = asyncio.Event(), None
 
@@ -171,9 +179,15 @@ class SlotClient:
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         self._runs[run.job_id] = run
         try:
-            now = lease_clock()
-            self._apply(demand.SlotRequested(want, now + wait_s))
-            self._tick_by(now + min(wait_s, pool.TICK_S))
+            preference = await self._health.preference(call, self._demand.offering)
+            if may_avoid := bool(preference.failed_on or self._health.failing):
+                await self._search(want, preference)
+            if not run.has_ended:  # The client may have stopped meanwhile.
+                now = lease_clock()
+                self._apply(demand.SlotRequested(want, now + wait_s, preference))
+                self._tick_by(now + min(wait_s, pool.TICK_S))
+            if may_avoid:
+                self._notify_watchers()
             yield run
             await run.finish()
         finally:
@@ -181,6 +195,22 @@ class SlotClient:
                 self._apply(demand.Withdrawn(run.job_id))
             del self._runs[run.job_id]
             await run.close()
+            if run.verdict is not None and not run.cancelled:
+                await self._health.record(call, run.machine, run.verdict.error)
+
+    async def _search(self, want: Want, preference: demand.Preference) -> None:
+        """Looks for a better server behind the addresses. A broken one has no backlog that would make a pool grow."""
+        until = lease_clock() + SEARCH_S
+        while self._ticking and lease_clock() < until and self._demand.lacks_good_server(want, preference):
+            for endpoint in self._endpoints:
+                self._apply_to_pool(endpoint, pool.Ticked(waiting_since=-inf))
+            if not any(endpoint.pool.is_dialling for endpoint in self._endpoints):
+                return
+            await asyncio.sleep(SEARCH_POLL_S)
+
+    def _health_changed(self, failing: demand.Failing) -> None:
+        self._apply(demand.HealthChanged(failing))
+        self._notify_watchers()
 
     def _new_id(self, name: str | None) -> str:
         if name is None:
@@ -209,13 +239,15 @@ class SlotClient:
     # Queries from the worker
 
     def instances(self) -> list[Instance]:
-        """Returns the connected exec servers, without duplicates."""
-        by_id = {
-            hello.instance_id: Instance(
-                hello.instance_id, hello.services, hello.waitgroups, hello.clients, hello.draining
+        """Returns the connected exec servers, without duplicates and without the services that they rest from."""
+        by_id = {}
+        for number, hello in self._hellos.items():
+            services = hello.services
+            if self._health.failing:
+                services = {name: services[name] for name in services if not self._demand.is_resting(name, number)}
+            by_id[hello.instance_id] = Instance(
+                hello.instance_id, services, hello.waitgroups, hello.clients, hello.draining
             )
-            for hello in self._hellos.values()
-        }
         return [by_id[name] for name in sorted(by_id)]
 
     def room(self, kind: str, *, services: Mapping[str, Sequence[str]], running: Mapping[str, int]) -> int:
@@ -225,7 +257,10 @@ class SlotClient:
         """
         self.start()
         polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
-        return claim_share.room(kind, services=services, running=running, instances=self.instances(), legacy=polled)
+        instances, selective = self.instances(), self._demand.selective()
+        return claim_share.room(
+            kind, services=services, running=running, instances=instances, legacy=polled, selective=selective
+        )
 
     def waiting_jobs(self) -> set[str]:
         """Returns the IDs of the jobs that wait for a slot and have none."""
@@ -299,6 +334,7 @@ class SlotClient:
                 case demand.Accept(connection, job_id):
                     self._count_offer("taken")
                     self._stats.grant.observe((lease_clock() - self._runs[job_id].wanted_at,))
+                    self._runs[job_id].machine = self._demand.machines[connection]
                     self._send_job(self._connections[connection], self._runs[job_id])
                 case demand.Requeue(job_id):
                     self._runs[job_id].requeue()
@@ -306,9 +342,13 @@ class SlotClient:
                     run = self._runs[job_id]
                     self._run_times.observe(run.call.service, receipt.ended_by, receipt.duration_s)
                     run.settle(receipt)
+                    if receipt.ended_by not in (EndedBy.CANCELLED, EndedBy.STOPPED):
+                        run.verdict = Verdict(None if receipt.ok else str(error_of(run.call.service, receipt)))
                 case demand.Lose(job_id):
                     run = self._runs[job_id]
-                    run.fail(ExecLost(f"The connection to the exec server was lost while {run.call.service} ran."))
+                    error = f"The connection to the exec server was lost while {run.call.service} ran."
+                    run.fail(ExecLost(error))
+                    run.verdict = Verdict(error)
                 case demand.Refuse(job_id, _, text):
                     run = self._runs[job_id]
                     run.fail(ExecRefused(f"{run.call.service} was not run: {text}"))
@@ -469,7 +509,8 @@ class SlotClient:
                 endpoint.record_success(hello, self._stats)
         self._hellos[conn.number], self._connections[conn.number] = hello, conn
         addresses = {endpoint.number: endpoint.address.service for endpoint, _ in users}
-        self._apply(demand.Announced(conn.number, addresses, frozenset(hello.services), hello.draining))
+        services = frozenset(hello.services)
+        self._apply(demand.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name))
         self._notify_watchers()
 
     def _connection_to(self, instance_id: str) -> SocketConnection | None:
@@ -507,16 +548,20 @@ class SlotClient:
                 tls=self._options.tls,
                 on_message=lambda message: self._dispatch(number, message),
             )
-            opening = asyncio.get_running_loop().create_task(self._announce_legacy(endpoint, endpoint.legacy))
-            self._opening.add(opening)
-            opening.add_done_callback(self._opening.discard)
+            self._spawn(self._announce_legacy(endpoint, endpoint.legacy))
         self._notify_watchers()
+
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def _announce_legacy(self, endpoint: Endpoint, conn: LegacyConnection) -> None:
         await self._open_pipes(self._bind_host(conn))
         if endpoint.legacy is conn:
             self._connections[conn.number] = conn
-            self._apply(demand.Announced(conn.number, {endpoint.number: endpoint.address.service}, None))
+            addresses = {endpoint.number: endpoint.address.service}
+            self._apply(demand.Announced(conn.number, addresses, None, instance=endpoint.address.shown))
 
     def _notify_watchers(self) -> None:
         for changed in list(self._watchers):
@@ -549,6 +594,8 @@ class SlotClient:
         for endpoint in self._endpoints:
             self._apply_to_pool(endpoint, pool.Ticked(self._demand.waiting_since(endpoint.number)))
         if self._demand.waiting():
+            if self._health.failing:
+                self._spawn(self._health.refresh())  # A server may have returned.
             next_at = lease_clock() + pool.TICK_S
             self._tick_by(next_at if self._demand.due_at is None else min(self._demand.due_at, next_at))
 

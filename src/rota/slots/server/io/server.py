@@ -6,6 +6,7 @@ connection that sent it. Half-open connections are detected by pings or, if thos
 """
 
 import asyncio
+import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -143,6 +144,7 @@ class ExecServer:
         except SettingsError:
             await self._driver.runner.stop()
             raise
+        self.broker.name = f"{socket.gethostname()[:60]}:{self.port}"
         log.info("exec server started", address=self.address, instance_id=self.broker.rules.instance_id)
 
     async def drain(self, limit_s: float) -> None:

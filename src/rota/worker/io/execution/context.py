@@ -12,6 +12,7 @@ import msgspec
 from rota.errors import EnqueueError, LeaseLost, StepError
 from rota.formats.durations import Duration
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin, call_of
+from rota.interfaces.machines import Attempt
 from rota.interfaces.opening import enter_workspace, session_request
 from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Target
 from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceOptions
@@ -552,8 +553,16 @@ class Context(StepCalls):
         host = self._host
         merged: Options = {"priority": self.job.priority, "tenant": self.job.tenant, **options}
         return call_of(
-            service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)), **merged
+            service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)),
+            _attempt=self._attempt(), **merged,
         )  # fmt: skip
+
+    def _attempt(self) -> Attempt:
+        job, step = self.job, None if self._host.steps is None else self._host.steps.current
+        tries, max_tries = (
+            (job.tries, job.max_tries) if step is None else (step.tries, step._max_tries or job.max_tries)
+        )
+        return Attempt(job.lease.epoch, is_retry=max(tries, job.tries) > 1, is_last=tries >= max_tries)
 
 
 def _ignore(_kept: bool) -> None:

@@ -1,0 +1,35 @@
+"""What a worker gives to the exec client, so that calls avoid failing exec servers. This module is pure."""
+
+from collections.abc import Awaitable
+from typing import Protocol
+
+from msgspec import Struct
+
+from rota.model.machines import FailingMachine
+
+
+class Attempt(Struct, frozen=True):
+    """The try of the job or step that makes a call. The defaults describe a call outside a job."""
+
+    epoch: int = 1
+    is_retry: bool = False
+    is_last: bool = True
+
+
+class HealthStore(Protocol):
+    """The record that all workers share. `work` is a job's ID, and `call` tells its calls apart."""
+
+    def failed(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
+        """Records a failure."""
+
+    def succeeded(self, service: str, machine: str, work: str, call: str, tenant: str | None) -> Awaitable[None]:
+        """Records a success."""
+
+    def begin_trial(self, service: str, machine: str) -> Awaitable[bool]:
+        """Returns whether the caller has the trial of a resting machine."""
+
+    def failures(self, service: str, work: str) -> Awaitable[list[tuple[str, str]]]:
+        """Returns the machine and the call of a job's failures."""
+
+    def failing(self) -> Awaitable[list[FailingMachine]]:
+        """Returns the machines whose last call has failed."""

@@ -1,0 +1,44 @@
+"""Reads and writes the health of machines. The rule is in `schema/machines.sql`, which gateways call directly."""
+
+from rota.io.logs.redaction import redacted
+from rota.io.postgres.database import Database
+from rota.model.machines import FailingMachine
+from rota.queue.io.statements import queue_statements
+from rota.queue.payloads.codec import cut_text
+
+
+class MachineStore:
+    """Implements `rota.interfaces.machines.HealthStore`, and the operators' view of all machines."""
+
+    def __init__(self, database: Database) -> None:
+        self._fetch = queue_statements(database).fetch
+
+    async def failed(self, service: str, machine: str, work: str, call: str, error: str) -> None:
+        """Records a failure on an exec server."""
+        await self._fetch("machine_failed.sql", service, machine, work, call, cut_text(redacted(error)), None)
+
+    async def succeeded(self, service: str, machine: str, work: str, call: str, tenant: str | None) -> None:
+        """Records a success on an exec server."""
+        await self._fetch("machine_succeeded.sql", service, machine, work, call, tenant, None)
+
+    async def begin_trial(self, service: str, machine: str) -> bool:
+        """Returns whether the caller has the trial of a resting exec server."""
+        return bool((await self._fetch("begin_trial.sql", service, machine, None))[0]["taken"])
+
+    async def failures(self, service: str, work: str) -> list[tuple[str, str]]:
+        """Returns the exec server and the call of a job's failures."""
+        return [tuple(row) for row in await self._fetch("machine_failures.sql", service, work)]
+
+    async def failing(self) -> list[FailingMachine]:
+        """Returns the exec servers and runners whose last call has failed."""
+        return [FailingMachine(**row) for row in await self._fetch("failing_machines.sql", None)]
+
+    async def resting(self) -> list[FailingMachine]:
+        """Returns the machines that rest. A role without the grant gets none."""
+        if not (await self._fetch("may_read_machines.sql"))[0]["allowed"]:
+            return []
+        return [row for row in await self.failing() if row.resting_since is not None]
+
+    async def resume(self, machine: str) -> list[str]:
+        """Ends the rest of a machine, and returns the services that it rested from."""
+        return sorted(row["service"] for row in await self._fetch("resume_machine.sql", cut_text(machine)))

@@ -1,0 +1,149 @@
+"""Records where calls fail, and finds the exec servers that a call should avoid.
+
+The calls of jobs share their record through the database. It only guides the choice of a server, so a call goes on
+without it if the database is unavailable. Calls outside a job have only the memory of this process.
+"""
+
+import asyncio
+import contextlib
+import hashlib
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from functools import lru_cache
+from math import inf
+from pathlib import Path
+from typing import Final
+
+from rota.errors import RotaError
+from rota.interfaces.commands import Call, Stdin
+from rota.interfaces.machines import HealthStore
+from rota.io import timeouts
+from rota.io.clock import lease_clock
+from rota.io.logs.log import get_logger
+from rota.slots.client.demand import Failing, Preference
+
+REFRESH_S: Final = 2.0
+"""How long the list of failing servers is cached. Without failures, reading it is the only statement."""
+TIMEOUT_S: Final = 5.0
+"""The longest that a call waits for one statement."""
+SKIP_S: Final = 30.0
+"""How long calls go on without a database that has timed out."""
+RUNS_MAX: Final = 1000
+FAILURES_MAX: Final = 100
+"""The memory holds this many of the latest runs of jobs, and of the latest failures of each."""
+COMPARED_BYTES: Final = 65536
+"""How much of an input in memory is hashed to recognize a call."""
+
+log = get_logger("rota.exec")
+
+
+class _Run:
+    """The failures that one run of a job knows for one service, as pairs of machine and call."""
+
+    def __init__(self) -> None:
+        self.failures = deque[tuple[str, str]](maxlen=FAILURES_MAX)
+        self.is_loaded = False
+
+
+class ServerHealth:
+    """One client's view of the exec servers' health. `changed` receives each new list of failing servers."""
+
+    def __init__(self, changed: Callable[[Failing], None]) -> None:
+        self.failing: Failing = {}
+        self._changed = changed
+        self._store: HealthStore | None = None
+        self._refresh_at = self._skip_until = -inf
+        self._refreshing = asyncio.Lock()
+        self._run = lru_cache(RUNS_MAX)(lambda _job, _epoch, _service: _Run())
+
+    async def preference(self, call: Call, connected: Callable[[str], Collection[str]]) -> Preference:
+        """Returns where a call should run. `connected` returns the servers that offer a service."""
+        attempt, trial = call._attempt, None
+        run = self._run(call.name, attempt.epoch, call.service)
+        if (store := self._store_of(call)) is not None and call.name is not None:
+            await self.refresh()
+            if attempt.epoch > 1 and not run.is_loaded:
+                async with self._best_effort():
+                    run.failures.extend(await store.failures(call.service, call.name))
+                    run.is_loaded = True
+            # Without `check`, a failed trial would become the job's result.
+            if self.failing and call.check and not (attempt.is_retry or attempt.is_last or run.failures):
+                trial = await self._begin_trial(store, call, connected(call.service))
+        # A job that tolerates a failed call keeps all servers for its other calls.
+        key = _key_of(call) if run.failures else None
+        failed_on = frozenset(machine for machine, failed in run.failures if attempt.is_retry or failed == key)
+        return Preference(failed_on, attempt.is_last, trial)
+
+    async def record(self, call: Call, machine: str, error: str | None) -> None:
+        """Records that a call has failed on a server, or without an `error` that it has succeeded."""
+        await self.refresh()
+        failures = self._run(call.name, call._attempt.epoch, call.service).failures
+        is_failing = (call.service, machine) in self.failing
+        if error is None and not failures and not is_failing:
+            return
+        key = _key_of(call)
+        earlier = [failure for failure in failures if failure[1] == key]
+        if error is not None:
+            failures.append((machine, key))
+        elif not call._attempt.is_retry:
+            for failure in earlier:
+                failures.remove(failure)
+        if (store := self._store_of(call)) is not None and call.name is not None and (error or earlier or is_failing):
+            async with self._best_effort():
+                if error is None:
+                    await store.succeeded(call.service, machine, call.name, key, call.tenant)
+                else:
+                    await store.failed(call.service, machine, call.name, key, error)
+                self._refresh_at = -inf
+
+    async def refresh(self) -> None:
+        """Reads the failing servers, unless the cached list is recent."""
+        async with self._refreshing:
+            if self._store is None or lease_clock() < max(self._refresh_at, self._skip_until):
+                return
+            self._refresh_at = lease_clock() + REFRESH_S
+            async with self._best_effort():
+                failing = {(row.service, row.machine): row for row in await self._store.failing() if row.pool == "exec"}
+                if failing != self.failing:
+                    self.failing = failing
+                    self._changed(failing)
+
+    def _store_of(self, call: Call) -> HealthStore | None:
+        self._store = call._health or self._store
+        return call._health if lease_clock() >= self._skip_until else None
+
+    async def _begin_trial(self, store: HealthStore, call: Call, connected: Collection[str]) -> str | None:
+        for machine in connected:
+            row = self.failing.get((call.service, machine))
+            if row is not None and row.is_trial_due and row.rests_for(call.tenant):
+                self._refresh_at = -inf
+                async with self._best_effort():
+                    return machine if await store.begin_trial(call.service, machine) else None
+        return None
+
+    @contextlib.asynccontextmanager
+    async def _best_effort(self) -> AsyncIterator[None]:
+        try:
+            async with timeouts.timeout(TIMEOUT_S):
+                yield
+        except (RotaError, OSError) as error:
+            if isinstance(error, TimeoutError):
+                self._skip_until = lease_clock() + SKIP_S
+            log.warning("exec server health unavailable", error=str(error) or "The database timed out.")
+
+
+def _key_of(call: Call) -> str:
+    """Identifies a call across tries. It leaves out file names and the signatures of URLs, which change."""
+    values = map(str, call.args.values() if isinstance(call.args, Mapping) else call.args)
+    args = [value.partition("?")[0] if "://" in value else value for value in values]
+    inputs = [_sample(source) for source in (call.stdin, *call.inputs.values())]
+    return hashlib.sha256(ascii((args, inputs)).encode()).hexdigest()[:16]
+
+
+def _sample(source: Stdin | None) -> object:
+    if isinstance(source, bytes):
+        return len(source), hashlib.sha256(source[:COMPARED_BYTES]).digest()
+    with contextlib.suppress(OSError):
+        if isinstance(source, Path):
+            return source.stat().st_size
+    return None
