@@ -314,9 +314,8 @@ class Client:
             return
         self.links[link.client_side_number] = link
         self.fleet.reported_clients[id(link)] = hello.clients
-        self._apply(
-            demand.Announced(link.client_side_number, {link.address: None}, frozenset(hello.services), hello.draining)
-        )
+        facts = frozenset(hello.services), hello.draining, hello.instance_id, hello.name
+        self._apply(demand.Announced(link.client_side_number, {link.address: None}, *facts))
 
     def _forget(self, link: Link) -> None:
         self.dialled.pop((link.address, link.pool_number), None)

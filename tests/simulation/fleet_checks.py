@@ -14,6 +14,7 @@ from rota.slots.server import position
 from rota.slots.server.events import CommandEnded, Grant, MessageReceived, Send, Tick
 from rota.slots.server.state import Call
 from tests.simulation import fleet as fleets
+from tests.simulation import unequal_fleet
 from tests.simulation.checks import InvariantViolation
 
 SETTLE_S = 150.0
@@ -110,7 +111,7 @@ class Checks:
 
 
 def run(seed: int) -> HistoryStats:
-    """Simulates the history of a seed.
+    """Simulates the two histories of a seed: one on an unreliable network, and one with unequal servers.
 
     Raises:
         Broken: An invariant was violated.
@@ -132,6 +133,7 @@ def run(seed: int) -> HistoryStats:
     fleet.time.run(fleet.time.now + fleets.IDLE_S)
     if (fleet.frames, fleet.dials) != (frames, dials):
         raise InvariantViolation(f"{fleet.frames - frames} frames and {fleet.dials - dials} dials while nothing waited")
+    unequal_fleet.run(seed, Checks())
     return HistoryStats(fleet.calls, fleet.starts, fleet.retries, fleet.faults, frames, took)
 
 

@@ -16,6 +16,7 @@ from rota.slots.client.demand import (  # fmt: skip
     Lose,
     Offered,
     PositionRequested,
+    Preference,
     Refuse,
     Refused,
     Requeue,
@@ -276,3 +277,25 @@ def test_a_backlog_counts_only_for_the_addresses_that_could_serve_it(harness: Ha
     harness(Offered(1, "j"))
     assert harness.demand.waiting_since(0) == 105.0
     assert harness.demand.placed_on("j") == 1
+
+
+def server(number: int, name: str | None, *, draining: bool = False) -> Announced:
+    return Announced(number, {0: None}, frozenset({"cut"}), draining, f"start{number}", name)
+
+
+@pytest.mark.parametrize("leaves", [Dropped(2), server(2, "b", draining=True)])
+def test_a_retry_uses_the_server_that_it_failed_on_only_while_there_is_no_other(leaves: Event) -> None:
+    handle, want = Harness(), Want("j", "cut")
+    handle(server(1, "a"))
+    assert handle(SlotRequested(want, None, Preference(frozenset("a")))) == [Send(1, want)]
+    assert handle(server(2, "b")) == [Send(1, Unwant("j")), Send(2, want)]
+    assert handle(Offered(1, "j")) == []
+    assert handle(leaves)[-1] == Send(1, want)
+
+
+@pytest.mark.parametrize("name", [None, "clone"])
+def test_servers_without_a_unique_name_are_told_apart(name: str | None) -> None:
+    handle = Harness()
+    handle(server(1, name))
+    handle(server(2, name))
+    assert handle.demand.offering("cut") == ["start1", "start2"]
