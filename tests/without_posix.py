@@ -30,4 +30,4 @@ sys.modules.update(dict.fromkeys(MODULES.split()))  # type: ignore[arg-type]
 for module, names in NAMES.items():
     for name in names.split():
         vars(module).pop(name, None)
-del asyncio.SelectorEventLoop.add_signal_handler  # the base class raises NotImplementedError
+del asyncio.SelectorEventLoop.add_signal_handler  # leaves the base class's method, which raises

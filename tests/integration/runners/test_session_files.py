@@ -223,21 +223,22 @@ async def test_only_a_failed_file_is_sent_again_and_at_most_three_times(tmp_path
         if request.method == "PUT":
             bodies.append(await request.read())
             if bodies[-1] == files["7.bin"] and bodies.count(bodies[-1]) <= failures:
-                return error("SlowDown", 503)
+                return error("AccessDenied", 403)
         return None
 
     async with files_and_bucket(tmp_path, refuse_one) as (channel, files, s3):
         if failures == 2:
             await check_uploads(channel, await channel.upload_all(list(files)), files)
         else:
-            with pytest.raises(rota.OpFailed, match="SlowDown"):
+            with pytest.raises(rota.OpFailed, match="AccessDenied"):
                 await channel.upload_all(list(files))
             assert not s3.objects
     assert len(bodies) == len(files) + 2
 
 
 @pytest.mark.ci
-async def test_a_store_that_is_down_is_not_sent_every_file(tmp_path):
+async def test_a_store_that_is_down_is_not_sent_every_file(tmp_path, monkeypatch):
+    monkeypatch.setattr("rota.objects.io.outage.OUTAGE_S", 0.001)
     puts = []
 
     async def down(request):
