@@ -11,6 +11,7 @@ from rota.formats.durations import to_seconds, to_whole_seconds
 from rota.interfaces.command_owners import Owners
 from rota.interfaces.sessions import SessionRequest, Sessions, org_of
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest, Workspaces
+from rota.model.runner_labels import parse_labels
 
 
 def session_request(job_type: str, target: str | None, tenant: str | None, **fields: Any) -> SessionRequest:
@@ -24,6 +25,11 @@ def session_request(job_type: str, target: str | None, tenant: str | None, **fie
             fields[name] = convert(fields[name])
     if not isinstance(spots := fields.get("spot_checks", 0), int) or spots < 0:
         raise SettingsError(f"Invalid spot_checks {spots!r}: use a whole number, 0 or more.")
+    for name in ("require_labels", "prefer_labels"):
+        try:
+            fields[name] = parse_labels(fields.get(name))
+        except ValueError as error:
+            raise SettingsError(f"Invalid {name}: {error}") from None
     if target is None:
         return SessionRequest(job_type, "CloudPool", tenant or org_of("CloudPool"), select_target=True, **fields)
     return SessionRequest(job_type, target, tenant or org_of(target), **fields)

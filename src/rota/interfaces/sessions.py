@@ -14,6 +14,7 @@ from uuid import uuid4
 
 from rota.errors import SettingsError
 from rota.formats.durations import Duration
+from rota.model.runner_labels import GivenLabels
 
 Target = Literal["CloudPool", "OrgRunner"]
 CompileMode = Literal["Reencode", "StreamCopy"]
@@ -56,6 +57,8 @@ class SessionOptions(TypedDict, total=False):
         prefix: The project's folder in the object store, such as `projects/acme`. Staging or publishing a key outside
             it raises `ObjectError`. By default, any key is allowed.
         spot_checks: At how many random places to decode a second of each audio or video output. Defaults to 0.
+        require_labels: The labels that the runner must have, such as `{"region": "eu"}` or `["region=eu", "gpu"]`.
+        prefer_labels: The free runner with the most of these labels gets the session, which never waits for a busy one.
     """
 
     name: str | None
@@ -70,6 +73,8 @@ class SessionOptions(TypedDict, total=False):
     deadline: datetime | None
     prefix: str | None
     spot_checks: int
+    require_labels: GivenLabels
+    prefer_labels: GivenLabels
 
 
 def _no_op() -> None:
@@ -127,6 +132,8 @@ class SessionRequest:
         step_name: Returns the name of the durable step that the caller is in, if any.
         journal_commands: See `WorkspaceOptions`.
         log_short_sound: Warns the calling job of an output that has less sound than picture.
+        require_labels: See `SessionOptions`.
+        prefer_labels: See `SessionOptions`.
     """
 
     job_type: str
@@ -156,6 +163,8 @@ class SessionRequest:
     step_name: Callable[[], str | None] = _no_op
     journal_commands: bool = True
     log_short_sound: Callable[[str], None] | None = None
+    require_labels: tuple[str, ...] = ()
+    prefer_labels: tuple[str, ...] = ()
 
 
 class OpResult:

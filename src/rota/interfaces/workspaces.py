@@ -22,6 +22,7 @@ from rota.interfaces.sessions import (
     Transferred,
     WorkspaceEntry,
 )
+from rota.model.runner_labels import GivenLabels
 
 WORKSPACE_JOB_TYPE: Final = "remotion.workspace-session"
 
@@ -46,6 +47,8 @@ class WorkspaceOptions(TypedDict, total=False):
     prefix: str | None
     spot_checks: int
     journal_commands: bool
+    require_labels: GivenLabels
+    prefer_labels: GivenLabels
 
 
 @dataclass(frozen=True, slots=True)

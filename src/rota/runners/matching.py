@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from rota.model.failure_classes import is_platform_fault
-from rota.runners.codes import FailureClass, JobType, RejectReason
+from rota.model.failure_classes import is_platform_fault, of_op, of_program
+from rota.runners.codes import FailureClass, JobType, OpCode, RejectReason
 from rota.runners.failures import OpFailure
 from rota.runners.handshake import is_older
-from rota.runners.messages import Capabilities, Requires
+from rota.runners.messages import Capabilities, OpResponse, Requires
+from rota.runners.records import Assigned, NewRunnerJob, QueuedGroup, RunnerJob
 from rota.runners.workspaces.job_spec import template_of
 
 BUBBLEWRAP: Final = "bubblewrap"
@@ -43,7 +44,7 @@ class Needs:
         target: `CloudPool` or `OrgRunner`.
         org_id: The organisation that owns the job.
         job_type: A `JobType` or any other string.
-        requires: The required image digest and font-set version.
+        requires: The required image digest, font-set version and labels.
         output_bytes_max: The job's size limit for one output.
         template: The result of `required_template`.
     """
@@ -54,6 +55,15 @@ class Needs:
     requires: Requires
     output_bytes_max: int
     template: str | None = None
+
+
+def needs_of(job: NewRunnerJob | RunnerJob | Assigned | QueuedGroup) -> Needs:
+    """Returns the requirements of a job, or of a group of queued jobs."""
+    requires = Requires(
+        runtime_image_digest=job.runtime_digest, fontset_version=job.fontset_version, labels=tuple(job.required_labels)
+    )
+    template = job.template if isinstance(job, QueuedGroup) else required_template(job.job_type, job.spec)
+    return Needs(job.target, job.org_id, job.job_type, requires, job.output_bytes_max, template)
 
 
 def target_of(kind: str) -> Target:
@@ -86,7 +96,7 @@ def unmet_requirement(needs: Needs, capabilities: Capabilities) -> str | None:
         return f"font set {requires.fontset_version} or later"
     if capabilities.max_output_bytes < needs.output_bytes_max:
         return f"outputs of {needs.output_bytes_max:,} bytes"
-    return None
+    return next((f"label {label}" for label in requires.labels if label not in capabilities.labels), None)
 
 
 def required_template(job_type: str, spec: Mapping[str, Any]) -> str | None:
@@ -135,3 +145,15 @@ def failure_class(claimed: str, *, target: str, code: str, retryable: bool) -> F
     if claimed == FailureClass.INPUT:
         return FailureClass.INPUT
     return FailureClass.PLATFORM if is_platform_fault(target, code, retryable=retryable) else FailureClass.RUNNER
+
+
+def fault_of(response: OpResponse) -> str | None:
+    """Returns the error of an op that might have succeeded on another runner, or None."""
+    if (error := response.error) is not None:
+        has_run = error.code not in (OpCode.CANCELLED, OpCode.OP_IN_FLIGHT, OpCode.OP_EXPIRED)
+        is_fault = has_run and of_op(error.code, error.message, retryable=error.retryable) == "runner"
+        return f"{error.code}: {error.message}" if is_fault else None
+    result = response.result or {}
+    status, stderr = result.get("exitCode"), str(result.get("stderrTail") or result.get("stderr"))
+    is_fault = isinstance(status, int) and status != 0 and of_program(status, stderr) == "runner"
+    return f"A program exited with status {status}." if is_fault else None

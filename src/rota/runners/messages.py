@@ -207,6 +207,8 @@ class Requires(Part, frozen=True):
 
     runtime_image_digest: Word | None = None
     fontset_version: Word | None = None
+    labels: Labels = ()
+    """A Rota extension: the runner must have all of these."""
 
 
 class Assign(Message, frozen=True):

@@ -6,8 +6,8 @@ states are derived from the job's state: a leased job is `Assigned` until the ru
 
 import hashlib
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
@@ -30,6 +30,9 @@ OUTPUT_BYTES: Final[Mapping[str, int]] = {
 }
 """The default size limit for one output, by job type."""
 OUTPUT_BYTES_OTHER: Final = 2 * 1024**3
+
+RUNNER_STOPPED: Final = "the runner ended"
+"""Why a session expires when its runner shuts down in order."""
 
 STATES: Final[Mapping[str, str]] = {
     "queued": "Queued", "done": "Succeeded", "failed": "Failed", "cancelled": "Cancelled", "expired": "Expired",
@@ -82,6 +85,8 @@ class NewRunnerJob:
         template: The tag of the required template, if any.
         work_key: The jobs of an execution that share this key are one piece of work, which is charged once.
         base_price: The part of `price` that does not depend on `units`.
+        required_labels: The labels that its runner must have.
+        preferred_labels: The free runner with the most of these labels gets the job.
     """
 
     idempotency_key: str
@@ -106,6 +111,8 @@ class NewRunnerJob:
     template: str | None = None
     work_key: str | None = None
     base_price: Decimal = Decimal(0)
+    required_labels: Sequence[str] = ()
+    preferred_labels: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,6 +177,7 @@ class Assigned:
     left_s: float
     accepted: bool = False
     cancel_asked: bool = False
+    required_labels: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,6 +222,8 @@ class RunnerJob:
     claimed_class: str | None
     price: Decimal | None = None
     ran_before: bool = False
+    required_labels: Sequence[str] = ()
+    preferred_labels: Sequence[str] = ()
 
     @property
     def ran(self) -> bool:
@@ -244,6 +254,7 @@ class JobOutcome:
         code: A machine-readable error code.
         retryable: A hint for the engine.
         claimed_class: The class that the runner reported. Informational only.
+        op_fault: The `LiveJob.op_fault` of a session that was closed or cancelled.
     """
 
     lease: Lease
@@ -254,6 +265,15 @@ class JobOutcome:
     code: str | None = None
     retryable: bool | None = None
     claimed_class: str | None = None
+    op_fault: str | None = None
+
+    @property
+    def fault(self) -> str | None:
+        """The error to record for the runner, if another runner might have succeeded."""
+        stopped = self.state == "expired" and RUNNER_STOPPED in (self.error or "")
+        if self.failure_class in ("runner", "platform") and not stopped:
+            return self.error or self.code
+        return self.op_fault
 
 
 @dataclass(frozen=True, slots=True)
@@ -351,6 +371,8 @@ class QueuedGroup:
     output_bytes_max: int
     jobs: int
     template: str | None = None
+    required_labels: Sequence[str] = field(default_factory=list)
+    preferred_labels: Sequence[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

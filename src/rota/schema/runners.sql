@@ -143,6 +143,7 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     output_bytes_max  bigint  NOT NULL,
     templates         text[],  -- null: any
     labels            text[]  NOT NULL,
+    declined          uuid[]  NOT NULL DEFAULT '{}',  -- the jobs that its gateway withholds from it
     takes_work        boolean NOT NULL,
     slots             integer NOT NULL,  -- in use, or reported as free
     org_cap           integer  -- its gateway's limit on the pool slots of one organisation

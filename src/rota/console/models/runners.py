@@ -36,6 +36,7 @@ class RunnerCapabilities(Struct, frozen=True):
     image_digest: str | None = None
     workspaces: bool = False
     workspace_refusal: str | None = None
+    labels: tuple[str, ...] = ()
 
 
 class RunnerInfo(Struct, frozen=True):
@@ -192,7 +193,7 @@ def _device_info(device: Device, runner: RunnerBody | None, *, all_answered: boo
 
 
 def _pool_info(runner: RunnerBody) -> RunnerInfo:
-    capabilities = RunnerCapabilities(runner.agent_version, runner.slots, list(runner.job_types))
+    capabilities = RunnerCapabilities(runner.agent_version, runner.slots, list(runner.job_types), labels=runner.labels)
     capabilities = _with_container(capabilities, connected_support(runner))
     return RunnerInfo(runner.runner_id, runner.runner_id, None, _connection_state(runner), runner.running, capabilities)
 
@@ -208,7 +209,7 @@ def _stored_capabilities(stored: Mapping[str, Any] | None) -> RunnerCapabilities
     reported = msgspec.convert(stored, Capabilities)
     capabilities = RunnerCapabilities(
         reported.agent_version, reported.slots, list(reported.job_types), f"{reported.os}/{reported.arch}",
-        reported.ffmpeg_version, list(reported.isolation),
+        reported.ffmpeg_version, list(reported.isolation), labels=reported.labels,
     )  # fmt: skip
     return _with_container(capabilities, support)
 

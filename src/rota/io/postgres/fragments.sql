@@ -257,3 +257,25 @@
      AND ({r}.template IS NULL OR {c}.templates IS NULL
           OR {r}.template IN (SELECT unnest(ARRAY[tag, split_part(tag, ':', 1)]) FROM unnest({c}.templates) AS tag))
      AND {r}.output_bytes_max <= {c}.output_bytes_max AND {r}.required_labels <@ {c}.labels)
+
+-- Whether the connected runner c takes that job once it has a free slot.
+:runner_would_take(c, j, r) =
+    ({c}.takes_work AND {r}.job_id <> ALL ({c}.declined) AND :runner_fits({c}, {j}, {r}))
+
+-- The machine_rank of the runner c for that job. The first case only saves the call.
+:runner_rank(c, j, r) =
+    CASE WHEN {c}.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines WHERE resting_since IS NOT NULL)
+              AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id) THEN 0
+         ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, coalesce(
+             (SELECT caller.tries >= caller.max_tries FROM :"schema".open_jobs AS caller
+              WHERE caller.id = {r}.execution_job), false)) END
+
+-- Whether the runner c leaves that job to another, busy or not, because it is resting or the execution has failed on it.
+:waits_for_other(c, j, r) =
+    (SELECT own.rank > 0 AND EXISTS (SELECT FROM :"schema".connected_runners AS other
+                                     WHERE :runner_would_take(other, {j}, {r}) AND :runner_rank(other, {j}, {r}) < own.rank)
+     FROM (SELECT :runner_rank({c}, {j}, {r}) AS rank OFFSET 0) AS own)
+
+-- How many of that job's preferred labels the runner c has.
+:preferred_count(c, r) =
+    (SELECT count(*) FROM unnest({r}.preferred_labels) AS label WHERE label = ANY ({c}.labels))

@@ -104,6 +104,10 @@ def body_of(request: SessionRequest, *, image: str | None, credits: Decimal | in
         body["requires"]["fontsetVersion"] = request.fontset
     if image is not None and request.job_type == JobType.REMOTION:
         body["requires"]["runtimeImageDigest"] = image
+    if request.require_labels:
+        body["requires"]["labels"] = request.require_labels
+    if request.prefer_labels:
+        body["preferredLabels"] = request.prefer_labels
     if credits is not None:
         body["creditsAvailable"] = format(Decimal(credits), "f")
     return body

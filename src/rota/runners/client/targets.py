@@ -91,6 +91,8 @@ def no_runner(request: SessionRequest, candidate: Candidate, wait_s: float, reas
     """Returns the error for a job that no runner took within `wait_s`."""
     template = required_template(request.job_type, request.spec)
     having = "" if template is None else f" with the template {template}"
+    if request.require_labels:
+        having += f" labelled {', '.join(request.require_labels)}"
     if candidate.runner_only:
         return OwnRunnerUnavailable(
             f"No runner of the tenant {request.tenant!r}{having} took this {request.job_type} session within "
@@ -115,6 +117,7 @@ def has_own_runner(listing: object, request: SessionRequest, *, image: str | Non
         isinstance(runner, dict)
         and runner.get("orgId") == request.tenant
         and not runner.get("draining")
+        and all(label in (runner.get("labels") or ()) for label in request.require_labels)
         and (digest is None or runner.get("runtimeImageDigest") == digest)
         and has_template(runner.get("templates"), required_template(request.job_type, request.spec))
         for runner in runners

@@ -23,6 +23,7 @@ class _Runner(msgspec.Struct, frozen=True, rename="camel"):
     templates: list[str] | None = None
     fontset_version: str = ""
     max_output_bytes: float = math.inf
+    labels: tuple[str, ...] = ()
 
 
 def why_no_runner(listing: object, request: SessionRequest, *, image: str | None) -> str | None:
@@ -56,6 +57,8 @@ def _obstacle(runner: _Runner, request: SessionRequest, image: str | None) -> st
         return f"its font set is older than {request.fontset}"
     if runner.max_output_bytes < output_bytes_max(request):
         return "its runner_output_mib is below the session's output_bytes_max"
+    if missing := [label for label in request.require_labels if label not in runner.labels]:
+        return f"it lacks the label {missing[0]}"
     if runner.draining:
         return "it is paused or shutting down"
     return "" if request.job_type in runner.job_types else f"it does not offer {request.job_type}"

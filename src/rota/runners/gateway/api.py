@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from rota.model.lease import Lease
+from rota.model.runner_labels import Labels, parse_labels
 from rota.runners import pairing, records
 from rota.runners.codes import FailureClass
 from rota.runners.gateway.usage import Rates, usage_of
@@ -52,6 +53,7 @@ class RequiresBody(Body, frozen=True):
 
     runtime_image_digest: Name | None = None
     fontset_version: Name | None = None
+    labels: Labels = ()
 
 
 class LimitsBody(Body, frozen=True):
@@ -70,6 +72,8 @@ class CreateJob(Body, frozen=True):
     whose engine has not renewed it for its `engineLeaseSec`. With `creditsAvailable`, the response is 402 if the job's
     price and the organisation's reservations exceed that amount. Successive jobs of an execution with the same
     `workKey`, organisation, target and type are charged once.
+
+    The runner must have all of `requires.labels`. The free runner with the most `preferredLabels` gets the job.
     """
 
     target: Literal["CloudPool", "OrgRunner"]
@@ -92,6 +96,7 @@ class CreateJob(Body, frozen=True):
     engine_lease_sec: Seconds | None = None
     credits_available: Amount | None = None
     work_key: Name | None = None
+    preferred_labels: Labels = ()
 
 
 class Credits(Body, frozen=True):
@@ -183,6 +188,7 @@ class RunnerBody(Body, frozen=True):
     workspace_refusal: str | None = None
     container_mode: str | None = None
     templates: tuple[str, ...] | None = None
+    labels: tuple[str, ...] = ()
 
 
 class Runners(Body, frozen=True):
@@ -334,6 +340,7 @@ def new_job(request: CreateJob, rates: Rates | None = None) -> NewRunnerJob:
         request.timeout_sec, limits.idle_timeout_sec or records.IDLE_S, request.one_shot, request.max_attempts,
         request.traceparent, usage.credits, usage.units, request.engine_lease_sec,
         required_template(request.job_type, request.spec), work_key, base.credits,
+        parse_labels(request.requires.labels), parse_labels(request.preferred_labels),
     )  # fmt: skip
 
 

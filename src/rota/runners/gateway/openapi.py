@@ -55,6 +55,13 @@ def document() -> dict[str, Any]:
                 body="CreateJob",
             )
         },
+        "/internal/v1/labelled-jobs": {
+            "post": _route(
+                "Create a job that requires labels. A gateway that would ignore them does not have this route.",
+                {201: "JobBody", 200: "JobBody", 402: "Problem", 403: "Problem", 409: "Problem"},
+                body="CreateJob",
+            )
+        },
         "/internal/v1/jobs/{id}": {
             "parameters": [_ID],
             "get": _route(

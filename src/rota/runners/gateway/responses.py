@@ -57,6 +57,7 @@ def runner_bodies(
             fontset_version=view.capabilities.fontset_version, max_output_bytes=view.capabilities.max_output_bytes,
             runtime_image_digest=view.capabilities.runtime_image_digest, workspace_refusal=view.workspace_refusal,
             container_mode=view.capabilities.container_mode, templates=view.capabilities.templates,
+            labels=view.capabilities.labels,
         )
         for view in views
         if wanted <= set(view.capabilities.job_types)

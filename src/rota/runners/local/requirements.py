@@ -12,7 +12,7 @@ def unmet_requirement(assign: Assign, settings: Settings, digest: str | None, fo
 
     Args:
         assign: The job.
-        settings: Provides the output limit.
+        settings: Provides the output limit and the labels.
         digest: The digest of this machine's runtime image, if it has one.
         fonts: The version of this machine's font set.
     """
@@ -23,6 +23,8 @@ def unmet_requirement(assign: Assign, settings: Settings, digest: str | None, fo
         return f"workspace_image requires the image {image}, but this machine has {digest}. Set runner_image to it."
     if fontset is not None and is_older(fonts, fontset):
         return f"The session requires the font set {fontset} or later, but this machine has {fonts} (runner_fontset)."
+    if missing := sorted(set(assign.requires.labels) - set(settings.runner_labels)):
+        return f"The session requires the label {missing[0]}, which this machine does not have (runner_labels)."
     if assign.limits.max_output_bytes > settings.runner_output_mib * MIB:
         return (
             f"The session may publish {assign.limits.max_output_bytes:,} bytes, but runner_output_mib is "

@@ -18,8 +18,8 @@ from rota.queue.monitor.facts import Facts, PauseFacts
 from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
 from rota.runners.gateway.usage import credits_of
-from rota.runners.matching import Needs, is_eligible, required_template, unmet_requirement
-from rota.runners.messages import Capabilities, Requires
+from rota.runners.matching import is_eligible, needs_of, unmet_requirement
+from rota.runners.messages import Capabilities
 from rota.runners.monitor.containers import IMAGE_DIFFERS, Obstacle, connected_support
 from rota.runners.records import POOL, RunnerJob
 
@@ -52,6 +52,7 @@ class RunnerFacts:
         ahead: The number of jobs ahead of this one.
         declined: How many more seconds the job is withheld from each runner that declined it.
         replaces: The job of the lost workspace that it rebuilds.
+        avoided: The runners that leave the job to others, because they are resting or its execution has failed there.
     """
 
     gateways: Sequence[GatewayStatus] = ()
@@ -64,6 +65,7 @@ class RunnerFacts:
     ahead: int = 0
     declined: Mapping[str, float] = field(default_factory=dict)
     replaces: UUID | None = None
+    avoided: Sequence[str] = ()
 
     @property
     def runners(self) -> list[RunnerBody]:
@@ -80,6 +82,9 @@ def explain_runner(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Explanati
     """Explains a runner job, given its generic row, its runner-specific record and the current facts."""
     explanation = _explain_state(row, job, facts)
     parts, cost = [explanation.headline], credits_of(job)
+    for verb, labels in (("requires", job.required_labels), ("prefers", job.preferred_labels)):
+        if labels:
+            parts.append(f"{verb} {' '.join(labels)}")
     if cost.price:
         parts.append(f"credits {cost.price.normalize():f} {cost.state}")
     if facts.replaces is not None:
@@ -144,6 +149,10 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
         yield from _unfit(job, eligible, missing, runner_noun)
         return
     working = [runner for runner in fitting if not runner.draining and runner.available]
+    if facts.avoided:
+        words = "It avoids these runners, which are resting or have failed this work:"
+        yield Blocker("avoids_runners", words, _truncated(facts.avoided), "wait for another runner, or connect one")
+        working = [runner for runner in working if runner.runner_id not in facts.avoided]
     if not working:
         yield Blocker(
             "draining", f"Every suitable {runner_noun} is draining, or is too old to be given jobs.", opens=start
@@ -232,20 +241,13 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
 # Conversions
 
 
-def needs_of(job: RunnerJob) -> Needs:
-    """Returns a job's requirements for its runner."""
-    requires = Requires(runtime_image_digest=job.runtime_digest, fontset_version=job.fontset_version)
-    template = required_template(job.job_type, job.spec)
-    return Needs(job.target, job.org_id, job.job_type, requires, job.output_bytes_max, template)
-
-
 def capabilities_of(runner: RunnerBody) -> Capabilities:
     """Returns a connected runner's capabilities, as far as its gateway reports them."""
     return Capabilities(
         protocol_version="", agent_version=runner.agent_version, os="", arch="", slots=runner.slots,
         container=runner.container, runtime_image_digest=runner.runtime_image_digest, ffmpeg_version="",
         fontset_version=runner.fontset_version, job_types=runner.job_types, max_output_bytes=runner.max_output_bytes,
-        templates=runner.templates,
+        templates=runner.templates, labels=runner.labels,
     )  # fmt: skip
 
 

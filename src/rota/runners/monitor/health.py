@@ -8,8 +8,7 @@ from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.health import Check, Level
 from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.matching import Needs, is_eligible, unmet_requirement
-from rota.runners.messages import Requires
+from rota.runners.matching import is_eligible, needs_of, unmet_requirement
 from rota.runners.monitor.containers import BUBBLEWRAP_REFUSED, connected_support
 from rota.runners.monitor.explain import GatewayStatus, capabilities_of
 from rota.runners.records import POOL, QueuedGroup
@@ -86,8 +85,7 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
     if any(gateway.runners is None for gateway in health.gateways):
         return  # a gateway that did not respond may have the missing runner
     for group in health.groups:
-        requires = Requires(runtime_image_digest=group.runtime_digest, fontset_version=group.fontset_version)
-        needs = Needs(group.target, group.org_id, group.job_type, requires, group.output_bytes_max, group.template)
+        needs = needs_of(group)
         if not any(
             is_eligible(needs, kind=runner.kind, org_id=runner.org_id)
             and unmet_requirement(needs, capabilities_of(runner)) is None

@@ -18,6 +18,7 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     output_bytes_max  bigint  NOT NULL,
     templates         text[],
     labels            text[]  NOT NULL,
+    declined          uuid[]  NOT NULL DEFAULT '{}',
     takes_work        boolean NOT NULL,
     slots             integer NOT NULL,
     org_cap           integer

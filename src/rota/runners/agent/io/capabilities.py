@@ -86,7 +86,7 @@ def probe(settings: Settings) -> HostCapabilities:
         Capabilities(
             protocol_version=PROTOCOL_VERSION, agent_version=__version__, os=name, arch=arch,
             slots=settings.runner_slots, container="none", runtime_image_digest=None, ffmpeg_version=version,
-            fontset_version=settings.runner_fontset,
+            fontset_version=settings.runner_fontset, labels=settings.runner_labels,
             job_types=(JobType.COMPILE, JobType.EXTRACT) if tools is not None else (),
             max_output_bytes=settings.runner_output_mib * MIB,
             isolation=tuple(isolation.layers) if isolation is not None else (),

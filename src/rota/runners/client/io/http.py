@@ -10,12 +10,13 @@ import copy
 import secrets
 import ssl
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import Any, Final, Self
 
 import aiohttp
 import msgspec
 
-from rota.errors import GatewayAway, GatewayRefused, JobNotFound, OpInFlight, OpTimeout, SessionError
+from rota.errors import GatewayAway, GatewayRefused, JobNotFound, NoRunner, OpInFlight, OpTimeout, SessionError
 from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import redact
@@ -50,6 +51,8 @@ RESPONSE_BYTES_MAX: Final = 8 * 1024 * 1024
 """A response holds one payload of at most 4 MiB, which JSON escapes can enlarge."""
 STAGING_BITS: Final = 53
 """The size of a random staging number. Every language reads such a number exactly."""
+LABELLED_JOBS: Final = "/labelled-jobs"
+"""The route for jobs that require labels. At `/jobs`, a gateway without labels would ignore the unknown field."""
 
 
 class GatewayClient:
@@ -86,8 +89,10 @@ class GatewayClient:
 
         Raises:
             ExecutionBusy: The request is `exclusive`, and its execution has an unfinished job.
+            NoRunner: The job requires labels, which the gateway does not support.
         """
-        return read_job(await self._request_with_retries("POST", "/jobs", body=body))
+        path = LABELLED_JOBS if body.get("requires", {}).get("labels") else "/jobs"
+        return read_job(await self._request_with_retries("POST", path, body=body))
 
     async def renew_leases(self, job_ids: list[str], *, timeout_s: float) -> None:
         """Renews this engine's leases on jobs. The request is sent once, since the next renewal follows soon."""
@@ -263,6 +268,9 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
 
 
 def _error_of(status: int, content: bytes, path: str) -> SessionError | JobNotFound:
+    if path == LABELLED_JOBS and status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
+        message = "The session requires labels, which the gateway does not support. Upgrade the gateway."
+        return NoRunner(message, after_s=UNAVAILABLE_RETRY_S)
     error = error_for_response(status, content)
     if getattr(error, "code", None) == "job_not_found":
         return JobNotFound(f"The gateway has no runner job {path.rpartition('/')[2]}.")

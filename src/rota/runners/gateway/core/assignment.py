@@ -1,7 +1,8 @@
 """Assigns queued jobs to runners: claims them, offers them, and withdraws offers.
 
 The database decides which jobs a claim returns. This module decides which runner claims, and checks that the jobs still
-suit it. A declined job is not offered to the same runner again for a while, which prevents a loop.
+suit it. A declined job is not offered to the same runner again for a while, which prevents a loop. If a runner passes
+over a job, for example a retry that has failed on it, the next idle runner claims.
 """
 
 from collections import Counter
@@ -45,16 +46,24 @@ class Assignment:
         """Starts claims for newly queued jobs, beginning with the suitable runner that has been idle longest."""
         self._coalescer.invalidate()
         self._coalescer.demands += 1
+        self._claim_for(event, set())
+
+    def _claim_for(self, event: events.Demand, asked: set[int]) -> None:
+        idle = self._connections.registry.idle(event.needs.target, event.needs.org_id)
+        if event.preferred_labels:
+            idle.sort(key=lambda conn: len(event.preferred_labels.difference(conn.capabilities.labels)))
         # A notification does not name the template, so runners with each set of templates must claim.
         each_set = event.needs.job_type == JobType.REMOTION and event.needs.template is None
         slots: Counter[tuple[str, ...] | None] = Counter()
-        for conn in self._connections.registry.idle(event.needs.target, event.needs.org_id):
+        for conn in idle:
             templates = conn.capabilities.templates if each_set else None
             if slots[templates] >= event.count:
                 if not each_set:
                     return
-            elif unmet_requirement(event.needs, conn.capabilities) is None:
+            elif conn.number not in asked and unmet_requirement(event.needs, conn.capabilities) is None:
                 slots[templates] += conn.free
+                asked.add(conn.number)
+                conn.claims_for = (event, asked)
                 self._claim(conn)
                 self._connections.registry.update_idle(conn)
 
@@ -86,7 +95,10 @@ class Assignment:
             if missed or conn.claim_again or (requested and len(event.jobs) >= requested):
                 self._claim(conn)
             self._connections.registry.update_idle(conn)
-        self._wake_followers(event.connection, queue_empty=queue_empty)
+            claims_for, conn.claims_for = conn.claims_for, None
+            if event.passed_over and claims_for is not None:
+                self._claim_for(*claims_for)
+        self._wake_followers(event.connection, queue_empty=queue_empty and not event.passed_over)
 
     def decline(
         self, conn: RunnerConnection | None, live: LiveJob, reason: str, *, permanent: bool, silent: bool = False

@@ -195,10 +195,14 @@ class LeasesFound:
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """Store: the result of `Claim`. `jobs` is empty if no queued job matches."""
+    """Store: the result of `Claim`. `jobs` is empty if no queued job matches.
+
+    `passed_over` means that the runner left a suitable job to another, so the result says nothing about equal runners.
+    """
 
     connection: int
     jobs: tuple[Job, ...]
+    passed_over: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,6 +236,7 @@ class Demand:
 
     needs: Needs
     count: int = 1
+    preferred_labels: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -478,6 +483,7 @@ class Succeed:
 
     lease: Lease
     claims: JsonObject | None = None
+    op_fault: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -497,6 +503,7 @@ class EndCancelled:
     """Store: mark the job as cancelled, because the runner confirmed it or the grace period ended."""
 
     lease: Lease
+    op_fault: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

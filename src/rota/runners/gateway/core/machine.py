@@ -31,6 +31,7 @@ from rota.runners.gateway.core.state import LiveJob, Phase, Registry, RunnerConn
 from rota.runners.gateway.core.termination import Termination
 from rota.runners.gateway.core.timers import Timers
 from rota.runners.messages import OfJob
+from rota.runners.records import RUNNER_STOPPED
 from rota.runners.token import TokenKeys
 
 
@@ -149,7 +150,7 @@ class Gateway:
     def _bye(self, conn: RunnerConnection, _message: messages.Bye) -> None:
         if conn.draining:  # the runner is shutting down and will not come back for its jobs
             for live in list(conn.jobs.values()):
-                self._jobs.expire(live, "the runner ended", failure_class=class_of_fault(conn))
+                self._jobs.expire(live, RUNNER_STOPPED, failure_class=class_of_fault(conn))
         self._connections.close(conn, CloseCode.NORMAL, "goodbye")
 
     def _op_requested(self, event: events.OpRequested) -> None:

@@ -115,6 +115,8 @@ class Ops:
     def refuse_overdue(self, live: LiveJob) -> None:
         """Fails the requests whose deadline has passed."""
         for request_id in live.gate.overdue(self._out.now):
+            assert live.gate.op is not None, "a request waits for it"
+            live.op_faults[live.gate.op.op] = "The runner did not answer an op in time."
             self._requests.pop(request_id, None)
             reason = "the runner did not answer in time and may still be working: ask again with the same opId"
             self._out.emit(events.RefuseOp(request_id, 504, "op_timeout", reason))

@@ -21,8 +21,9 @@ from rota.runners.gateway.core.jobs import LiveJobs, class_of_fault
 from rota.runners.gateway.core.ops import Ops
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
-from rota.runners.matching import failure_class, is_permanent
+from rota.runners.matching import failure_class, fault_of, is_permanent
 from rota.runners.messages import OfJob
+from rota.runners.records import RUNNER_STOPPED
 from rota.runners.token import TokenKeys
 
 PROGRESS_EVERY_S: Final = 1.0
@@ -127,8 +128,9 @@ class Reports:
         op = self._ops.answer(live, message)
         if op is None:
             return
+        live.op_faults[op.op] = fault_of(message)
         if live.gate.was_closed_by(op, message.result):
-            self._out.emit(events.Succeed(live.job.lease))
+            self._out.emit(events.Succeed(live.job.lease, op_fault=live.op_fault))
             self._jobs.forget(live, "the session is closed", by_runner=True)
         else:
             self._jobs.watch(live)
@@ -136,9 +138,9 @@ class Reports:
     def _complete(self, _link: RunnerConnection, live: LiveJob, message: messages.Complete) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING or message.outcome == Outcome.CANCELLED:
-            self._out.emit(events.EndCancelled(lease))
+            self._out.emit(events.EndCancelled(lease, live.op_fault))
         elif message.outcome == Outcome.SUCCEEDED:
-            self._out.emit(events.Succeed(lease, message.result))
+            self._out.emit(events.Succeed(lease, message.result, live.op_fault))
         else:
             self._out.emit(
                 events.FailJob(
@@ -155,9 +157,9 @@ class Reports:
     def _fail(self, conn: RunnerConnection, live: LiveJob, message: messages.Fail) -> None:
         lease, reason = live.job.lease, f"the job failed with {message.code}"
         if live.state is State.CANCELLING:
-            self._out.emit(events.EndCancelled(lease))
+            self._out.emit(events.EndCancelled(lease, live.op_fault))
         elif message.code == SESSION_LOST and conn.draining and class_of_fault(conn) is FailureClass.PLATFORM:
-            reason = "the runner ended"  # its bye follows when its one-shot jobs have finished
+            reason = RUNNER_STOPPED  # its bye follows when its one-shot jobs have finished
             self._out.emit(events.Expire(lease, reason, FailureClass.PLATFORM))
         elif message.code == SESSION_LOST:
             self._out.emit(events.Expire(lease, GAVE_UP, FailureClass.RUNNER))

@@ -10,7 +10,7 @@ from math import inf
 from typing import Final
 
 from rota.runners.codes import CancelReason
-from rota.runners.gateway.core.events import Identity, Job
+from rota.runners.gateway.core.events import Demand, Identity, Job
 from rota.runners.gateway.core.op_gate import OpGate
 from rota.runners.matching import RunnerKind, Target, target_of, usable_job_types
 from rota.runners.messages import Capabilities, Hello, RunnerHeartbeat
@@ -54,6 +54,7 @@ class LiveJob:
         returned_at: When this job last let its runner bypass the rate limit.
         left_at: When the runner's last connection to this replica closed.
         token: The last valid token and its expiry, cached because most messages repeat it.
+        op_faults: For each type of op, the error of its last call, if another runner might have succeeded.
     """
 
     job: Job
@@ -68,6 +69,12 @@ class LiveJob:
     returned_at: float = -inf
     left_at: float = -inf
     token: tuple[str, int] | None = None
+    op_faults: dict[str, str | None] = field(default_factory=dict)
+
+    @property
+    def op_fault(self) -> str | None:
+        """Why the session counts as a failure of its runner, even if its engine closes or cancels it."""
+        return next(filter(None, self.op_faults.values()), None)
 
 
 @dataclass(slots=True, eq=False)
@@ -98,6 +105,8 @@ class RunnerConnection:
     claim_again: bool = False
     claim_generation: tuple[int, int] = (0, 0)
     """The `generation` and `demands` of the `ClaimCoalescer` when that claim started."""
+    claims_for: tuple[Demand, set[int]] | None = None
+    """The demand that started that claim, and the connections that have claimed for it."""
     barred: set[str] = field(default_factory=set)
     """Devices and organisations blocked during authentication, whose database read may be stale."""
     order: int = 0

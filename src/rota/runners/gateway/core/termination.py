@@ -105,7 +105,7 @@ class Termination:
         expiry_reason = live.gate.expiry_reason(now)
         if live.answer_by is not None and live.answer_by <= now:
             if live.state is State.CANCELLING:
-                self._out.emit(events.EndCancelled(live.job.lease))
+                self._out.emit(events.EndCancelled(live.job.lease, live.op_fault))
                 self._jobs.cancel_and_forget(live, None, "the job was cancelled")
             else:
                 self._assignment.unanswered(live)

@@ -32,8 +32,8 @@ from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.presence import Presence
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
-from rota.runners.matching import RunnerKind, Target, usable_job_types
-from rota.runners.messages import DeviceAuth, Limits, Requires
+from rota.runners.matching import RunnerKind, Target, needs_of, usable_job_types
+from rota.runners.messages import DeviceAuth, Limits
 from rota.runners.records import Assigned, AuditNote, JobOutcome, Requeue, RunnerClaimRequest, version_key
 
 WRITE_RETRY_S: Final = 60.0
@@ -344,13 +344,14 @@ class GatewayDriver(Driver[events.Event]):
             claim.capabilities.max_output_bytes, claim.slots, tuple(UUID(job_id) for job_id in claim.without),
             claim.capabilities.templates, claim.capabilities.labels,
         )  # fmt: skip
+        passed = asyncio.Event()
         try:
-            claimed = await self.store.claim(request, instance=self._instance, org_cap=self._org_cap)
+            claimed = await self.store.claim(request, instance=self._instance, org_cap=self._org_cap, on_pass=passed.set)
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)
             claimed = []
-        self.post(events.Claimed(claim.connection, tuple(_job(item) for item in claimed)))
+        self.post(events.Claimed(claim.connection, tuple(_job(item) for item in claimed), passed.is_set()))
 
     async def _renew(self, batch: list[events.Renew]) -> None:
         held: dict[Lease, str] = {}
@@ -392,17 +393,18 @@ class GatewayDriver(Driver[events.Event]):
                     **({"outputTail": msgspec.to_builtins(progress.output_tail)} if progress.output_tail else {}),
                 }  # fmt: skip
                 write = lambda: self.store.progress(lease, fields)  # noqa: E731
-            case events.Succeed(_, claims):
+            case events.Succeed(_, claims, fault):
                 text = None if claims is None else msgspec.json.encode(claims).decode()
-                write = lambda: self.store.end([JobOutcome(lease, "done", result=text)])  # noqa: E731
+                write = lambda: self.store.end([JobOutcome(lease, "done", result=text, op_fault=fault)])  # noqa: E731
             case events.FailJob():
                 end = JobOutcome(
                     lease, "failed", command.message, failure_class=str(command.failure_class), code=command.code,
                     retryable=command.retryable, claimed_class=command.claimed_class or None,
                 )  # fmt: skip
                 write = lambda: self.store.end([end])  # noqa: E731
-            case events.EndCancelled():
-                write = lambda: self.store.end([JobOutcome(lease, "cancelled", code="cancelled")])  # noqa: E731
+            case events.EndCancelled(_, fault):
+                end = JobOutcome(lease, "cancelled", code="cancelled", op_fault=fault)
+                write = lambda: self.store.end([end])  # noqa: E731
             case events.Expire(_, reason, failure_class):
                 write = lambda: self.store.expire(lease, reason=reason, failure_class=failure_class)  # noqa: E731
             case _:
@@ -447,6 +449,6 @@ def _job(item: Assigned) -> events.Job:
         events.Lease(str(item.lease.job_id), item.lease.epoch), str(item.session_id), item.org_id, item.target,
         item.job_type, item.tries, item.timeout_s,
         Limits(max_output_bytes=item.output_bytes_max, idle_timeout_sec=item.idle_s),
-        Requires(runtime_image_digest=item.runtime_digest, fontset_version=item.fontset_version),
+        needs_of(item).requires,
         dict(item.spec), item.one_shot, max(0.0, item.timeout_s - item.left_s), item.accepted, item.cancel_asked,
     )  # fmt: skip

@@ -103,6 +103,7 @@ class InternalApi:
             "/jobs/{id}/staging": {"POST": self._staging},
             "/jobs/{id}/verdict": {"POST": self._verdict},
             "/jobs/{id}/failure": {"POST": self._failure},
+            "/labelled-jobs": {"POST": self._create},
             "/renewals": {"POST": self._renew},
             "/executions/{id}": {"DELETE": self._end_execution},
             "/organisations/{id}": {"GET": self._organisation, "PUT": self._put_organisation},
@@ -150,6 +151,8 @@ class InternalApi:
             raise Refused(409, "execution_busy", str(held), job_id=held.job_id) from None
         except NotEnoughCredits as error:
             raise Refused(402, "insufficient_credits", str(error)) from None
+        if not set(requested.required_labels) <= set(job.required_labels):
+            raise Refused(409, "labels_differ", "The job with this idempotency key does not require these labels.")
         if not created and not api.same_request(job, requested):
             log.warning("a key was used for another job", job_id=str(job.id), execution_id=job.execution_id)
         return to_json(responses.job_body(job), 201 if created else 200)

@@ -1,6 +1,6 @@
 """The queries with which runners take jobs and keep them."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
 from typing import Any
 
@@ -22,6 +22,7 @@ class LeaseStore(GatewayTables):
         *,
         instance: str,
         org_cap: int | None = None,
+        on_pass: Callable[[], None] = lambda: None,
         lease_s: float = LEASE_S,
         now: datetime | None = None,
     ) -> list[Assigned]:
@@ -31,6 +32,7 @@ class LeaseStore(GatewayTables):
             request: The runner's capabilities and free slots.
             instance: The replica that the runner is connected to.
             org_cap: The most pool slots that one organisation may hold, or None for no limit.
+            on_pass: Called if the runner leaves a suitable job to another runner.
             lease_s: The length of the first lease.
         """
         values = (
@@ -45,7 +47,9 @@ class LeaseStore(GatewayTables):
                 rows = await self._fetch("claim_jobs.sql", *values, conn=conn)
         else:
             rows = await self._fetch("claim_jobs.sql", *values)
-        found = [_assigned(row) for row in rows]
+        if rows[0]["passed_over"]:
+            on_pass()
+        found = [_assigned(row) for row in rows if row["id"] is not None]
         found.sort(key=lambda job: (-job.priority, job.created_at, job.lease.job_id))
         return found
 
@@ -122,7 +126,7 @@ def _assigned(row: Mapping[str, Any]) -> Assigned:
     lease = Lease(JobId(values.pop("id")), values.pop("epoch"))
     accepted = values.pop("accepted_at") is not None
     cancel_asked = values.pop("cancel_asked_at") is not None
-    values.pop("notified", None)
-    values.pop("runner_id", None)
+    for name in ("notified", "runner_id", "passed_over"):
+        values.pop(name, None)
     values["spec"] = msgspec.json.decode(values["spec"])
     return Assigned(lease=lease, accepted=accepted, cancel_asked=cancel_asked, **values)

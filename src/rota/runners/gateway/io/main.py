@@ -45,8 +45,7 @@ from rota.runners.gateway.io.waiters import Waiters
 from rota.runners.gateway.usage import rates_of
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.runners.journal.io.sweep import JournalSweeper
-from rota.runners.matching import Needs
-from rota.runners.messages import Requires
+from rota.runners.matching import needs_of
 from rota.runners.records import QueuedGroup
 from rota.runners.token import TokenKeys
 from rota.settings import Settings, secrets_of
@@ -263,7 +262,7 @@ class Replica:
                 case "ended":
                     self._waiters.wake(rest, ended=True)
                     driver.post(events.JobEnded(rest))
-                case "cancel" | "enabled":
+                case "cancel" | "enabled" | "labelled":
                     self._poll_now.set()
                 case "revoked":
                     driver.post(events.Revoked(rest))
@@ -283,11 +282,7 @@ class Replica:
             log.warning("a notification is not understood", word=topic[:20])
 
     def _demand(self, waiting: QueuedGroup) -> None:
-        requires = Requires(runtime_image_digest=waiting.runtime_digest, fontset_version=waiting.fontset_version)
-        needs = Needs(
-            waiting.target, waiting.org_id, waiting.job_type, requires, waiting.output_bytes_max, waiting.template
-        )
-        self.driver.post(events.Demand(needs, waiting.jobs))
+        self.driver.post(events.Demand(needs_of(waiting), waiting.jobs, frozenset(waiting.preferred_labels)))
 
     # Periodic tasks
 

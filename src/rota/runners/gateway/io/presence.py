@@ -56,6 +56,7 @@ class Presence(GatewayTables):
             "output_bytes_max": conn.capabilities.max_output_bytes,
             "templates": conn.capabilities.templates,
             "labels": conn.capabilities.labels,
+            "declined": tuple(conn.declined),
             "takes_work": conn.takes_work and self._gateway.draining is None,
             "slots": conn.offered_slots,
             "org_cap": self._org_cap,

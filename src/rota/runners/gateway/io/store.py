@@ -10,6 +10,7 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import JobNotFound, OrganisationDisabled
+from rota.io.logs.log import redact
 from rota.io.postgres.database import Connection
 from rota.model.ids import JobId, uuid_v7s
 from rota.model.lease import Lease
@@ -85,7 +86,7 @@ class RunnerStore(LeaseStore):
             job.execution_id, job.runtime_digest, job.fontset_version,
             None if job.fontset_key is None else list(job.fontset_key), job.output_bytes_max, job.timeout_s, job.idle_s,
             job.one_shot, job.max_tries, job.trace, job.price, None if job.units is None else json_text(job.units),
-            job.engine_lease_s, job.template, job.work_key, now,
+            job.engine_lease_s, job.template, job.work_key, job.required_labels, job.preferred_labels, now,
         )  # fmt: skip
         return bool(await self._fetch("create_job.sql", *values, conn=conn))
 
@@ -130,6 +131,7 @@ class RunnerStore(LeaseStore):
             [end.retryable for end in ordered],
             [end.claimed_class for end in ordered],
             lapsed,
+            [end.fault and redact(end.fault) for end in ordered],
             now,
         )
         return {row["id"]: row["state"] for row in rows}

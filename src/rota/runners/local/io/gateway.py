@@ -23,7 +23,8 @@ from rota.runners.local.io.admission import Admission
 from rota.runners.local.io.host import LocalHost
 from rota.runners.local.io.job import LocalJob
 from rota.runners.local.io.outputs import Outputs
-from rota.runners.messages import Assign, Limits, Requires
+from rota.runners.matching import needs_of
+from rota.runners.messages import Assign, Limits
 
 ENDED_MAX: Final = 1000
 """How many ended jobs are remembered. The engine asks about a job only shortly after its end."""
@@ -68,7 +69,7 @@ class LocalGateway(GatewayClient):
         assign = Assign(
             job_type=new.job_type, lease_epoch=1, job_token="", attempt=1, timeout_sec=new.timeout_s,
             limits=Limits(max_output_bytes=new.output_bytes_max, idle_timeout_sec=new.idle_s),
-            requires=Requires(runtime_image_digest=new.runtime_digest, fontset_version=new.fontset_version),
+            requires=needs_of(new).requires,
             spec=dict(new.spec), org_id=new.org_id,
         )  # fmt: skip
         await self._host.require(assign)

@@ -475,7 +475,7 @@ class Context(StepCalls):
                 pool, unless the app has a `compute_policy`: then the tenant's preference decides.
             tenant: The tenant that the work is for. It defaults to the job's tenant, and on the pool then to `default`.
             **options: `priority` (by default the job's), `wait_s`, `timeout_s`, `idle_s`, `name`, `spec`, `fontset`,
-                `output_bytes_max`, `mode`, `deadline`, `prefix` and `spot_checks`.
+                `output_bytes_max`, `mode`, `deadline`, `prefix`, `spot_checks`, `require_labels` and `prefer_labels`.
 
         Returns:
             A context manager that provides the session, with methods such as `stage`.
@@ -515,8 +515,9 @@ class Context(StepCalls):
             template_version: The version that the template must have. By default, any version is accepted.
             target: As for `session`.
             tenant: As for `session`.
-            **options: `priority`, `wait_s`, `timeout_s`, `idle_s`, `spec`, `output_bytes_max`, `deadline`, `prefix` and
-                `spot_checks`, as for `session`. `on_progress` receives the output and progress of running commands.
+            **options: `priority`, `wait_s`, `timeout_s`, `idle_s`, `spec`, `output_bytes_max`, `deadline`, `prefix`,
+                `spot_checks`, `require_labels` and `prefer_labels`, as for `session`. `on_progress` receives the output
+                and progress of running commands.
 
         Returns:
             A context manager that provides the workspace, with methods such as `write`, `exec` and `render`.

@@ -2,11 +2,13 @@
 -- priority, then (in the pool) by how few slots their organisation holds, then by age. A job never moves to another
 -- target. If a job's execution already has an open session, the job runs without a session row and its id serves as the
 -- session id.
+-- The runner passes over a job that waits for a healthier runner, or that prefers the labels of an idle one. If it is
+-- resting and its trial is due, it takes one such job that has not failed anywhere and is not on its last try.
 -- Parameters: $1 runner_id text, $2 target text, $3 org_id text (null for the pool: any), $4 job types text[], $5
 --   runtime digest text or null, $6 font-set version key numeric[], $7 max output bytes bigint, $8 free slots integer,
 --   $9 lease_s float8, $10 pool slots per organisation integer or null, $11 gateway instance text, $12 jobs to skip
 --   uuid[], $13 template tags text[] (null: any), $14 labels text[], $15 now timestamptz or null.
--- Rows: the claimed jobs with their sessions, unordered.
+-- Rows: the claimed jobs with their sessions, unordered, or else one row with a null id. Each has passed_over.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. For the pool, the caller holds the lock of lock_pool.sql.
 -- Index: open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey, runner_rejections_pkey, open_jobs_pkey,
 --   disabled_organisations_pkey.
@@ -19,32 +21,53 @@ WITH clock AS MATERIALIZED (
 ), held AS MATERIALIZED (
     SELECT o.tenant, count(*) AS jobs FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place <> 'worker' AND o.place = 'CloudPool' AND $2 = 'CloudPool' GROUP BY o.tenant
-), ranked AS MATERIALIZED (
-    SELECT o.id, o.priority, o.created_at,
-           coalesce(held.jobs, 0)
-           + row_number() OVER (PARTITION BY o.tenant ORDER BY o.priority DESC, o.created_at, o.id) AS slot
+), idle AS MATERIALIZED (
+    SELECT c.* FROM :"schema".connected_runners AS c
+    WHERE c.target = $2 AND c.org_id IS NOT DISTINCT FROM $3 AND c.runner_id <> $1 AND c.free_slots > 0
+), fitting AS MATERIALIZED (
+    SELECT o.id, o.kind, o.tenant, o.priority, o.created_at, r.execution_id, r.execution_job,
+           :waits_for_other(runner, o, r) OR NOT r.preferred_labels <@ runner.labels AND EXISTS (
+               SELECT FROM idle
+               WHERE :runner_would_take(idle, o, r) AND :preferred_count(idle, r) > :preferred_count(runner, r)
+                 AND :runner_rank(idle, o, r) <= :runner_rank(runner, o, r)) AS passed_over
     FROM :"schema".open_jobs AS o
     CROSS JOIN clock CROSS JOIN runner
     JOIN :"schema".runner_jobs AS r ON r.job_id = o.id
-    LEFT JOIN held ON held.tenant = o.tenant
     WHERE o.state = 'queued' AND o.place <> 'worker' AND o.run_after <= clock.now
       AND :runner_fits(runner, o, r) AND o.id <> ALL ($12::uuid[])
       AND NOT EXISTS (SELECT FROM :"schema".runner_rejections AS x
                       WHERE x.job_id = o.id AND x.runner_id = $1 AND x.until > clock.now)
       AND NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = o.tenant)
       AND NOT EXISTS (SELECT FROM :"schema".pauses_of(o.kind, o.tenant, clock.now))
+), trial AS MATERIALIZED (
+    SELECT f.id FROM fitting AS f CROSS JOIN clock CROSS JOIN runner
+    JOIN :"schema".failing_machines AS m ON (m.pool, m.service, m.machine) = ('runner', f.kind, $1)
+    LEFT JOIN held ON held.tenant = f.tenant
+    WHERE f.passed_over AND m.trial_at <= clock.now AND (held.jobs >= $10::integer) IS NOT TRUE
+      AND :runner_rank(runner, f, f) = 1
+      AND NOT EXISTS (SELECT FROM :"schema".machine_failures AS x WHERE x.work = f.execution_id)
+    LIMIT 1
+), ranked AS MATERIALIZED (
+    SELECT f.id, f.priority, f.created_at, f.passed_over AS is_trial,
+           coalesce(held.jobs, 0)
+           + row_number() OVER (PARTITION BY f.tenant ORDER BY f.priority DESC, f.created_at, f.id) AS slot
+    FROM fitting AS f LEFT JOIN held ON held.tenant = f.tenant
+    WHERE NOT f.passed_over OR f.id = (SELECT trial.id FROM trial)
 ), next AS MATERIALIZED (
-    SELECT o.id, clock.now
+    SELECT o.id, o.kind, ranked.is_trial, clock.now
     FROM ranked JOIN :"schema".open_jobs AS o ON o.id = ranked.id CROSS JOIN clock
     WHERE o.state = 'queued' AND ($2 <> 'CloudPool' OR $10::integer IS NULL OR ranked.slot <= $10)
     ORDER BY ranked.priority DESC, CASE WHEN $2 = 'CloudPool' THEN ranked.slot END, ranked.created_at, ranked.id
     LIMIT $8 FOR UPDATE OF o SKIP LOCKED
+), taken AS MATERIALIZED (
+    SELECT next.id, next.now FROM next
+    WHERE CASE WHEN next.is_trial THEN :"schema".begin_machine_trial('runner', next.kind, $1, next.now) ELSE true END
 ), leased AS (
     UPDATE :"schema".open_jobs AS j
-    SET state = 'leased', leased_by = 'runner:' || $1, lease_epoch = j.lease_epoch + 1, heartbeat_at = next.now,
-        lease_until = next.now + make_interval(secs => $9), started_at = next.now, tries = j.tries + 1, progress = NULL
-    FROM next WHERE j.id BETWEEN next.id AND next.id
-    RETURNING j.*, next.now
+    SET state = 'leased', leased_by = 'runner:' || $1, lease_epoch = j.lease_epoch + 1, heartbeat_at = taken.now,
+        lease_until = taken.now + make_interval(secs => $9), started_at = taken.now, tries = j.tries + 1, progress = NULL
+    FROM taken WHERE j.id BETWEEN taken.id AND taken.id
+    RETURNING j.*, taken.now
 ), opened AS (
     INSERT INTO :"schema".runner_sessions AS s
         (session_id, job_id, lease_epoch, execution_id, runner_id, gateway_instance, opened_at)
@@ -68,5 +91,8 @@ SELECT leased.id, leased.place AS target, leased.tenant AS org_id, leased.kind A
        leased.priority, leased.lease_epoch AS epoch, leased.tries, leased.created_at, leased.cancel_asked_at,
        facts.execution_id, facts.runtime_digest, facts.fontset_version, facts.output_bytes_max, facts.timeout_s,
        facts.idle_s, facts.one_shot, coalesce(facts.session_id, facts.job_id) AS session_id, facts.accepted_at,
-       extract(epoch FROM facts.deadline_at - leased.now)::double precision AS left_s
-FROM leased JOIN facts ON facts.job_id = leased.id
+       extract(epoch FROM facts.deadline_at - leased.now)::double precision AS left_s, facts.required_labels, claim.passed_over,
+       -- Other runners may have passed over more jobs than this one has slots for.
+       CASE WHEN facts.preferred_labels && $14 THEN pg_notify(:'schema' || '_runners', 'labelled:')::text END AS notified
+FROM (SELECT bool_or(fitting.passed_over) AS passed_over FROM fitting) AS claim
+LEFT JOIN (leased JOIN facts ON facts.job_id = leased.id) ON true

@@ -5,7 +5,7 @@
 --   runners text[] (null if none), $6 seconds to withhold float8, $7 only if the lease has expired boolean, $8 whether
 --   an accepted try is charged boolean[], $9 now timestamptz or null.
 -- Rows: id of each requeued job.
--- Locks: the open_jobs rows in id order, then the runner_jobs and runner_sessions rows.
+-- Locks: the open_jobs rows in id order, then the runner_jobs and runner_sessions rows, and the lock of machines.sql.
 -- Index: open_jobs_pkey (BETWEEN: see finish.sql of the queue), runner_jobs_pkey, runner_sessions_job.
 WITH given AS MATERIALIZED (
     SELECT g.*, coalesce($9::timestamptz, now()) AS now
@@ -29,7 +29,12 @@ WITH given AS MATERIALIZED (
     SET accepted_at = NULL, session_id = NULL, deadline_at = NULL,
         ran_before = r.ran_before OR held.charged AND r.accepted_at IS NOT NULL
     FROM held WHERE r.job_id = held.id
-    RETURNING r.runtime_digest, r.fontset_version, r.output_bytes_max, held.place, held.tenant, held.kind
+    RETURNING r.runtime_digest, r.fontset_version, r.output_bytes_max, held.place, held.tenant, held.kind,
+              r.runner_id, r.execution_id, coalesce(r.work_key, '') AS call, held.counted, held.reason, held.now
+), judged AS (
+    -- The sort makes the calls wait until all jobs are locked.
+    SELECT :"schema".machine_failed('runner', kind, runner_id, execution_id, call, reason, now)
+    FROM facts WHERE counted ORDER BY reason
 ), closed AS (
     UPDATE :"schema".runner_sessions AS s SET closed_at = held.now, closed_reason = 'released'
     FROM held WHERE s.job_id = held.id AND s.closed_at IS NULL
@@ -50,4 +55,4 @@ WITH given AS MATERIALIZED (
     SELECT pg_notify(:'schema' || '_runners', 'moved:' || json_build_array(held.id, held.epoch, ''))
     FROM held WHERE held.counted
 )
-SELECT held.id, (SELECT count(*) FROM notified) AS notified FROM held
+SELECT held.id, (SELECT count(*) FROM notified) AS notified, (SELECT count(*) FROM judged) FROM held

@@ -4,7 +4,7 @@
 -- Rows: one, or none if this is not a runner job: gateways jsonb (the live ones, ordered by instance), pauses jsonb
 --   (those that apply), disabled_s float8 and disabled_reason (if the organisation is disabled), held bigint (its pool
 --   slots in use), ahead bigint (queued jobs ahead of this one), declined jsonb (seconds for which the job is withheld,
---   per runner).
+--   per runner), avoided text[] (the suitable runners that leave it to others).
 -- Locks: none.
 -- Index: the primary keys, open_jobs_runner_held, open_jobs_runner_next.
 WITH clock AS MATERIALIZED (
@@ -32,5 +32,7 @@ SELECT coalesce((SELECT jsonb_agg(jsonb_build_object('instance', g.instance, 'ad
                    OR o.priority = job.priority AND (o.created_at, o.id) < (job.created_at, job.id))
             LIMIT $3) AS line) AS ahead,
        coalesce((SELECT jsonb_object_agg(x.runner_id, extract(epoch FROM x.until - clock.now))
-                 FROM :"schema".runner_rejections AS x WHERE x.job_id = job.id AND x.until > clock.now), '{}') AS declined
+                 FROM :"schema".runner_rejections AS x WHERE x.job_id = job.id AND x.until > clock.now), '{}') AS declined,
+       ARRAY(SELECT c.runner_id FROM :"schema".connected_runners AS c JOIN :"schema".runner_jobs AS r ON r.job_id = job.id
+             WHERE :runner_fits(c, job, r) AND :waits_for_other(c, job, r) ORDER BY 1) AS avoided
 FROM job CROSS JOIN clock LEFT JOIN :"schema".disabled_organisations AS d ON d.org_id = job.tenant
