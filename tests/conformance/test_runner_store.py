@@ -31,6 +31,7 @@ from tests.conformance.queues import empty
 TABLES = (
     "runner_jobs", "runner_sessions", "runner_rejections", "runner_audit", "runner_devices", "pairing_codes",
     "pool_credentials", "runner_nonces", "gateways", "usage_records", "disabled_organisations",
+    "runner_connections", "machine_failures", "failing_machines",
 )  # fmt: skip
 
 

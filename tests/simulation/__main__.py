@@ -11,9 +11,9 @@ import sys
 from typing import Final
 
 from tests.simulation.checks import InvariantViolation
-from tests.simulation.plays import CLAIMS, FLEETS, FLOW, RUNNERS, SERVERS, STEPS
+from tests.simulation.plays import CLAIMS, FLEETS, FLOW, RUNNER_POOL, RUNNERS, SERVERS, STEPS
 
-PLAYS: Final = {play.word: play for play in (SERVERS, CLAIMS, FLOW, STEPS, FLEETS, RUNNERS)}
+PLAYS: Final = {play.word: play for play in (SERVERS, CLAIMS, FLOW, STEPS, FLEETS, RUNNERS, RUNNER_POOL)}
 
 
 def main() -> int:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.simulation import claims, fleet_checks, flow, history, runner_checks, steps
+from tests.simulation import claims, fleet_checks, flow, history, runner_checks, runner_pool, steps
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation
 
@@ -65,3 +65,4 @@ FLOW: Final = Play(flow.run, "flow")
 STEPS: Final = Play(steps.run, "steps")
 FLEETS: Final = Play(fleet_checks.run, "slots", also_caught=(AssertionError, KeyError))
 RUNNERS: Final = Play(runner_checks.run, "runners", also_caught=(AssertionError, KeyError))
+RUNNER_POOL: Final = Play(runner_pool.run, "runner-pool", also_caught=())

@@ -211,8 +211,10 @@ class GatewayHost(Host):
             case gateway_events.Claim(connection, identity, _, _, capabilities, slots, without):
 
                 def claim() -> Any:
-                    jobs = store.claim(identity, capabilities, slots, without=without, instance=self.name, now=time.now)
-                    return gateway_events.Claimed(connection, tuple(jobs))
+                    passed = store.passed_over(identity, capabilities, self.fabric.connected(), time.now)
+                    skipped = (*without, *passed)
+                    jobs = store.claim(identity, capabilities, slots, without=skipped, instance=self.name, now=time.now)
+                    return gateway_events.Claimed(connection, tuple(jobs), bool(passed))
 
                 self._store(claim, self.post)
             case gateway_events.Renew(connection, leases):
@@ -227,11 +229,11 @@ class GatewayHost(Host):
             case gateway_events.Release(lease):
                 self._store(lambda: store.release(lease), lambda _: self.fabric.demand())
             case gateway_events.Succeed(lease):
-                self._store(lambda: store.end(lease, "done", time.now), lambda _: None)
+                self._store(lambda: store.end(lease, "done", time.now, command.op_fault or ""), lambda _: None)
             case gateway_events.FailJob(lease):
                 self._store(lambda: store.end(lease, "failed", time.now, command.code), lambda _: None)
             case gateway_events.EndCancelled(lease):
-                self._store(lambda: store.end(lease, "cancelled", time.now), lambda _: None)
+                self._store(lambda: store.end(lease, "cancelled", time.now, command.op_fault or ""), lambda _: None)
             case gateway_events.Expire(lease):
                 self._store(lambda: store.expire(lease, time.now), lambda _: self.fabric.demand())
             case gateway_events.AnswerOp(ask) | gateway_events.RefuseOp(ask) | gateway_events.SeekOp(ask):
@@ -490,11 +492,18 @@ class Fabric:
         self._gateways_made = 0
         self.gateways = [self._gateway() for _ in range(random.choice([1, 2, 3]))]
         self.runners: dict[str, Runner] = {}
+        self.engines: list[Engine] = []
+        self._populate()
+        self._reap()
+        self._poll()
+        self._poll_disabled()
+
+    def _populate(self) -> None:
+        random = self.random
         for number in range(random.randint(1, 4)):
             org_id = random.choice([None, None, "a", "b"])
             name = f"runner-{number}"
             self.runners[name] = Runner(self, name, org_id)
-        self.engines: list[Engine] = []
         for number in range(random.randint(1, 10)):
             runner = self.runners[random.choice(sorted(self.runners))]
             pool = runner.identity.kind == RunnerKind.CLOUD_POOL
@@ -505,9 +514,10 @@ class Fabric:
             self.time.after(random.uniform(0, FAULTS_UNTIL_S / 2), engine.begin)
         for _ in range(random.randint(0, 12)):
             self.time.after(random.uniform(0, FAULTS_UNTIL_S), self._fault)
-        self._reap()
-        self._poll()
-        self._poll_disabled()
+
+    def connected(self) -> list[Any]:
+        """The rows of `connected_runners`."""
+        return [conn for gateway in self.gateways for conn in gateway.core.registry.of_runner.values()]
 
     @property
     def faulty(self) -> bool:

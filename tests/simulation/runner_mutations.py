@@ -1,5 +1,6 @@
 """Deliberate bugs in the gateway, the agent and the journal. The simulation must catch each of them."""
 
+from dataclasses import replace
 from math import inf
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ from rota.runners.agent import machine as agents
 from rota.runners.agent.jobs import HeldJobs
 from rota.runners.agent.machine import Agent
 from rota.runners.agent.op_cache import OpLog, Repeat
-from rota.runners.gateway.core import assignment, op_gate
+from rota.runners.gateway.core import assignment, op_gate, reports
 from rota.runners.gateway.core import events as gateway_events
 from rota.runners.gateway.core.admission import Admission
 from rota.runners.gateway.core.assignment import Assignment
@@ -137,3 +138,17 @@ MUTATIONS: Final = (
     Mutation("journal", "a new purpose gets the lost job", _value(records, "idempotency_key", lambda name, *_: name)),
     Mutation("exclusivity", "a rebuild does not wait for the old session", method(RunnerStore, "is_busy", _nothing)),
 )
+
+
+def _ignores_passes(original: Any, self: Assignment, event: gateway_events.Claimed) -> None:
+    original(self, replace(event, passed_over=False))
+
+
+POOL_MUTATIONS: Final = (
+    Mutation("failed for good", "a retry goes to any runner", method(RunnerStore, "goes_first", _nothing)),
+    Mutation("failed for good", "a failed op is not noted", _value(reports, "fault_of", _nothing)),
+    Mutation("beside the idle", "equal runners are interchangeable", around(Assignment, "claimed", _ignores_passes)),
+    Mutation("beside the idle", "a preference waits", method(RunnerStore, "is_idle", lambda *_: True)),
+    Mutation("have not ended", "a retry waits for a paused runner", _value(RunnerConnection, "takes_work", True)),
+)
+"""For `runner_pool`. Each invariant is a part of the expected message."""

@@ -4,13 +4,16 @@ Every change is fenced by job id and epoch, and leases expire by the store's own
 """
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from rota.runners.codes import JobType
 from rota.runners.gateway.core.events import Identity, Job, Lease
-from rota.runners.matching import Needs, RunnerKind, Target
+from rota.runners.gateway.core.state import RunnerConnection
+from rota.runners.matching import Needs, RunnerKind, Target, is_eligible, unmet_requirement
 from rota.runners.messages import Capabilities, Limits, Requires
+from tests.reference.machines import ReferenceMachines
 from tests.simulation.runner_choice import Queued, choose
 
 LEASE_S: Final = 45.0
@@ -46,6 +49,8 @@ class Row:
     ended_at: float | None = None
     error: str = ""
     releases: int = 0
+    preferred_labels: frozenset[str] = frozenset()
+    last_try: bool = False
 
     @property
     def leased(self) -> bool:
@@ -74,6 +79,7 @@ class RunnerStore:
     sessions: dict[str, str] = field(default_factory=dict)
     disabled: set[str] = field(default_factory=set)
     keys: dict[str, Row] = field(default_factory=dict)
+    machines: ReferenceMachines = field(default_factory=ReferenceMachines)
 
     def create_exclusively(self, row: Row, key: str) -> Row | None:
         """Adds a job, or returns the job that has this key. Returns None while the execution has an open job."""
@@ -94,6 +100,41 @@ class RunnerStore:
             {"executionId": row.execution_id}, row.one_shot, now - row.leased_at, row.state == "running",
             row.cancel_at is not None,
         )  # fmt: skip
+
+    def passed_over(
+        self, identity: Identity, capabilities: Capabilities, connected: Sequence[RunnerConnection], now: float
+    ) -> list[str]:
+        """Returns the suitable jobs that a runner leaves to others, except for a trial job."""
+        name = identity.runner_id
+        rows = [
+            row
+            for row in self.rows.values()
+            if row.state == "queued"
+            and fits(row, identity, capabilities)
+            and any(self.goes_first(other, row, name, capabilities) for other in connected)
+        ]
+        return [row.job_id for row in rows if not self._begins_trial(name, row, now)]
+
+    def goes_first(self, other: RunnerConnection, row: Row, name: str, capabilities: Capabilities) -> bool:
+        if not other.takes_work or row.job_id in other.declined or not fits(row, other.identity, other.capabilities):
+            return False
+        if difference := self.rank(other.identity.runner_id, row) - self.rank(name, row):
+            return difference < 0
+        theirs, own = (len(row.preferred_labels & set(each.labels)) for each in (other.capabilities, capabilities))
+        return theirs > own and self.is_idle(other)
+
+    def is_idle(self, conn: RunnerConnection) -> bool:
+        held = sum(row.leased and row.holder == conn.identity.runner_id for row in self.rows.values())
+        return held < conn.offered_slots
+
+    def rank(self, name: str, row: Row) -> int:
+        return self.machines.rank("runner", row.needs.job_type, name, row.execution_id, row.needs.org_id, row.last_try)
+
+    def _begins_trial(self, name: str, row: Row, now: float) -> bool:
+        is_new = not self.machines.failed_on("runner", row.needs.job_type, row.execution_id)
+        return (
+            is_new and self.rank(name, row) == 1 and self.machines.begin_trial("runner", row.needs.job_type, name, now)
+        )
 
     def claim(
         self,
@@ -227,9 +268,19 @@ class RunnerStore:
         row = self.rows.get(lease.job_id)
         return row if row is not None and row.leased and row.epoch == lease.epoch else None
 
-    @staticmethod
-    def _close(row: Row, state: str, now: float, error: str) -> None:
+    def _close(self, row: Row, state: str, now: float, error: str) -> None:
         row.state, row.ended_at, row.error = state, now, error
+        call = ("runner", row.needs.job_type, row.holder, row.execution_id, "")
+        if error:
+            self.machines.failed(*call, error, now)
+        elif state == "done":
+            self.machines.succeeded(*call, row.needs.org_id, now)
+
+
+def fits(row: Row, identity: Identity, capabilities: Capabilities) -> bool:
+    """Returns whether a runner meets a job's requirements."""
+    eligible = is_eligible(row.needs, kind=identity.kind, org_id=identity.org_id)
+    return eligible and unmet_requirement(row.needs, capabilities) is None
 
 
 def needs_of(target: str, org_id: str, job_type: str = "video.compile", output_bytes_max: int = 1000) -> Needs:

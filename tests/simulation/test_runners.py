@@ -6,9 +6,10 @@
 import pytest
 
 from tests.levels import sized
+from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation
-from tests.simulation.plays import RUNNERS, name_of
-from tests.simulation.runner_mutations import MUTATIONS
+from tests.simulation.plays import RUNNER_POOL, RUNNERS, name_of
+from tests.simulation.runner_mutations import MUTATIONS, POOL_MUTATIONS
 
 CATCHES_WITHIN = 150
 """The number of runs within which a deliberate bug must be caught."""
@@ -29,3 +30,18 @@ def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.Monk
 
 def test_a_seed_gives_the_same_run_twice() -> None:
     RUNNERS.repeats()
+
+
+@pytest.mark.ci
+@sized("count", 15, soak=300)
+def test_a_pool_of_unequal_runners_fails_no_job_and_leaves_none_waiting(count: int, seed: int) -> None:
+    RUNNER_POOL.holds(range(seed, seed + count))
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("mutation", POOL_MUTATIONS, ids=name_of)
+def test_a_deliberate_bug_breaks_a_rule_of_the_pool(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+    mutation.patch(monkeypatch)
+    with pytest.raises(InvariantViolation, match=mutation.invariant):
+        for seed in range(CATCHES_WITHIN):
+            RUNNER_POOL.run(seed)

@@ -1,9 +1,12 @@
-"""The database lists the runners of all live gateways."""
+"""The database lists the runners of all live gateways, which place jobs by that list."""
 
 import asyncio
 
+import pytest
+
 from rota.runners.gateway.io.retention import Retention
 from tests.integration.runners.gateways import NO_POLLING, WAIT_S, Engine, connected, gateway, pair
+from tests.integration.runners.test_runner_why import blockers, run_json
 
 
 async def listed(replica, columns, expected):
@@ -43,3 +46,62 @@ async def test_the_rows_of_a_silent_gateway_do_not_count_and_are_restored_when_i
             await listed(replica, "takes_work", [(True,)])
             replica.drain()
             await listed(replica, "takes_work", [(False,)])
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("ending", ["close", "cancel"])
+async def test_a_retry_reaches_another_runner_without_a_poll_however_the_session_ended(migrated_dsn, ending):
+    async with (
+        gateway(migrated_dsn, pace=NO_POLLING) as replica,
+        Engine(replica) as engine,
+        connected(replica, (await pair(replica, engine)).auth()) as bad,
+        connected(replica, (await pair(replica, engine)).auth()) as good,
+    ):
+        job = await engine.create("e")
+        assign = await bad.take(free=2)
+        session = assign["sessionId"]
+        staging = asyncio.create_task(engine.op(session, "stage", opId="1"))
+        await bad.receive("op.request")
+        error = {"code": "stage_failed", "message": "certificate verify failed", "retryable": True}
+        await bad.of_job("op.response", assign, session, opId="1", ok=False, error=error)
+        await staging
+        if ending == "close":
+            await asyncio.gather(engine.op(session, "close"), bad.answer(assign, {}))
+        else:
+            await bad.of_job("complete", assign, outcome="cancelled")
+        await engine.job(job, wait="60s")
+        await good.send("ready", {"freeSlots": 2})
+        await listed(replica, "sum(slots) >= 3", [(True,)])
+        retry = await engine.create("e", iteration=1)
+        assert (await good.accept())["jobId"] == retry["jobId"]
+
+        await good.send("ready", {"freeSlots": 0})
+        await listed(replica, "min(free_slots)", [(0,)])
+        waiting = await engine.create("e", iteration=2)
+        await replica._reap()
+        assert await blockers(migrated_dsn, waiting) == ["avoids_runners", "slots_full"]
+
+
+@pytest.mark.ci
+async def test_labels_choose_the_runner_across_replicas(migrated_dsn):
+    async with (
+        gateway(migrated_dsn, pace=NO_POLLING) as first,
+        gateway(migrated_dsn, pace=NO_POLLING) as second,
+        Engine(first) as engine,
+        connected(first, (await pair(first, engine)).auth()) as plain,
+        connected(second, (await pair(first, engine)).auth(), capabilities={"labels": ["gpu"]}) as gpu,
+    ):
+        await plain.send("ready", {"freeSlots": 2})
+        await gpu.send("ready", {"freeSlots": 1})
+        await listed(first, "free_slots", [(1,), (2,)])
+        jobs = [await engine.create(preferredLabels=["gpu"]) for _ in range(2)]
+        assert [(await runner.accept())["jobId"] for runner in (gpu, plain)] == [job["jobId"] for job in jobs]
+        await engine.create(requires={"labels": ["gpu"]})
+        assert (await gpu.take())["payload"]["requires"] == {"labels": ["gpu"]}
+
+        job = await engine.create(requires={"labels": ["region=eu"]})
+        why = await run_json(migrated_dsn, "jobs", "why", job["jobId"])
+        assert "requires region=eu" in str(why) and "has no label region=eu" in str(why)
+        same_key = job | {"requires": {"labels": ["gpu"]}}
+        status, problem = await engine.request("POST", "/internal/v1/labelled-jobs", json=same_key)
+        assert (status, problem["code"]) == (409, "labels_differ")

@@ -1,0 +1,143 @@
+"""Which of several runners a claim gives a job to: labels, retries, resting and trials."""
+
+import pytest
+
+from rota.runners.records import RUNNER_STOPPED, JobOutcome
+from tests.conformance.test_runner_store import fleet  # noqa: F401
+
+# ruff: noqa: F811 - the fixture
+
+EU = ("region=eu",)
+
+
+async def connect(fleet, name, labels=()):
+    await fleet.store.register_gateway("other", "http://other.invalid", now=fleet.now.replace(year=2400))
+    await fleet.store.database.fetch(
+        "INSERT INTO rota.runner_connections "
+        "(runner_id, gateway_instance, target, job_types, output_bytes_max, labels, takes_work, slots) "
+        "VALUES ($1, 'other', 'CloudPool', '{video.compile}', 1e12, $2, true, 1)",
+        name,
+        labels,
+    )
+
+
+async def run(fleet, name, execution, *, fails=None):
+    await fleet.add(execution=execution)
+    lease = (await fleet.one(name)).lease
+    error = "GET https://store.invalid/a?X-Amz-Signature=hunter2hunter2"
+    outcome = JobOutcome(lease, "failed", error, failure_class=fails) if fails else JobOutcome(lease, "done")
+    await fleet.store.end([outcome], now=fleet.now)
+
+
+async def rest(fleet):
+    await connect(fleet, "good")
+    for execution in "abc":
+        await run(fleet, "bad", execution, fails="runner")
+        await run(fleet, "good", execution)
+
+
+async def test_a_required_label_is_checked_beside_the_font_set_and_hides_the_job_from_older_gateways(fleet):
+    plain = await fleet.add(required_labels=EU)
+    await fleet.add(required_labels=EU, fontset_version="2026", fontset_key=(2026,))
+    older = "SELECT FROM rota.runner_jobs WHERE fontset_key IS NULL OR fontset_key <= '{999999999, 9}'"
+    assert await fleet.store.database.fetch(older) == []
+    assert await fleet.claim(labels=("region=us",), fontset=(2026,)) == []
+    assert (await fleet.one(labels=("gpu", *EU), free=2)).lease.job_id == plain.id
+    await fleet.one(labels=EU, fontset=(2026,))
+
+
+async def test_a_preference_holds_only_while_a_preferred_runner_is_idle(fleet):
+    await connect(fleet, "eu", EU)
+    for _ in range(2):
+        await fleet.add(preferred_labels=EU)
+    assert await fleet.claim("us") == []
+    await fleet.one("eu", labels=EU)
+    await fleet.one("us")
+
+
+async def test_a_retry_does_not_return_to_a_preferred_runner(fleet):
+    await connect(fleet, "eu", EU)
+    await connect(fleet, "us")
+    await run(fleet, "eu", "a", fails="runner")
+    await fleet.add(execution="a", preferred_labels=EU)
+    assert await fleet.claim("eu", labels=EU) == []
+    await fleet.one("us")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "runner_connections SET takes_work = false",
+        "runner_connections SET job_types = '{}'",
+        "runner_connections SET declined = ARRAY(SELECT id FROM rota.open_jobs)",
+        "gateways SET seen_at = now() - interval '1 minute'",
+    ],
+)
+async def test_a_retry_waits_for_a_busy_runner_while_that_one_would_take_it(fleet, change):
+    await connect(fleet, "good")
+    await fleet.add()
+    await fleet.one("good")
+    await run(fleet, "bad", "a", fails="runner")
+    await fleet.add(execution="a")
+    assert await fleet.claim("bad") == []
+    await run(fleet, "bad", "behind the retry")
+    await fleet.store.database.fetch(f"UPDATE rota.{change}")
+    await fleet.one("bad")
+
+
+async def test_work_that_has_failed_everywhere_runs_anywhere(fleet):
+    await connect(fleet, "one")
+    await connect(fleet, "two")
+    for name in ("one", "two", "two", "one"):
+        await run(fleet, name, "a", fails="runner")
+    errors = await fleet.store.database.fetch("SELECT last_error FROM rota.failing_machines")
+    assert len(errors) == 2 and not any("hunter2" in error for (error,) in errors)
+
+
+async def test_bad_input_and_an_orderly_stop_are_not_the_runners_fault(fleet):
+    await run(fleet, "one", "a", fails="input")
+    await fleet.add()
+    assert await fleet.store.expire((await fleet.one()).lease, reason=RUNNER_STOPPED)
+    assert await fleet.store.database.fetch("SELECT FROM rota.machine_failures") == []
+
+
+@pytest.mark.parametrize("one_shot", [False, True])
+async def test_work_whose_lease_expired_goes_to_another_runner(fleet, one_shot):
+    await connect(fleet, "good")
+    await fleet.add(execution="a", one_shot=one_shot)
+    await fleet.one("bad")
+    fleet.advance(46)
+    await fleet.store.reap(now=fleet.now)
+    if not one_shot:
+        await fleet.add(execution="a")
+    assert await fleet.claim("bad") == []
+    await fleet.one("good")
+
+
+async def test_a_resting_runner_returns_through_a_single_trial_job(fleet):
+    await rest(fleet)
+    for _ in range(3):
+        await fleet.add()
+    assert await fleet.claim("bad", free=3) == []
+    fleet.advance(31)
+    trial = await fleet.one("bad", free=3)
+    assert await fleet.claim("bad", free=3) == []
+    await fleet.store.end([JobOutcome(trial.lease, "done")], now=fleet.now)
+    assert len(await fleet.claim("bad", free=3)) == 2
+
+
+async def test_a_resting_runner_takes_work_that_no_other_can(fleet):
+    await rest(fleet)
+    await fleet.add(required_labels=EU)
+    await fleet.one("bad", labels=EU)
+
+
+async def test_a_last_try_is_never_a_trial(fleet):
+    await rest(fleet)
+    ((caller,),) = await fleet.store.database.fetch(
+        "INSERT INTO rota.open_jobs (id, kind, payload, tries, max_tries, run_after, created_at) "
+        "VALUES (gen_random_uuid(), 'cut', '{}', 1, 1, now(), now()) RETURNING id"
+    )
+    await fleet.add(execution=str(caller))
+    fleet.advance(31)
+    assert await fleet.claim("bad") == []
