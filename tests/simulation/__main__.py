@@ -1,4 +1,4 @@
-"""Runs seeded simulations: `./dev sim [claims|flow|steps|slots|runners] [SEED] [--count N]`.
+"""Runs seeded simulations: `./dev sim [claims|flow|steps|slots|runners|runner-pool] [SEED] [--count N]`.
 
 By default it simulates workers that share a database. `flow` adds passes, batches, child jobs, limits and pauses;
 `steps` runs handlers with steps and changing code; `slots` simulates exec servers and their clients; `runners`

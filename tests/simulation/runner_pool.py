@@ -102,7 +102,9 @@ class Job(Engine):
             case "cancel":
                 self._cancel()
             case "fail":
-                self.fabric._verdict(self.row)
+                self.fabric.store.end(self.row.lease, "failed", self.fabric.time.now, "stage_failed")
+                for gateway in self.fabric.gateways:
+                    self.fabric.time.after(0.005, partial(gateway.post, events.JobEnded(self.row.job_id)))
 
     def _retry(self):
         self.done = self.succeeded or self.row.last_try
@@ -160,7 +162,9 @@ class Pool(Fabric):
             if machine.can_do(row) and machine.core.free_slots
         }
         for (job_id, name), since in waits.items():
-            if now - since > BESIDE_IDLE_S_MAX:
+            if self.store.pool_cap and any(row.leased_at > since for row in rows):
+                waits[job_id, name] = now  # a short job may have reached the cap between two checks
+            elif now - since > BESIDE_IDLE_S_MAX:
                 raise InvariantViolation(f"{self.store.rows[job_id]} waits beside the idle {name} since {since}")
         for (_, _, name), record in self.store.machines.records.items():
             if record.resting_since is not None and not self.runners[name].broken:

@@ -1,6 +1,7 @@
 """Validates and converts the values of settings, for `rota.toml`, the environment and `exec.toml`."""
 
 import contextlib
+from rota.model.runner_labels import parse_labels
 import functools
 import ipaddress
 import re
@@ -107,6 +108,7 @@ switch: Final = Check(_to_switch, "true or false")
 switch_or_always: Final = Check(_to_switch_or_always, "true, false or always")
 switch_or_networks: Final = Check(_to_switch_or_networks, "true, false, or networks such as 10.1.0.0/16,127.0.0.1")
 names: Final = Check(_to_names, "a name or a list of names")
+labels: Final = Check(parse_labels, "up to 32 labels such as region=eu or gpu, of letters, digits and _./:+-")
 
 
 def _to_version(value: Any) -> str | None:

@@ -894,6 +894,9 @@ class Settings:
     runner_low_priority: bool = _setting(
         False, checks.switch, RUNNER, "Whether ffmpeg and the commands of workspaces run at a low CPU priority."
     )
+    runner_labels: tuple[str, ...] = _setting(
+        (), checks.labels, RUNNER, "The labels of this runner, which a session can require or prefer."
+    )
 
     def __post_init__(self) -> None:
         for name in _LISTS:

@@ -38,9 +38,9 @@ async def fleet(replica):
         acme, globex = await pair(replica, engine), await pair(replica, engine, org="globex")
         pool = {"kind": "pool", "credential": await replica.driver.devices.new_credential(), "workerName": "vm-1"}
         async with (
-            connected(replica, acme.auth(), capabilities={"os": MARKUP}) as first,
+            connected(replica, acme.auth(), capabilities={"os": MARKUP, "labels": ["room=4"]}) as first,
             connected(replica, globex.auth()) as second,
-            connected(replica, pool),
+            connected(replica, pool, capabilities={"labels": ["gpu", "region=eu"]}),
         ):
             for runner, org in ((first, "acme"), (second, "globex")):
                 job = await engine.create(orgId=org)
@@ -64,6 +64,7 @@ async def test_the_deployment_sees_devices_the_pool_and_sessions(site, fleet):
     ]
     assert runners["devices"][0]["capabilities"]["platform"] == f"{MARKUP}/amd64"
     assert ["vm-1" in one["name"] for one in runners["pool"]] == [True]
+    assert "gpu, region=eu" in (await client.get("/runners")).text
     assert [one["runners"] for one in runners["gateways"]] == [3]
     sessions = (await client.get("/api/runners/sessions")).json()["sessions"]
     assert [(one["runner_id"], one["closed_at"]) for one in sessions] == [(fleet[1], None), (fleet[0], None)]
@@ -71,6 +72,7 @@ async def test_the_deployment_sees_devices_the_pool_and_sessions(site, fleet):
         page = await client.get(path)
         assert (
             "a desktop" in page.text
+            and "room=4" in page.text
             and "<img src=x" not in page.text
             and "<form" not in page.text.split("<main")[1].split("</main>")[0]
         )

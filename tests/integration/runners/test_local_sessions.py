@@ -189,6 +189,7 @@ async def test_processes_share_slots_and_executions_and_a_killed_one_is_swept(tm
     [
         ({"runner_floor_mib": 10**9}, {"wait_s": 0}, rota.NoRunner, "runner_floor_mib"),
         ({"runner_output_mib": 1}, {}, rota.SessionError, "runner_output_mib"),
+        ({"runner_labels": "gpu"}, {"require_labels": "gpu,x=1"}, rota.SessionError, "label x=1.*runner_labels"),
         ({}, {"fontset": "7"}, rota.SessionError, "runner_fontset"),
         ({}, {"job_type": "video.other"}, rota.SessionError, "video.compile"),
         ({}, {"spec": {"password": "hunter2"}}, rota.GatewayRefused, "credential"),

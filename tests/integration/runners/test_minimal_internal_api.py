@@ -59,3 +59,11 @@ async def test_a_failure_that_cannot_be_recorded_cancels_the_job(tmp_path, error
             async with engine.session(session_request()) as session:
                 await session.publish("cut.bin", bytes_max=1)
         await gateway.until(lambda: gateway.states() == ["Cancelled"])
+
+
+async def test_a_session_that_requires_labels_creates_no_job_where_they_would_be_ignored(tmp_path):
+    gateway = MinimalGateway()
+    async with engine_of(gateway, tmp_path) as engine:
+        with pytest.raises(rota.NoRunner, match="Upgrade the gateway"):
+            await engine.session(session_request(require_labels=("gpu",))).__aenter__()
+    assert not gateway.jobs

@@ -120,6 +120,9 @@ def run(
     gateway: Gateway = None,
     name: Name = None,
     low_priority: Annotated[bool, typer.Option("--low-priority", help="Run ffmpeg at a low CPU priority.")] = False,
+    labels: Annotated[
+        list[str] | None, typer.Option("--label", metavar="NAME=VALUE", help="A label of this runner. Repeatable.")
+    ] = None,
 ) -> None:
     """Execute jobs for a gateway until stopped by a signal.
 
@@ -128,7 +131,7 @@ def run(
     """
     health = ServiceHealth()
     with health.opening():
-        settings = read_settings(runner_gateway=gateway, runner_name=name, runner_low_priority=low_priority or None)
+        settings = read_settings(runner_gateway=gateway, runner_name=name, runner_low_priority=low_priority or None, runner_labels=",".join(labels) if labels else None)
     log.setup(settings)
     health.configure(settings)
     if pool:

@@ -1,6 +1,7 @@
 """Checks a job's requirements against this machine. No other machine can take the job, so it fails at once."""
 
 from rota.formats.units import MIB
+from rota.model.runner_labels import parse_labels
 from rota.runners.handshake import is_older
 from rota.runners.messages import Assign
 from rota.runners.ops import OPS
@@ -23,7 +24,7 @@ def unmet_requirement(assign: Assign, settings: Settings, digest: str | None, fo
         return f"workspace_image requires the image {image}, but this machine has {digest}. Set runner_image to it."
     if fontset is not None and is_older(fonts, fontset):
         return f"The session requires the font set {fontset} or later, but this machine has {fonts} (runner_fontset)."
-    if missing := sorted(set(assign.requires.labels) - set(settings.runner_labels)):
+    if missing := sorted(set(assign.requires.labels) - set(parse_labels(settings.runner_labels))):
         return f"The session requires the label {missing[0]}, which this machine does not have (runner_labels)."
     if assign.limits.max_output_bytes > settings.runner_output_mib * MIB:
         return (

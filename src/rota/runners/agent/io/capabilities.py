@@ -16,6 +16,7 @@ import msgspec
 
 from rota.errors import MediaError
 from rota.io.process.system_check import log_missing_features
+from rota.model.runner_labels import parse_labels
 from rota.runners.agent.io.inventory import find_fontset, find_templates
 from rota.runners.agent.io.sessions.disk import MIB
 from rota.runners.codes import JobType
@@ -86,7 +87,7 @@ def probe(settings: Settings) -> HostCapabilities:
         Capabilities(
             protocol_version=PROTOCOL_VERSION, agent_version=__version__, os=name, arch=arch,
             slots=settings.runner_slots, container="none", runtime_image_digest=None, ffmpeg_version=version,
-            fontset_version=settings.runner_fontset, labels=settings.runner_labels,
+            fontset_version=settings.runner_fontset, labels=parse_labels(settings.runner_labels),
             job_types=(JobType.COMPILE, JobType.EXTRACT) if tools is not None else (),
             max_output_bytes=settings.runner_output_mib * MIB,
             isolation=tuple(isolation.layers) if isolation is not None else (),
