@@ -134,10 +134,6 @@ async def test_a_resting_runner_takes_work_that_no_other_can(fleet):
 
 async def test_a_last_try_is_never_a_trial(fleet):
     await rest(fleet)
-    ((caller,),) = await fleet.store.database.fetch(
-        "INSERT INTO rota.open_jobs (id, kind, payload, tries, max_tries, run_after, created_at) "
-        "VALUES (gen_random_uuid(), 'cut', '{}', 1, 1, now(), now()) RETURNING id"
-    )
-    await fleet.add(execution=str(caller))
+    await fleet.add(last_try=True)
     fleet.advance(31)
     assert await fleet.claim("bad") == []

@@ -183,6 +183,7 @@ INVALID: dict[str, list[Any]] = {
     "runner_floor_mib": [-1, "low"],
     "runner_output_mib": [0, 1_000_001],
     "runner_memory_mib": [63, "1Mi"],
+    "runner_labels": ["a b", "a=", 1],
     "runner_fontset": ["", 1],
     "runner_container": ["lxc", True],
     "runner_image": ["node:22", "sha256:abc"],

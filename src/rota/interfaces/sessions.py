@@ -165,6 +165,7 @@ class SessionRequest:
     log_short_sound: Callable[[str], None] | None = None
     require_labels: tuple[str, ...] = ()
     prefer_labels: tuple[str, ...] = ()
+    _last_try: bool = field(default=False, compare=False, repr=False)
 
 
 class OpResult:

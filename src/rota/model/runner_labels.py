@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 from msgspec import Meta
 
@@ -20,7 +20,7 @@ def parse_labels(given: object) -> tuple[str, ...]:
         given = [re.sub(r" *= *", "=", part.strip()) for part in given.split(",") if part.strip()]
     elif isinstance(given, Mapping):
         given = [f"{name}={value}" if isinstance(value, str) else {name: value} for name, value in given.items()]
-    labels = [] if given is None else list(given) if isinstance(given, Iterable) else [given]
+    labels: list[Any] = [] if given is None else list(given) if isinstance(given, Iterable) else [given]
     for label in labels:
         if not isinstance(label, str) or not re.match(_PATTERN, label):
             raise ValueError(

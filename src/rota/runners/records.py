@@ -87,6 +87,7 @@ class NewRunnerJob:
         base_price: The part of `price` that does not depend on `units`.
         required_labels: The labels that its runner must have.
         preferred_labels: The free runner with the most of these labels gets the job.
+        last_try: Whether the engine will not repeat the work.
     """
 
     idempotency_key: str
@@ -113,6 +114,7 @@ class NewRunnerJob:
     base_price: Decimal = Decimal(0)
     required_labels: Sequence[str] = ()
     preferred_labels: Sequence[str] = ()
+    last_try: bool = False
 
 
 @dataclass(frozen=True, slots=True)

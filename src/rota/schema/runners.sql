@@ -90,6 +90,7 @@ CREATE TABLE :"schema".runner_jobs (
     work_key          text,  -- the jobs of an execution that share it are charged once
     required_labels   text[]      NOT NULL DEFAULT '{}',
     preferred_labels  text[]      NOT NULL DEFAULT '{}',
+    last_try          boolean     NOT NULL DEFAULT false,  -- its engine will not repeat the work
     CONSTRAINT runner_jobs_pkey PRIMARY KEY (job_id),
     CONSTRAINT runner_jobs_key UNIQUE (idempotency_key)
 ) WITH (fillfactor = 80);
@@ -148,15 +149,19 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     slots             integer NOT NULL,  -- in use, or reported as free
     org_cap           integer  -- its gateway's limit on the pool slots of one organisation
 );
+CREATE INDEX runner_connections_gateway ON :"schema".runner_connections (gateway_instance, target);
 
 -- Those whose gateway is alive. A gateway registers every 10 seconds.
 CREATE VIEW :"schema".connected_runners AS
-SELECT c.*, greatest(c.slots - coalesce(held.jobs, 0), 0) AS free_slots
+SELECT c.*, greatest(c.slots - coalesce((
+           -- As an object, the counts are computed once, whatever the plan is.
+           (SELECT jsonb_object_agg(held.leased_by, held.jobs)
+            FROM (SELECT o.leased_by, count(*) AS jobs FROM :"schema".open_jobs AS o
+                  WHERE o.state = 'leased' AND o.place <> 'worker' GROUP BY o.leased_by) AS held)
+           ->> ('runner:' || c.runner_id))::bigint, 0), 0) AS free_slots
 FROM :"schema".runner_connections AS c
-JOIN :"schema".gateways AS g ON g.instance = c.gateway_instance AND g.seen_at >= now() - interval '30 seconds'
-LEFT JOIN (SELECT o.leased_by, count(*) AS jobs FROM :"schema".open_jobs AS o
-           WHERE o.state = 'leased' AND o.place <> 'worker' GROUP BY o.leased_by) AS held
-       ON held.leased_by = 'runner:' || c.runner_id;
+WHERE c.gateway_instance = ANY (ARRAY(
+    SELECT g.instance FROM :"schema".gateways AS g WHERE g.seen_at >= now() - interval '30 seconds' ORDER BY g.instance));
 
 -- What happened to an organisation's devices and jobs; org_id is null for the pool.
 CREATE TABLE :"schema".runner_audit (

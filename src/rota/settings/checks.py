@@ -1,7 +1,6 @@
 """Validates and converts the values of settings, for `rota.toml`, the environment and `exec.toml`."""
 
 import contextlib
-from rota.model.runner_labels import parse_labels
 import functools
 import ipaddress
 import re
@@ -12,6 +11,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from rota.formats.hosts import proxy_url
 from rota.formats.units import DAY_S, MIB, parse_duration, parse_size
+from rota.model.runner_labels import parse_labels
 
 DECIMAL_PLACES_MAX: Final = 6
 

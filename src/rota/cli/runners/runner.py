@@ -131,7 +131,12 @@ def run(
     """
     health = ServiceHealth()
     with health.opening():
-        settings = read_settings(runner_gateway=gateway, runner_name=name, runner_low_priority=low_priority or None, runner_labels=",".join(labels) if labels else None)
+        settings = read_settings(
+            runner_gateway=gateway,
+            runner_name=name,
+            runner_low_priority=low_priority or None,
+            runner_labels=",".join(labels) if labels else None,
+        )
     log.setup(settings)
     health.configure(settings)
     if pool:

@@ -264,11 +264,10 @@
 
 -- The machine_rank of the runner c for that job. The first case only saves the call.
 :runner_rank(c, j, r) =
-    CASE WHEN {c}.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines WHERE resting_since IS NOT NULL)
+    CASE WHEN {c}.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines
+                                    WHERE pool = 'runner' AND resting_since IS NOT NULL)
               AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id) THEN 0
-         ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, coalesce(
-             (SELECT caller.tries >= caller.max_tries FROM :"schema".open_jobs AS caller
-              WHERE caller.id = {r}.execution_job), false)) END
+         ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, {r}.last_try) END
 
 -- Whether the runner c leaves that job to another, busy or not, because it is resting or the execution has failed on it.
 :waits_for_other(c, j, r) =

@@ -37,6 +37,7 @@ _REWORDED: Final = {
     "order_key": Blocker("order_key", "It waits for the earlier jobs of its order key."),
     "order_blocked": Blocker("order_blocked", "An earlier job of its order key has failed, and blocks the key."),
     "key_limit": Blocker("key_limit", "It waits for the limit of its key."),
+    "avoids_runners": Blocker("avoids_runners", "It avoids runners that are resting or have failed this work."),
     "no_fit": Blocker("no_fit", "No connected runner meets its requirements."),
 }
 _AT_A_STEP: Final = frozenset({"signal", "message", "sleep", "step_retry", "join", "more_waits"})

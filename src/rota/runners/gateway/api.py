@@ -74,6 +74,7 @@ class CreateJob(Body, frozen=True):
     `workKey`, organisation, target and type are charged once.
 
     The runner must have all of `requires.labels`. The free runner with the most `preferredLabels` gets the job.
+    A job with `lastTry` is not used as the trial of a resting runner.
     """
 
     target: Literal["CloudPool", "OrgRunner"]
@@ -97,6 +98,7 @@ class CreateJob(Body, frozen=True):
     credits_available: Amount | None = None
     work_key: Name | None = None
     preferred_labels: Labels = ()
+    last_try: bool = False
 
 
 class Credits(Body, frozen=True):
@@ -340,7 +342,7 @@ def new_job(request: CreateJob, rates: Rates | None = None) -> NewRunnerJob:
         request.timeout_sec, limits.idle_timeout_sec or records.IDLE_S, request.one_shot, request.max_attempts,
         request.traceparent, usage.credits, usage.units, request.engine_lease_sec,
         required_template(request.job_type, request.spec), work_key, base.credits,
-        parse_labels(request.requires.labels), parse_labels(request.preferred_labels),
+        parse_labels(request.requires.labels), parse_labels(request.preferred_labels), request.last_try,
     )  # fmt: skip
 
 

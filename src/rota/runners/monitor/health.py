@@ -10,7 +10,7 @@ from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
 from rota.runners.matching import is_eligible, needs_of, unmet_requirement
 from rota.runners.monitor.containers import BUBBLEWRAP_REFUSED, connected_support
-from rota.runners.monitor.explain import GatewayStatus, capabilities_of
+from rota.runners.monitor.explain import SHOWN_MAX, GatewayStatus, capabilities_of
 from rota.runners.records import POOL, QueuedGroup
 
 
@@ -29,6 +29,7 @@ class RunnerHealth:
         disabled: The number of queued jobs of each disabled organisation.
         held_by: The pool slots in use by each organisation that has more pool jobs queued.
         cap: The limit of pool slots per organisation.
+        failing: The connected runners whose last jobs have all failed.
     """
 
     gateways: Sequence[GatewayStatus] = ()
@@ -41,6 +42,7 @@ class RunnerHealth:
     disabled: Mapping[str, int] = field(default_factory=dict)
     held_by: Mapping[str, int] = field(default_factory=dict)
     cap: int | None = None
+    failing: Sequence[str] = ()
 
 
 def examine_runners(health: RunnerHealth) -> list[Check]:
@@ -71,6 +73,9 @@ def _gateways(health: RunnerHealth) -> Iterator[Check]:
 def _runners(health: RunnerHealth) -> Iterator[Check]:
     if not health.gateways:
         return
+    if health.failing:
+        words = f"the last jobs have all failed on {', '.join(health.failing[:SHOWN_MAX])}"
+        yield Check("runners", Level.WARNING, words, "See the errors of those jobs, or the runner's log.")
     if not health.asked:
         yield Check(
             "runners", Level.NOTE, "the gateways were not asked which runners are connected",
@@ -78,8 +83,9 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
         )  # fmt: skip
         return
     runners = [runner for gateway in health.gateways for runner in gateway.runners or ()]
+    level = Level.NOTE if health.failing else Level.OK
     yield Check(
-        "runners", Level.OK, f"{len(runners)} connected, {sum(runner.free_slots for runner in runners)} slots free"
+        "runners", level, f"{len(runners)} connected, {sum(runner.free_slots for runner in runners)} slots free"
     )
     yield from _workspaces(runners, wanted=any(group.job_type == JobType.REMOTION for group in health.groups))
     if any(gateway.runners is None for gateway in health.gateways):

@@ -4,7 +4,8 @@
 
 ALTER TABLE :"schema".runner_jobs
     ADD COLUMN required_labels text[] NOT NULL DEFAULT '{}',
-    ADD COLUMN preferred_labels text[] NOT NULL DEFAULT '{}';
+    ADD COLUMN preferred_labels text[] NOT NULL DEFAULT '{}',
+    ADD COLUMN last_try boolean NOT NULL DEFAULT false;
 ALTER TABLE :"schema".gateways ADD COLUMN lists_runners boolean NOT NULL DEFAULT false;
 
 CREATE UNLOGGED TABLE :"schema".runner_connections (
@@ -23,3 +24,4 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     slots             integer NOT NULL,
     org_cap           integer
 );
+CREATE INDEX runner_connections_gateway ON :"schema".runner_connections (gateway_instance, target);

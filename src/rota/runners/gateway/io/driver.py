@@ -346,7 +346,9 @@ class GatewayDriver(Driver[events.Event]):
         )  # fmt: skip
         passed = asyncio.Event()
         try:
-            claimed = await self.store.claim(request, instance=self._instance, org_cap=self._org_cap, on_pass=passed.set)
+            claimed = await self.store.claim(
+                request, instance=self._instance, org_cap=self._org_cap, on_pass=passed.set
+            )
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)

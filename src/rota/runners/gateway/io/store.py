@@ -86,7 +86,8 @@ class RunnerStore(LeaseStore):
             job.execution_id, job.runtime_digest, job.fontset_version,
             None if job.fontset_key is None else list(job.fontset_key), job.output_bytes_max, job.timeout_s, job.idle_s,
             job.one_shot, job.max_tries, job.trace, job.price, None if job.units is None else json_text(job.units),
-            job.engine_lease_s, job.template, job.work_key, job.required_labels, job.preferred_labels, now,
+            job.engine_lease_s, job.template, job.work_key, job.required_labels, job.preferred_labels, job.last_try,
+            now,
         )  # fmt: skip
         return bool(await self._fetch("create_job.sql", *values, conn=conn))
 

@@ -542,6 +542,7 @@ class Context(StepCalls):
         if not hasattr(self, "_command_log"):  # Not in `__init__`, which runs for every job.
             self._command_log = CommandLog(host.store_log)
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None
+        defaults["_last_try"] = self._attempt().is_last
         defaults["log_output"] = self._command_log.add
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
         defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)

@@ -11,7 +11,8 @@
 -- Rows: the claimed jobs with their sessions, unordered, or else one row with a null id. Each has passed_over.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. For the pool, the caller holds the lock of lock_pool.sql.
 -- Index: open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey, runner_rejections_pkey, open_jobs_pkey,
---   disabled_organisations_pkey.
+--   disabled_organisations_pkey, runner_connections_gateway, and the keys of machines.sql. A scan without an index
+--   gets a cost so high that the rest of the plan becomes arbitrary.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($15::timestamptz, now()) AS now
 ), runner AS NOT MATERIALIZED (
@@ -24,15 +25,17 @@ WITH clock AS MATERIALIZED (
 ), idle AS MATERIALIZED (
     SELECT c.* FROM :"schema".connected_runners AS c
     WHERE c.target = $2 AND c.org_id IS NOT DISTINCT FROM $3 AND c.runner_id <> $1 AND c.free_slots > 0
+      AND NOT c.labels <@ $14
 ), fitting AS MATERIALIZED (
-    SELECT o.id, o.kind, o.tenant, o.priority, o.created_at, r.execution_id, r.execution_job,
+    SELECT o.id, o.kind, o.tenant, o.priority, o.created_at, r.execution_id, r.last_try,
            :waits_for_other(runner, o, r) OR NOT r.preferred_labels <@ runner.labels AND EXISTS (
                SELECT FROM idle
-               WHERE :runner_would_take(idle, o, r) AND :preferred_count(idle, r) > :preferred_count(runner, r)
+               WHERE idle.labels && r.preferred_labels AND :runner_would_take(idle, o, r)
+                 AND :preferred_count(idle, r) > :preferred_count(runner, r)
                  AND :runner_rank(idle, o, r) <= :runner_rank(runner, o, r)) AS passed_over
     FROM :"schema".open_jobs AS o
     CROSS JOIN clock CROSS JOIN runner
-    JOIN :"schema".runner_jobs AS r ON r.job_id = o.id
+    CROSS JOIN LATERAL (SELECT * FROM :"schema".runner_jobs WHERE job_id = o.id OFFSET 0) AS r
     WHERE o.state = 'queued' AND o.place <> 'worker' AND o.run_after <= clock.now
       AND :runner_fits(runner, o, r) AND o.id <> ALL ($12::uuid[])
       AND NOT EXISTS (SELECT FROM :"schema".runner_rejections AS x

@@ -2,5 +2,5 @@
 -- Parameters: $1 gateway instance text.
 -- Rows: runner_id.
 -- Locks: none.
--- Index: none; a replica has a large share of the rows.
+-- Index: runner_connections_gateway.
 SELECT c.runner_id FROM :"schema".runner_connections AS c WHERE c.gateway_instance = $1

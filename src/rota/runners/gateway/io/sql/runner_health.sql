@@ -3,7 +3,7 @@
 -- Rows: one: gateways jsonb (the live ones, ordered by instance), devices bigint (paired and not revoked), waiting and
 --   held bigint (queued and leased runner jobs), overdue bigint (leases that expired more than a minute ago), disabled
 --   jsonb (queued jobs per disabled organisation), held_by jsonb (pool slots in use per organisation that has more pool
---   jobs queued).
+--   jobs queued), failing text[] (connected runners that rest, or have failed three executions since their last success).
 -- Locks: none.
 -- Index: runner_devices_pkey, open_jobs_runner_next, open_jobs_runner_held, open_jobs_lease.
 WITH clock AS MATERIALIZED (
@@ -28,5 +28,11 @@ SELECT coalesce((SELECT jsonb_agg(jsonb_build_object('instance', g.instance, 'ad
                       ON stuck.tenant = d.org_id), '{}') AS disabled,
        coalesce((SELECT jsonb_object_agg(held.tenant, held.jobs)
                  FROM held JOIN waiting ON waiting.place = held.place AND waiting.tenant = held.tenant
-                 WHERE held.place = 'CloudPool'), '{}') AS held_by
+                 WHERE held.place = 'CloudPool'), '{}') AS held_by,
+       ARRAY(SELECT DISTINCT m.machine FROM :"schema".failing_machines AS m
+        JOIN :"schema".connected_runners AS c ON m.pool = 'runner' AND c.runner_id = m.machine
+        WHERE m.resting_since IS NOT NULL
+           OR (SELECT count(DISTINCT f.work) FROM :"schema".machine_failures AS f
+               WHERE (f.pool, f.service, f.machine) = (m.pool, m.service, m.machine)
+                 AND f.failed_at >= m.failing_since) >= 3 ORDER BY 1) AS failing
 FROM clock
