@@ -11,7 +11,6 @@ from typing import Any, Final, Generic, TypeVar
 
 from rota.formats.hosts import proxy_url
 from rota.formats.units import DAY_S, MIB, parse_duration, parse_size
-from rota.model.runner_labels import parse_labels
 
 DECIMAL_PLACES_MAX: Final = 6
 
@@ -64,6 +63,12 @@ def _to_names(value: Any) -> tuple[str, ...] | None:
     return None
 
 
+def _to_labels(value: Any) -> tuple[str, ...]:
+    from rota.model.runner_labels import parse_labels  # noqa: PLC0415 - few programs have labels
+
+    return parse_labels(value)
+
+
 def _to_url_prefix(value: Any) -> str | None:
     if not isinstance(value, str):
         return None
@@ -108,7 +113,7 @@ switch: Final = Check(_to_switch, "true or false")
 switch_or_always: Final = Check(_to_switch_or_always, "true, false or always")
 switch_or_networks: Final = Check(_to_switch_or_networks, "true, false, or networks such as 10.1.0.0/16,127.0.0.1")
 names: Final = Check(_to_names, "a name or a list of names")
-labels: Final = Check(parse_labels, "up to 32 labels such as region=eu or gpu, of letters, digits and _./:+-")
+labels: Final = Check(_to_labels, "up to 32 labels such as region=eu or gpu, of letters, digits and _./:+-")
 
 
 def _to_version(value: Any) -> str | None:
