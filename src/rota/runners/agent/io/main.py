@@ -14,6 +14,7 @@ from rota.errors import SettingsError
 from rota.formats.hosts import is_loopback_host
 from rota.io.health.state import DRAINING, Health
 from rota.io.host import memory_bytes
+from rota.io.logs.log import get_logger
 from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
 from rota.io.process.supervisor import stop_signals
@@ -34,6 +35,7 @@ from rota.runners.media.io.run import MEMORY_SHARE, ToolRunner
 from rota.settings import Settings, path_of
 
 T = TypeVar("T")
+log = get_logger("rota.sandbox")
 
 DEFAULT_STATE_FOLDER: Final = "~/.rota/runner"
 SCRATCH_PREFIX: Final = "runner-"
@@ -183,6 +185,8 @@ async def run_runner(
     )
     folder = await _prepare_folder(lambda: _open_scratch(scratch), "runner_scratch", scratch_folder(settings))
     host = await with_runtime(host, settings, scratch=folder or scratch_folder(settings))
+    if settings.runner_low_priority and host.runtime is not None and host.runtime.name != "bubblewrap":
+        log.warning("low priority may count only among containers", advice="Use bubblewrap, or set runner_cpus.")
     tools = host.image_tools
     if tools is None and host.tools and host.isolation:
         tools = ToolRunner(
