@@ -1,8 +1,9 @@
-"""Runs seeded simulations: `./dev sim [claims|flow|steps|slots|runners|runner-pool] [SEED] [--count N]`.
+"""Runs seeded simulations: `./dev sim [claims|flow|steps|slots|runners|runner-pool|waits] [SEED] [--count N]`.
 
 By default it simulates workers that share a database. `flow` adds passes, batches, child jobs, limits and pauses;
 `steps` runs handlers with steps and changing code; `slots` simulates exec servers and their clients; `runners`
-simulates gateways, runners and engines; `claims` checks when workers claim, and which jobs. A seed determines the run.
+simulates gateways, runners and engines; `waits` simulates workers whose jobs wait for runners; `claims` checks when
+workers claim, and which jobs. A seed determines the run.
 """
 
 import argparse
@@ -11,9 +12,9 @@ import sys
 from typing import Final
 
 from tests.simulation.checks import InvariantViolation
-from tests.simulation.plays import CLAIMS, FLEETS, FLOW, RUNNER_POOL, RUNNERS, SERVERS, STEPS
+from tests.simulation.plays import CLAIMS, FLEETS, FLOW, RUNNER_POOL, RUNNERS, SERVERS, STEPS, WAITS
 
-PLAYS: Final = {play.word: play for play in (SERVERS, CLAIMS, FLOW, STEPS, FLEETS, RUNNERS, RUNNER_POOL)}
+PLAYS: Final = {play.word: play for play in (SERVERS, CLAIMS, FLOW, STEPS, FLEETS, RUNNERS, RUNNER_POOL, WAITS)}
 
 
 def main() -> int:

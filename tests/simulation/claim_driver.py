@@ -14,7 +14,7 @@ class ClaimDriver:
     """The base of simulated workers.
 
     A subclass has `world`, `holder`, `planner`, `clock`, `_on_loop`, `_start`, `_give_back` and `_held_ids`. One that
-    runs steps also has `idle_runs`.
+    runs steps also has `idle_runs`, and one that opens sessions has `_end_wait`.
     """
 
     statement = None
@@ -33,6 +33,8 @@ class ClaimDriver:
                 self._relay(command.kinds)
             elif isinstance(command, events.Continue):
                 self.idle_runs.resumed(command.job.lease)
+            elif isinstance(command, events.EndWait):
+                self._end_wait(command.job)
         if self.statement is None:
             self.statement = self.planner.next(now)
             if self.statement is not None:

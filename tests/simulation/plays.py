@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.simulation import claims, fleet_checks, flow, history, runner_checks, runner_pool, steps
+from tests.simulation import claims, fleet_checks, flow, history, runner_checks, runner_pool, runner_waits, steps
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation
 
@@ -63,6 +63,7 @@ SERVERS: Final = Play(history.run)
 CLAIMS: Final = Play(claims.run, "claims")
 FLOW: Final = Play(flow.run, "flow")
 STEPS: Final = Play(steps.run, "steps")
+WAITS: Final = Play(runner_waits.run, "waits")
 FLEETS: Final = Play(fleet_checks.run, "slots", also_caught=(AssertionError, KeyError))
 RUNNERS: Final = Play(runner_checks.run, "runners", also_caught=(AssertionError, KeyError))
 RUNNER_POOL: Final = Play(runner_pool.run, "runner-pool", also_caught=())

@@ -25,7 +25,7 @@ from rota.queue.conditions import KeyLimit, Served
 from rota.queue.error_rules import ErrorClasses, as_tuple
 from rota.queue.failures import JobFailure
 from rota.queue.job import Dedupe, NewJob
-from rota.queue.kind import EXEC_LIMIT, MAX_TRIES, Isolation, Kind
+from rota.queue.kind import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.new_job import (
     KindRules,
@@ -473,6 +473,7 @@ class Declarations(HookDecorators):
                 repeats_only_try=not overrides.get("at_most_once", True),
                 timeout_grace_s=0.0 if hasattr(function, PREFORK) else settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
+                has_default_limit="limit" not in overrides and not overrides.get("exec") and settings.limit == LIMIT,
                 quiet_s=0.0 if "lease_s" in overrides else default_quiet_s(function, settings),
                 **{
                     "limit": EXEC_LIMIT if overrides.get("exec") else usual_limit,

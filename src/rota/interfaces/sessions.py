@@ -6,7 +6,7 @@ without importing the worker. `rota.testing` can implement them without a gatewa
 
 import builtins
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
@@ -97,6 +97,21 @@ class CommandProgress:
 
 
 @dataclass(frozen=True, slots=True)
+class RunnerWait:
+    """What the worker of the calling job needs to know about a session that waits for a runner.
+
+    Attributes:
+        has_fallback: Whether another target follows, which a job that starts again might never reach.
+        runner_only_tenant: The tenant, if all its sessions wait for the same runners of its own.
+        hold_s: How long the session may stay unused once it is open.
+    """
+
+    has_fallback: bool
+    runner_only_tenant: str | None
+    hold_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class SessionRequest:
     """A request to open one session.
 
@@ -134,6 +149,8 @@ class SessionRequest:
         log_short_sound: Warns the calling job of an output that has less sound than picture.
         require_labels: See `SessionOptions`.
         prefer_labels: See `SessionOptions`.
+        _waiting: Surrounds each wait for a runner, during which the calling job may lend its slot.
+        _counts_backlog: Whether the queued jobs of the calling task count as demand for runners.
     """
 
     job_type: str
@@ -166,6 +183,10 @@ class SessionRequest:
     require_labels: tuple[str, ...] = ()
     prefer_labels: tuple[str, ...] = ()
     _last_try: bool = field(default=False, compare=False, repr=False)
+    _waiting: Callable[[RunnerWait], AbstractAsyncContextManager[object]] = field(
+        default=nullcontext, compare=False, repr=False
+    )
+    _counts_backlog: bool = field(default=False, compare=False, repr=False)
 
 
 class OpResult:

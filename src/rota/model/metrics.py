@@ -60,7 +60,7 @@ class Histogram(Struct):
 
 
 Value = float | Histogram
-Reading = Value | Mapping[str, Value] | Mapping[tuple[str, str], Value]
+Reading = Value | Mapping[str, Value] | Mapping[tuple[str, str], Value] | Mapping[tuple[str, str, str], Value]
 """The current state of a metric: a single value if it has no labels, otherwise a value for each label or label pair."""
 
 Source = TypeVar("Source")

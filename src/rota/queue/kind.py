@@ -70,6 +70,7 @@ class Kind:
         repeats_only_try: Whether a job with one try runs again after a crash for which it is not to blame.
         stall_s: The declared `lease_s`, if the setting `recovery_s` has shortened it. It adds to `quiet_s`.
         step_threads: A fixed limit on the plain step functions that one job runs at once.
+        has_default_limit: Whether neither the code, a setting nor an operator has stated `limit`.
     """
 
     name: str
@@ -101,6 +102,7 @@ class Kind:
     repeats_only_try: bool = False
     stall_s: float = 0.0
     step_threads: int | None = None
+    has_default_limit: bool = field(default=False, compare=False)
 
     def check(self) -> None:
         """Validates the settings.

@@ -88,6 +88,7 @@ class NewRunnerJob:
         required_labels: The labels that its runner must have.
         preferred_labels: The free runner with the most of these labels gets the job.
         last_try: Whether the engine will not repeat the work.
+        counts_backlog: Whether the due jobs of the calling task count as demand.
     """
 
     idempotency_key: str
@@ -115,6 +116,7 @@ class NewRunnerJob:
     required_labels: Sequence[str] = ()
     preferred_labels: Sequence[str] = ()
     last_try: bool = False
+    counts_backlog: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -379,12 +381,13 @@ class QueuedGroup:
 
 @dataclass(frozen=True, slots=True)
 class Depth:
-    """The number of queued or leased jobs for one target and job type."""
+    """The number of queued or leased jobs for one target, job type and set of required labels."""
 
     target: str
     job_type: str
     state: str
     jobs: int
+    labels: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

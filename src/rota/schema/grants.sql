@@ -39,6 +39,8 @@ AS $$
            (86, true,  NULL,      'servers',         NULL,      '{machine_failures, failing_machines}'),
            (86, false, NULL,      'gateways',        NULL,      '{runner_connections}'),
            (86, false, 'SELECT',  'gateways',        NULL,      '{connected_runners}'),
+           (86, false, 'INSERT',  'servers',         'SELECT',  '{connected_runners, session_callers}'),
+           (86, false, 'SELECT',  'runner_jobs',     NULL,      '{session_callers}'),
            (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}')
 $$;
 

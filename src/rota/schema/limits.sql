@@ -51,6 +51,7 @@ $$;
 
 -- Takes the next due jobs of one kind that has limits; claim_turns.sql calls it and describes the parameters. The claim
 -- cursors are sorted by tenant. Those of the tenant '' are positions in open_jobs_next, the others in open_jobs_turn.
+-- If by_turns is null, there are no cursors, and it takes only the jobs in cursor_ids, for claim_chosen.sql.
 -- plpgsql, because each statement of such a function sees what was committed before it began: the claims of a kind with
 -- limits come one after the other by an advisory lock of the transaction, and the second counts what the first took.
 CREATE FUNCTION :"schema".claim_within_limits(kind text, free integer, lease_s double precision, kind_tries
@@ -62,6 +63,7 @@ AS $$
 #variable_conflict use_variable
 DECLARE
     counts     boolean := fleet_limit IS NOT NULL OR tenant_limit IS NOT NULL;
+    chosen     uuid[] := CASE WHEN by_turns IS NULL THEN cursor_ids END;
     room       bigint := free;      -- how many more jobs may be locked
     clock      timestamptz;
     paused     text[];
@@ -87,6 +89,7 @@ BEGIN
         PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || kind, 0));
     END IF;
     clock := coalesce(at, clock_timestamp());
+    by_turns := coalesce(by_turns, false);
     lowest := coalesce(lowest, -2147483648);
     paused := :"schema".paused_tenants(clock);
     IF counts THEN
@@ -131,7 +134,20 @@ BEGIN
         END IF;
 
         locked := NULL;
-        IF tenants = '{""}' THEN
+        IF chosen IS NOT NULL THEN
+            locked := ARRAY(
+                SELECT job.id
+                FROM (SELECT o.*, c.number, row_number() OVER (PARTITION BY o.tenant ORDER BY c.number) AS of_tenant
+                      FROM unnest(chosen) WITH ORDINALITY AS c(id, number) CROSS JOIN LATERAL (
+                          SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+                          WHERE o.id = c.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
+                            AND :may_claim(queues, guests, clock)
+                          FOR UPDATE SKIP LOCKED
+                      ) AS o) AS job
+                WHERE tenant_limit IS NULL OR job.tenant IS NULL
+                   OR job.of_tenant + coalesce((by_tenant ->> job.tenant)::bigint, 0) <= tenant_limit
+                ORDER BY job.number LIMIT room);
+        ELSIF tenants = '{""}' THEN
             locked := :"schema".lock_in_order(
                 kind, least(share, room), by_turns, paused, awaited, lowest, clock,
                 cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);

@@ -91,12 +91,15 @@ CREATE TABLE :"schema".runner_jobs (
     required_labels   text[]      NOT NULL DEFAULT '{}',
     preferred_labels  text[]      NOT NULL DEFAULT '{}',
     last_try          boolean     NOT NULL DEFAULT false,  -- its engine will not repeat the work
+    counts_backlog    boolean,  -- the calling task's due jobs count as demand; null: its gateway's release has no such option
+    unserved_at       timestamptz,  -- when it ended without a runner; null again once its calling job asks anew or ends
     CONSTRAINT runner_jobs_pkey PRIMARY KEY (job_id),
     CONSTRAINT runner_jobs_key UNIQUE (idempotency_key)
 ) WITH (fillfactor = 80);
 -- Jobs whose usage is not recorded yet: those that run, and those that have just ended.
 CREATE INDEX runner_jobs_unrecorded ON :"schema".runner_jobs (job_id) WHERE NOT usage_recorded;
 CREATE INDEX runner_jobs_execution ON :"schema".runner_jobs (execution_id);
+CREATE INDEX runner_jobs_unserved ON :"schema".runner_jobs (unserved_at) WHERE unserved_at IS NOT NULL;
 
 -- Who declined a job, so that it is not offered to the same runner again at once.
 CREATE TABLE :"schema".runner_rejections (

@@ -90,13 +90,14 @@ def why(
 async def _explained(
     row: JobRow, queries: MonitorQueries, runner_status: RunnerStatus
 ) -> tuple[Explanation, Facts | None]:
-    """Explains a job. A worker's job needs only the database; for a runner's job the gateways are queried too."""
+    """Explains a job. If it needs a runner, the gateways are queried too."""
     if row.place != "worker":
         # A job may have been enqueued for a runner directly, without a gateway.
         with contextlib.suppress(JobNotFound):
             return explain_runner(row, *await runner_status.facts(row.id)), None
     facts = await queries.facts(row)
-    return with_workspaces(explain(facts), row, await runner_status.execution_jobs(str(row.id))), facts
+    explanation = with_workspaces(explain(facts), row, await runner_status.execution_jobs(str(row.id)))
+    return await runner_status.with_wait(explanation, row), facts
 
 
 async def _calls(facts: Facts | None, settings: Settings) -> list[JobCall]:

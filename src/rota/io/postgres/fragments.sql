@@ -278,3 +278,18 @@
 -- How many of that job's preferred labels the runner c has.
 :preferred_count(c, r) =
     (SELECT count(*) FROM unnest({r}.preferred_labels) AS label WHERE label = ANY ({c}.labels))
+
+-- Whether claim_jobs.sql would give the session j, a row of session_callers, to a free slot of the connected runner c.
+:would_start(c, j, now) =
+    CASE WHEN :runner_would_take({c}, {j}, {j}) AND NOT {j}.is_disabled
+         THEN ({j}.place <> 'CloudPool' OR {c}.org_cap IS NULL OR {j}.pool_slots < {c}.org_cap)
+              AND NOT EXISTS (SELECT FROM :"schema".pauses_of({j}.kind, {j}.tenant, {now}))
+              AND NOT :waits_for_other({c}, {j}, {j}) END
+
+-- The connected runners that do not rest, and have a free slot that no waiting session is about to get.
+:idle_runners(now) =
+    WITH queued AS MATERIALIZED (SELECT * FROM :"schema".session_callers WHERE state = 'queued')
+    SELECT c.* FROM :"schema".connected_runners AS c
+    WHERE c.takes_work AND c.free_slots > 0 AND NOT EXISTS (SELECT FROM queued AS q WHERE :would_start(c, q, {now}))
+      AND c.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines
+                              WHERE pool = 'runner' AND resting_since IS NOT NULL AND only_tenant IS NULL)

@@ -50,7 +50,7 @@ _PRIVILEGES: Final = {
             webhook_targets webhook_secrets webhook_headers
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
-        "SELECT ON": f"jobs declared_kinds {_SUMMARIES}",
+        "SELECT ON": f"jobs declared_kinds connected_runners session_callers {_SUMMARIES}",
         "INSERT ON": "pending_successes",
         _CALL: f"apply_left_dependency_changes {_MONITORING}",
     },
@@ -58,7 +58,7 @@ _PRIVILEGES: Final = {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
             steps step_generations dependencies messages streams stream_items machine_failures failing_machines
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
-            runner_connections connected_runners
+            runner_connections connected_runners session_callers
             runner_jobs runner_rejections runner_devices gateways disabled_organisations {_SUMMARIES}""",
         _CALL: _MONITORING,
     },
@@ -66,7 +66,8 @@ _PRIVILEGES: Final = {
         _WRITE: """open_jobs ended_jobs gateways runner_jobs runner_sessions runner_rejections usage_records
             runner_devices runner_nonces pairing_codes pool_credentials runner_audit disabled_organisations
             runner_connections machine_failures failing_machines""",
-        "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners steps",
+        "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners session_callers steps",
+        _CALL: "wake_session_callers",
     },
     Use.CONSOLE: {
         _WRITE: """console_accounts console_sessions console_links console_tokens auth_failures console_audit

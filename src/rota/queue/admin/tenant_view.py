@@ -20,7 +20,7 @@ _ABOUT_THE_JOB: Final = frozenset(
 _WITHOUT_DETAILS: Final = frozenset(
     {
         "running", "assigned", "overdue", "draining", "no_server", "no_gateway", "no_runner", "org_cap",
-        "no_container", "bubblewrap_refused", "no_workspaces", "image_differs", "session_open",
+        "no_container", "bubblewrap_refused", "no_workspaces", "image_differs", "session_open", "session_waiting",
         "workspace_waiting", "workspace_held", "workspace_rebuilt", "join", "after", "cycle", "step",
     }
 )  # fmt: skip

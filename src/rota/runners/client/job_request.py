@@ -108,6 +108,8 @@ def body_of(request: SessionRequest, *, image: str | None, credits: Decimal | in
         body["requires"]["labels"] = request.require_labels
     if request.prefer_labels:
         body["preferredLabels"] = request.prefer_labels
+    if request._counts_backlog:
+        body["countsBacklog"] = True
     if request._last_try:
         body["lastTry"] = True
     if credits is not None:

@@ -17,7 +17,7 @@ from rota.runners.records import DESKTOP, POOL
 OFFLINE_WAIT_S: Final = 2.0
 """How long to wait for an own runner that the hint does not list. An idle one on another replica is much faster."""
 NO_RUNNER_WAIT_S: Final = 60.0
-"""A job that found no runner runs again after this delay, like a job that found no exec slot."""
+"""A job that found no runner runs again after this delay, as for an exec slot. `runner_waits.sql` has it too."""
 
 
 @dataclass(frozen=True, slots=True)

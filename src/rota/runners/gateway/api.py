@@ -74,7 +74,8 @@ class CreateJob(Body, frozen=True):
     `workKey`, organisation, target and type are charged once.
 
     The runner must have all of `requires.labels`. The free runner with the most `preferredLabels` gets the job.
-    A job with `lastTry` is not used as the trial of a resting runner.
+    A job with `lastTry` is not used as the trial of a resting runner. With `countsBacklog`, the scaling signal also
+    counts the due jobs of the task that `executionId` belongs to.
     """
 
     target: Literal["CloudPool", "OrgRunner"]
@@ -99,6 +100,7 @@ class CreateJob(Body, frozen=True):
     work_key: Name | None = None
     preferred_labels: Labels = ()
     last_try: bool = False
+    counts_backlog: bool = False
 
 
 class Credits(Body, frozen=True):
@@ -200,6 +202,14 @@ class Runners(Body, frozen=True):
     runners: tuple[RunnerBody, ...]
 
 
+class LabelledDemand(Body, frozen=True):
+    """The pool's jobs that require exactly these labels."""
+
+    labels: tuple[str, ...]
+    queued: int
+    running: int
+
+
 class Scaling(Body, frozen=True):
     """Figures for autoscaling. `queued` and `running` cover all replicas; runner counts cover the responding one."""
 
@@ -213,6 +223,7 @@ class Scaling(Body, frozen=True):
     free_slots_org_runner: int
     runners_without_job_types: int
     draining_runners: int
+    by_labels: tuple[LabelledDemand, ...] = ()
 
 
 class Staging(Body, frozen=True):
@@ -343,6 +354,7 @@ def new_job(request: CreateJob, rates: Rates | None = None) -> NewRunnerJob:
         request.traceparent, usage.credits, usage.units, request.engine_lease_sec,
         required_template(request.job_type, request.spec), work_key, base.credits,
         parse_labels(request.requires.labels), parse_labels(request.preferred_labels), request.last_try,
+        request.counts_backlog,
     )  # fmt: skip
 
 

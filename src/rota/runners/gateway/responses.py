@@ -1,11 +1,21 @@
 """Builds the response bodies of the gateway's HTTP API from stored records and from the state of this replica."""
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import asdict
 from datetime import UTC, datetime
 
 from rota.runners import records
-from rota.runners.gateway.api import Credits, Failure, JobBody, Organisation, Rotated, RunnerBody, Scaling
+from rota.runners.gateway.api import (
+    Credits,
+    Failure,
+    JobBody,
+    LabelledDemand,
+    Organisation,
+    Rotated,
+    RunnerBody,
+    Scaling,
+)
 from rota.runners.gateway.core.state import GatewayStats, RunnerView
 from rota.runners.gateway.usage import credits_of
 from rota.runners.records import Depth, DisabledOrg, RunnerJob
@@ -70,11 +80,19 @@ def scaling(depths: Iterable[Depth], stats: GatewayStats, *, buffer: int) -> Sca
     pool = [depth for depth in depths if depth.target == records.POOL]
     queued = sum(depth.jobs for depth in pool if depth.state == "queued")
     running = sum(depth.jobs for depth in pool if depth.state == "leased")
+    counts = Counter[tuple[tuple[str, ...], str]]()
+    for depth in pool:
+        counts[depth.labels, depth.state] += depth.jobs
+    by_labels = tuple(
+        LabelledDemand(labels=labels, queued=counts[labels, "queued"], running=counts[labels, "leased"])
+        for labels in sorted({depth.labels for depth in pool if depth.labels})
+    )
     return Scaling(
         desired_cloud_pool_slots=queued + running + buffer, queued=queued, running=running, buffer=buffer,
         connected_cloud_pool=stats.connected_cloud_pool, available_cloud_pool=stats.available_cloud_pool,
         free_slots_cloud_pool=stats.free_slots_cloud_pool, free_slots_org_runner=stats.free_slots_org_runner,
         runners_without_job_types=stats.runners_without_job_types, draining_runners=stats.draining_runners,
+        by_labels=by_labels,
     )  # fmt: skip
 
 

@@ -92,13 +92,33 @@ def explain_runner(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Explanati
     return replace(explanation, headline=", ".join(parts))
 
 
+def explain_wait(
+    explanation: Explanation, row: JobRow, session: RunnerJob, facts: RunnerFacts, *, is_own: bool
+) -> Explanation:
+    """Adds to the explanation of a worker's job why a session has no runner: its own, or that of a job before it."""
+    subject = "It waits" if is_own else "Jobs of its task and tenant wait"
+    details = [f"The session is the {session.job_type} job {session.id}, for {session.target}."]
+    gates = [Blocker("session_waiting", f"{subject} for a runner.", details), *_queue_blockers(session, facts)]
+    if row.state is State.QUEUED:
+        # The first sentence has the position. The rest estimates the start from a throughput that does not apply.
+        line = explanation.line and explanation.line.partition(". ")[0].rstrip(".") + "."
+        return Explanation(explanation.headline, [*gates, *explanation.gates], line)
+    if session.state != State.QUEUED:
+        return explanation
+    return Explanation(headline(row, waiting=True), [*gates, *explanation.gates], _position(facts))
+
+
+def _queue_blockers(job: RunnerJob, facts: RunnerFacts) -> list[Blocker]:
+    return [*([*_blockers(job, facts)] or [_not_blocked(facts)]), *_unknown(facts)]
+
+
+def _position(facts: RunnerFacts) -> str:
+    return f"{facts.ahead:,} jobs are ahead of it in its queue." if facts.ahead else "It is the first in its queue."
+
+
 def _explain_state(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Explanation:
     if row.state is State.QUEUED:
-        gates = [*_blockers(job, facts)] or [_not_blocked(facts)]
-        ahead = (
-            f"{facts.ahead:,} jobs are ahead of it in its queue." if facts.ahead else "It is the first in its queue."
-        )
-        return Explanation(headline(row), [*gates, *_unknown(facts)], ahead)
+        return Explanation(headline(row), _queue_blockers(job, facts), _position(facts))
     if row.state is State.LEASED:
         return Explanation(headline(row), [_leased(row, job, facts)])
     explanation = explain(Facts(row))

@@ -1,6 +1,5 @@
 -- Lists the connected runners, and stores the labels that a runner job requires or prefers.
 -- oldest program: 74
--- routines: 38e49a27ae
 
 ALTER TABLE :"schema".runner_jobs
     ADD COLUMN required_labels text[] NOT NULL DEFAULT '{}',

@@ -18,7 +18,7 @@ class Claim(Struct, frozen=True):
     `is_survey` means that it includes every competing kind with a free slot, even those without known jobs.
     `in_order` means that the oldest jobs get the places. With `refill`, it is a `Store._refill` for
     these kinds. `arrivals_s` is as in `Store.claim_shared`, and `completes` means that it also writes the pending
-    successes.
+    successes. With `chosen`, it takes only these jobs of its one kind.
     """
 
     requests: Sequence[ClaimRequest]
@@ -28,6 +28,7 @@ class Claim(Struct, frozen=True):
     refill: KindGroups | None = None
     arrivals_s: float | None = None
     completes: bool = False
+    chosen: Sequence[JobId] = ()
 
 
 class Subscribe(Struct, frozen=True):
@@ -76,6 +77,12 @@ class Admit(Struct, frozen=True):
 
 class Continue(Struct, frozen=True):
     """Let this idle run continue, which has a slot again."""
+
+    job: ClaimedJob
+
+
+class EndWait(Struct, frozen=True):
+    """Let this run continue, which has waited for a runner and has its slot back."""
 
     job: ClaimedJob
 
@@ -154,13 +161,17 @@ class SlotDeclined(Struct, frozen=True):
     job: ClaimedJob
 
 
+class WaitsChanged(Struct, frozen=True):
+    """`Planner.look_ahead` has jobs to claim, or one of its waits is over."""
+
+
 class TimerFired(Struct, frozen=True):
     """The time in `Planner.wake_at` has come."""
 
 
 Statement = Claim | Subscribe | CheckPrefetch | Disown
-Command = Start | GiveBack | Relay | Admit | Continue
+Command = Start | GiveBack | Relay | Admit | Continue | EndWait
 Event = (
     Replied | Failed | BecameDue | Notified | Ended | Written | Polled | KindChanged | IntakeChanged | Lent | TimerFired
-    | SlotWanted | SlotDeclined
+    | SlotWanted | SlotDeclined | WaitsChanged
 )  # fmt: skip

@@ -24,6 +24,7 @@ from rota.worker.claiming.allocation import Allocator
 from rota.worker.claiming.capacity import Slots, may_be_cut_short
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Admit, Claim, Command, Disown, Event, GiveBack, Start, Statement, Subscribe
+from rota.worker.claiming.look_ahead import LookAhead
 from rota.worker.claiming.muting import Muting
 from rota.worker.claiming.offers import Offers, Part
 from rota.worker.claiming.prefetch import Prefetcher
@@ -70,6 +71,7 @@ class Planner:
         self.slots = slots
         self.prefetcher = Prefetcher(slots, enabled=prefetch)
         self.muting = Muting()
+        self.look_ahead = LookAhead(slots, running_jobs)
         self.wake_at = inf
         self._running_jobs = running_jobs
         self._listens = listens
@@ -97,7 +99,7 @@ class Planner:
         self._last_start_at = -inf
         """When a job last got an ordinary place of the budget."""
 
-    def handle(self, event: Event, now: float) -> list[Command]:  # noqa: PLR0912 - one case for each event
+    def handle(self, event: Event, now: float) -> list[Command]:  # noqa: PLR0912, PLR0915 - one case for each event
         """Records an event, and returns what has to be done immediately."""
         slots, commands = self.slots, list[Command]()
         match event:
@@ -135,6 +137,8 @@ class Planner:
                 commands = [self._resume(event.job)] if event.at_once else []
             case events.SlotDeclined():
                 self._resuming.pop(event.job.lease, None)
+            case events.WaitsChanged():
+                self._at_once = True
             case events.Failed():
                 self._failed()
             case _:
@@ -142,6 +146,8 @@ class Planner:
         # The claim in flight may fill the free slots.
         if self._resuming and not isinstance(self._in_flight, Claim):
             commands += [self._resume(job) for job in list(self._resuming.values()) if slots.may_resume(job.kind)]
+        if self.look_ahead.waits and not (isinstance(self._in_flight, Claim) and self._in_flight.chosen):
+            commands += map(events.EndWait, self.look_ahead.take_resumed())
         if self.prefetcher.waiting:
             commands += self._advance_prefetched(now)
         if self._offers.open:
@@ -217,6 +223,8 @@ class Planner:
             if claim := overtaking.claim(share, slots=slots, due=due, running_jobs=self._running_jobs):
                 self._at_once = True
                 yield claim
+        while self.look_ahead.waits and (claim := self.look_ahead.claim()):
+            yield claim
         if slots.sharing and (claim := self._reserve_claim(self._sent_at)):
             self._at_once = self._for_reserve = True
             yield claim
@@ -362,6 +370,9 @@ class Planner:
         checks_keys = not jobs and self._offers.missed(now)
         if isinstance(result, SharedClaim):
             requests = self._record_shared(statement, result, by_kind, now)
+        elif statement.chosen:
+            # It shows nothing about the jobs at the head of the queue.
+            requests = statement.requests
         else:
             requests = self._record_separate(statement.requests, jobs, by_kind, now)
         # A kind that has run out of jobs may have more, which no claim sees before their admission.

@@ -53,9 +53,10 @@ class LimitOverrides:
         for name, declared in self._declared.items():
             handler, override = self._handlers[name], overrides.get(name, Override())
             limit, limits = override.worker or declared.limit, override.applied_to(declared.limits)
-            if (limit, limits) == (handler.kind.limit, handler.kind.limits):
+            is_default = declared.has_default_limit and not override.worker
+            if (limit, limits, is_default) == (handler.kind.limit, handler.kind.limits, handler.kind.has_default_limit):
                 continue
-            kind = replace(handler.kind, limit=limit, limits=limits)
+            kind = replace(handler.kind, limit=limit, limits=limits, has_default_limit=is_default)
             self._handlers[name] = replace(handler, kind=kind)
             self._executor.allow_threads(max(0, limit - handler.kind.limit))
             self._registration.add_kind(name, limit)

@@ -567,6 +567,7 @@ class Worker:
             asyncio.create_task(self._supervised("conditions", self._claim_loop.conditions.run)),
             asyncio.create_task(self._supervised("waits", waits.run)),
             asyncio.create_task(self._supervised("idle runs", self._executor.idle_runs.watch)),
+            asyncio.create_task(self._supervised("look-ahead", self._executor.runner_waits.search)),
             asyncio.create_task(self._supervised("on_failure", self._failure_handlers.run)),
             asyncio.create_task(self._supervised("prune", failures.watching("retention", pruner.run))),
             asyncio.create_task(self._supervised("batches", close_batches)),

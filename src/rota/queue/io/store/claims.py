@@ -138,6 +138,17 @@ class Claims(StorePart):
         )
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
+    async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> list[JobId]:
+        """Returns due jobs for which a runner may be free. look_ahead.sql describes the arguments."""
+        return [row["id"] for row in await self._sql.fetch("look_ahead.sql", kind, most, skip, *self._served, None)]
+
+    async def _claim_chosen(self, request: ClaimRequest, ids: Sequence[JobId], *, holder: Holder) -> list[ClaimedJob]:
+        """Like `claim_turns`, for those of these jobs that may start."""
+        limits = request.limits
+        rate = (None, None) if limits.rate is None else (limits.rate.count, limits.rate.per_s)
+        terms = (request.kind, request.free, request.lease_s, request.max_tries, limits.fleet, limits.tenant, *rate)
+        return claimed_jobs(await self._sql.fetch("claim_chosen.sql", *terms, holder, ids, *self._served, None))
+
     async def _queue_heads(
         self, roles: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
     ) -> list[ClaimCursor]:

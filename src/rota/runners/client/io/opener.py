@@ -7,6 +7,7 @@ request creates only one job. A fallback has another purpose.
 import asyncio
 import math
 from collections import Counter, OrderedDict
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from itertools import pairwise
@@ -15,7 +16,7 @@ from uuid import uuid4
 
 from rota.errors import NoRunner, SessionLost
 from rota.interfaces.compute import ComputePolicy
-from rota.interfaces.sessions import SessionRequest
+from rota.interfaces.sessions import RunnerWait, SessionRequest
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
 from rota.runners.client import job_request, targets
@@ -32,6 +33,8 @@ ASSIGN_WAIT_S: Final = 5
 """The longest poll for a runner. The first ones are shorter, since other gateways answer early only if the job ends."""
 EXPLAIN_AFTER_S: Final = 3.0
 """After this wait, the calling job logs why no runner fits. An idle runner accepts much sooner."""
+HOLD_S: Final = 60.0
+"""The longest that an open session waits for its job to get a slot of the worker back."""
 COUNTERS_MAX: Final = 10_000
 """The number of execution runs whose session counters are remembered. The least recently used are dropped."""
 
@@ -82,7 +85,7 @@ class Opener:
         opening.request, opening.work_key = self._named(opening.request)
         for candidate, following in pairwise(candidates):
             try:
-                return await self._open_on(candidate, opening)
+                return await self._open_on(candidate, opening, has_fallback=True)
             except (NoRunner, SessionLost) as error:
                 # A job that was cancelled, for example by an operator, is not replaced.
                 was_cancelled = isinstance(error, SessionLost) and error.reason == "Cancelled"
@@ -92,7 +95,7 @@ class Opener:
                 log.info("session falls back", execution_id=request.execution_id, to=following.target, code=error.code)
             opening.request = replace(request, purpose=f"{request.purpose}-fallback")
             opening.policy = await self._selector.confirm(opening.request, following.target)
-        return await self._open_on(candidates[-1], opening)
+        return await self._open_on(candidates[-1], opening, has_fallback=False)
 
     def _named(self, request: SessionRequest) -> tuple[SessionRequest, str]:
         """Numbers an unnamed session within its run, and returns it with its work key.
@@ -113,7 +116,7 @@ class Opener:
         iteration = uuid4().hex if request.iteration == "0" else request.iteration
         return replace(request, name=f"session-{counts['all']}", iteration=iteration), f"{work}-{counts[work]}"
 
-    async def _open_on(self, candidate: targets.Candidate, opening: Opening) -> RunnerSession:
+    async def _open_on(self, candidate: targets.Candidate, opening: Opening, *, has_fallback: bool) -> RunnerSession:
         request = opening.request = replace(opening.request, target=candidate.target)
         limit_s = self._wait_s if request.wait_s is None else request.wait_s
         with keepalive(request.moved):
@@ -122,7 +125,13 @@ class Opener:
             )
             opening.job_id = job.job_id
             wait_s = min(limit_s, candidate.wait_s_max or math.inf, _remaining_s(request))
-            session_id = await self._wait_for_runner(job, wait_s, request)
+            wait = RunnerWait(
+                has_fallback,
+                request.tenant if candidate.runner_only and request.select_target else None,
+                hold_s=min(HOLD_S, request.idle_s / 2, opening.request.timeout_s / 10),
+            )
+            async with request._waiting(wait) if self._services.from_runner else nullcontext():
+                session_id = await self._wait_for_runner(job, wait_s, request)
             if session_id is None:
                 raise targets.no_runner(request, candidate, wait_s, await self._why_no_runner(request))
         return RunnerSession(

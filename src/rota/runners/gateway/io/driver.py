@@ -92,7 +92,7 @@ class GatewayDriver(Driver[events.Event]):
         self.devices = devices
         self.audit_ids: dict[int, int] = {}
         """The id of each connection's `runner connected` entry in the audit trail."""
-        self._org_cap = org_cap
+        self.org_cap = org_cap
         self._instance = gateway.rules.instance
         self._writes = WriteQueue()
         self._postponed_to = -inf
@@ -346,9 +346,7 @@ class GatewayDriver(Driver[events.Event]):
         )  # fmt: skip
         passed = asyncio.Event()
         try:
-            claimed = await self.store.claim(
-                request, instance=self._instance, org_cap=self._org_cap, on_pass=passed.set
-            )
+            claimed = await self.store.claim(request, instance=self._instance, org_cap=self.org_cap, on_pass=passed.set)
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)

@@ -249,7 +249,7 @@ class InternalApi:
         return to_json(api.Runners(gateway_instance=gateway.rules.instance, runners=found), 200)
 
     async def _scaling(self, _request: Request) -> Response:
-        depths = await self._exchange.store.depth()
+        depths = await self._exchange.store.depth(self._exchange.org_cap)
         stats = self._exchange.gateway.registry.stats()
         return to_json(responses.scaling(depths, stats, buffer=self._buffer), 200)
 

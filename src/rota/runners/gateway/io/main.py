@@ -347,6 +347,7 @@ class Replica:
         if registry.any_free():
             for waiting in await driver.store.demand():
                 self._demand(waiting)
+            await driver.store.wake_callers()
 
     async def _reap(self) -> None:
         store = self.driver.store
@@ -359,7 +360,7 @@ class Replica:
         for step in (usage.reserve, usage.record):
             while await step() >= RECORDED_MAX:
                 pass
-        self._metrics.set_queue_depths(await store.depth())
+        self._metrics.set_queue_depths(await store.depth(self.driver.org_cap))
 
 
 def keys_of(settings: Settings) -> TokenKeys:

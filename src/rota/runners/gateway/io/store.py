@@ -87,7 +87,7 @@ class RunnerStore(LeaseStore):
             None if job.fontset_key is None else list(job.fontset_key), job.output_bytes_max, job.timeout_s, job.idle_s,
             job.one_shot, job.max_tries, job.trace, job.price, None if job.units is None else json_text(job.units),
             job.engine_lease_s, job.template, job.work_key, job.required_labels, job.preferred_labels, job.last_try,
-            now,
+            job.counts_backlog, now,
         )  # fmt: skip
         return bool(await self._fetch("create_job.sql", *values, conn=conn))
 
@@ -289,9 +289,14 @@ class RunnerStore(LeaseStore):
         first: int = rows[0]["first"]
         return first
 
-    async def depth(self) -> list[Depth]:
-        """Counts the queued and leased jobs by target and job type."""
-        return [Depth(**dict(row)) for row in await self._fetch("depth.sql")]
+    async def depth(self, org_cap: int | None = None) -> list[Depth]:
+        """Counts the demand for runners, as depth.sql describes."""
+        rows = await self._fetch("depth.sql", org_cap)
+        return [Depth(target, kind, state, jobs, tuple(labels)) for target, kind, state, jobs, labels in rows]
+
+    async def wake_callers(self) -> None:
+        """Makes the workers' jobs due that have found no runner, if one is idle for them."""
+        await self._fetch("wake_callers.sql")
 
     async def demand(self) -> list[QueuedGroup]:
         """Counts the queued jobs, grouped by their requirements."""

@@ -7,7 +7,7 @@ Nothing is written.
 import asyncio
 import json
 import ssl
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
@@ -20,12 +20,14 @@ from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
+from rota.queue.job import JobRow, State
+from rota.queue.monitor.explain import Explanation
 from rota.queue.monitor.facts import AHEAD_MAX, PauseFacts
 from rota.runners.gateway import api
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.tables import GatewayTables
 from rota.runners.monitor.executions import CreditsRow, ExecutionJob
-from rota.runners.monitor.explain import GatewayStatus, RunnerFacts
+from rota.runners.monitor.explain import GatewayStatus, RunnerFacts, explain_wait
 from rota.runners.monitor.health import RunnerHealth
 from rota.runners.records import AuditRow, RunnerJob, SessionSummary
 from rota.settings import Settings
@@ -70,6 +72,18 @@ class RunnerStatus(GatewayTables):
             replaces=described[job.id].replaces if described else None, **values,
         )  # fmt: skip
         return job, facts
+
+    async def with_wait(
+        self, explanation: Explanation, row: JobRow, *, is_visible: Callable[[str], bool] = lambda _: True
+    ) -> Explanation:
+        """Adds the runner that a worker's job waits for, unless the session's organisation is not visible."""
+        if row.state in (State.QUEUED, State.LEASED):
+            for session_id, is_own in await self._statements.fetch("awaited_session.sql", row.id, row.kind, row.tenant):
+                if is_own or explanation.line is not None:
+                    session, facts = await self.facts(session_id)
+                    if is_visible(session.org_id):
+                        return explain_wait(explanation, row, session, facts, is_own=is_own)
+        return explanation
 
     async def health(self, *, now: datetime | None = None) -> RunnerHealth:
         """Returns the state of the gateways and runner jobs."""

@@ -106,6 +106,8 @@ class Claimer:
             if self._uncounted:
                 kinds = set(self._uncounted)
                 self._uncounted -= kinds - await self.store.count_leases(kinds)
+            if claim.chosen:
+                return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
             if (turns := self._queue_turns).needs_lookup(claim.requests, now=now):
                 marks = self._cursors.all(turns.roles, now=now) if self._queues else ()
                 heads = await self.store._queue_heads(turns.roles, of_all=claim.in_order, marks=marks)

@@ -66,6 +66,7 @@ class ClaimLoop:
         self.relays = RelayLoop(claimer, on_due=self.notify_due)
         self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
         executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
+        executor.runner_waits.planner, executor.runner_waits.to_planner = planner, self.handle
         claimer.on_due = self.notify_due
         self._woken = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
@@ -108,6 +109,8 @@ class ClaimLoop:
                     self.relays.add(command.kinds)
                 case events.Continue():
                     self._executor.idle_runs.resumed(command.job.lease)
+                case events.EndWait():
+                    self._executor.runner_waits.resumed(command.job.lease)
                 case events.Admit():
                     self.conditions.wake(urgent=command.urgent)
                     if command.urgent:

@@ -548,7 +548,7 @@ class Context(StepCalls):
         defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)
         return session_request(
             job_type, target, tenant or job.tenant, execution_id=str(job.id), iteration=str(job.lease.epoch),
-            moved=lambda: _ignore(host.progressed(None)), **{**defaults, **options},
+            moved=lambda: _ignore(host.progressed(None)), **{**defaults, **options, **host.session_fields()},
         )  # fmt: skip
 
     def _call(self, service: str, args: Args, stdin: Stdin | None, options: Options) -> Call:

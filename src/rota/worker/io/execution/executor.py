@@ -59,6 +59,7 @@ from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.memory_sampler import MemorySampler
 from rota.worker.io.execution.run_lines import show_end
 from rota.worker.io.execution.run_spans import begin_span, end_span
+from rota.worker.io.execution.runner_waits import RunnerWaits
 from rota.worker.io.execution.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -117,6 +118,7 @@ class Executor:
 
     Attributes:
         idle_runs: The runs that wait at steps without being suspended.
+        runner_waits: The runs that wait for a runner.
         movable_kinds: The kinds whose suspects move to child processes.
         reports: What Sentry gets for each failed run, until its completion is confirmed.
         on_ended: Receives the kind and the completion of each run that ends. The completion is None if there is
@@ -163,12 +165,22 @@ class Executor:
         self.idle_runs = IdleRuns(
             store, leases, random, suspects=self._admission.placements, lacks_connections=self._lacks_connections
         )
+        self.runner_waits = RunnerWaits(store, self.give_back)
         step_threads, extra_threads = HandlerThreads(THREADS_MAX), HandlerThreads(THREADS_MAX)
         self._steps = SharedSteps(
             store, writer, self._streams, step_threads, extra_threads, leases, random, self.lose, self.idle_runs.request
         )
         self._services = WorkerServices(
-            leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks, self._steps
+            leases,
+            log_writer,
+            target.schema,
+            store.holder,
+            job_pools,
+            commands,
+            sessions,
+            hooks,
+            self._steps,
+            self.runner_waits.session_fields,
         )
         self._store = store
         self._database_name = target.name

@@ -310,6 +310,10 @@ class Host(ABC):
     def sessions(self) -> Sessions:
         """Returns the client that opens sessions on runners, or raises SettingsError if there is none."""
 
+    def session_fields(self) -> dict[str, Any]:
+        """Returns further fields for the handler's session requests."""
+        return {}
+
     @abstractmethod
     def run_call(self, call: Call) -> Completed:
         """Runs a command to completion, blocking the handler's thread or child process.

@@ -114,6 +114,7 @@ class WorkerServices:
         sessions: Returns the client that opens sessions on runners, if the worker has one.
         hooks: The lifespan state and the enqueue middleware.
         steps: The writer and the threads for steps.
+        session_fields: Returns the worker's part of a run's session requests.
         pid: The worker's process ID.
     """
 
@@ -126,6 +127,7 @@ class WorkerServices:
     sessions: Callable[[], Sessions] | None = None
     hooks: ActiveHooks = NO_ACTIVE_HOOKS
     steps: SharedSteps | None = None
+    session_fields: "Callable[[JobRun], dict[str, Any]]" = lambda _: {}
     pid: int = field(default_factory=os.getpid)
 
     def end_if_forked(self) -> None:
@@ -153,6 +155,7 @@ class JobRun(Host):
         killed: Whether the child process was killed.
         started: Whether the handler has been called.
         used_task: Whether the handler has suspended in its asyncio task, to which libraries may have tied state.
+        has_waited: Whether the handler has asked for a runner.
         kill_after_s: How long the child process may take to stop before it is killed.
         stop_handled_at: When the event loop last handled a request to stop the job. The heartbeat thread reads this to
             detect a blocked loop.
@@ -162,9 +165,26 @@ class JobRun(Host):
     """
 
     __slots__ = (
-        "_loop", "_services", "calls", "cancel_asked", "child", "given_back", "held", "in_thread", "job",
-        "kill_after_s", "killed", "loss", "report", "span", "started", "stop_handled_at", "stop_requested",
-        "used_task", "worker_steps",
+        "_loop",
+        "_services",
+        "calls",
+        "cancel_asked",
+        "child",
+        "given_back",
+        "has_waited",
+        "held",
+        "in_thread",
+        "job",
+        "kill_after_s",
+        "killed",
+        "loss",
+        "report",
+        "span",
+        "started",
+        "stop_handled_at",
+        "stop_requested",
+        "used_task",
+        "worker_steps",
     )  # fmt: skip
 
     def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, services: WorkerServices) -> None:
@@ -179,7 +199,7 @@ class JobRun(Host):
         self.in_thread = False
         self.child: ChildProcess | None = None
         self.killed = False
-        self.started = self.used_task = False
+        self.started = self.used_task = self.has_waited = False
         self.kill_after_s = KILL_GRACE_S
         self.calls: set[asyncio.Task[None]] | None = None
         self.stop_handled_at: float | None = None
@@ -318,6 +338,10 @@ class JobRun(Host):
         if self._services.sessions is None:
             raise SettingsError("This worker has no gateway. Create it with app.worker().")
         return self._services.sessions()
+
+    def session_fields(self) -> dict[str, Any]:
+        """Returns the fields with which a waiting session lends the job's slot."""
+        return self._services.session_fields(self)
 
     def run_call(self, call: Call) -> Completed:
         """Runs a command on the worker's event loop, and blocks the handler's thread until it has ended."""

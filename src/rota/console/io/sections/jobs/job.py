@@ -227,6 +227,7 @@ async def _explanation(call: Call, job: JobRow) -> Explanation:
         else:
             explanation = explain(await MonitorQueries(call.database).facts(job))
         explanation = with_workspaces(explanation, job, await _runner_jobs(call, job))
+        explanation = await _runner_status(call).with_wait(explanation, job, is_visible=call.user.owns)
     return explanation if call.user.tenant is None else for_tenant(explanation, owned=call.user.owns(job.tenant))
 
 

@@ -8,13 +8,14 @@
 --   null, $11 its version key numeric[] or null, $12 output_bytes_max bigint, $13 timeout_s integer, $14 idle_s
 --   integer, $15 one_shot boolean, $16 max_tries integer, $17 trace text or null, $18 price numeric or null, $19 its
 --   units jsonb or null, $20 the engine's lease_s integer or null, $21 template tag text or null, $22 work key text or
---   null, $23 required labels text[], $24 preferred labels text[], $25 last_try boolean, $26 now timestamptz or null.
+--   null, $23 required labels text[], $24 preferred labels text[], $25 last_try boolean, $26 counts_backlog boolean,
+--   $27 now timestamptz or null.
 -- Rows: id, if the job was created. Otherwise read the existing job by key; if there is none, the organisation is
 --   disabled.
 -- Locks: an insert that conflicts with an uncommitted one waits for that transaction.
--- Index: runner_jobs_key, open_jobs_pkey, ended_jobs_pkey, disabled_organisations_pkey.
+-- Index: runner_jobs_key, runner_jobs_execution, open_jobs_pkey, ended_jobs_pkey, disabled_organisations_pkey.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($26::timestamptz, now()) AS now
+    SELECT coalesce($27::timestamptz, now()) AS now
 ), execution AS (
     SELECT j.id, j.lease_epoch FROM :"schema".jobs AS j
     WHERE j.id = CASE WHEN $8::text ~ '^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$' THEN $8::text::uuid END
@@ -23,14 +24,17 @@ WITH clock AS MATERIALIZED (
     INSERT INTO :"schema".runner_jobs AS r
         (job_id, idempotency_key, execution_id, execution_job, execution_epoch, runtime_digest, fontset_version,
          fontset_key, output_bytes_max, timeout_s, idle_s, one_shot, created_at, price, units, engine_lease_s,
-         engine_until, template, work_key, required_labels, preferred_labels, last_try)
+         engine_until, template, work_key, required_labels, preferred_labels, last_try, counts_backlog)
     SELECT $1, $2, $8, (SELECT execution.id FROM execution), (SELECT execution.lease_epoch FROM execution), $9, $10,
            CASE WHEN cardinality($23::text[]) = 0 THEN $11::numeric[] ELSE 1e9 || $11::numeric[] END,
            $12, $13, $14, $15, clock.now, $18, $19, $20::integer, clock.now + make_interval(secs => $20::integer),
-           $21, $22, $23, $24::text[], $25
+           $21, $22, $23, $24::text[], $25, $26
     FROM clock WHERE NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = $4)
     ON CONFLICT (idempotency_key) DO NOTHING
     RETURNING r.job_id
+), replaced AS (
+    UPDATE :"schema".runner_jobs SET unserved_at = NULL
+    WHERE execution_id = $8 AND (unserved_at IS NULL) IS FALSE AND EXISTS (SELECT FROM made)
 ), job AS (
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, run_after, max_tries, trace, place, execution_id, created_at)

@@ -30,7 +30,8 @@ WITH given AS MATERIALIZED (
 ), facts AS (
     UPDATE :"schema".runner_jobs AS r
     SET failure_class = ended.failure_class, failure_code = ended.code, failure_retryable = ended.retryable,
-        claimed_class = ended.claimed, usage_recorded = r.price IS NOT NULL
+        claimed_class = ended.claimed, usage_recorded = r.price IS NOT NULL,
+        unserved_at = CASE WHEN r.accepted_at IS NULL AND NOT r.ran_before AND r.execution_job IS NOT NULL THEN ended.now END
     FROM ended WHERE r.job_id = ended.id
     RETURNING r.job_id, r.price, r.units, r.accepted_at IS NOT NULL OR r.ran_before OR ended.outcome = 'done' AS ran,
               ended.tenant, ended.place, ended.kind, ended.outcome, ended.failure_class, ended.now, ended.fault,

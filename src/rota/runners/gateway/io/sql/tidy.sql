@@ -1,9 +1,10 @@
 -- Deletes a batch of old nonces, expired rejections and pool secrets, pairing codes that expired a day ago, and
 -- replicas that have not registered for a day. Also deletes the runners of replicas that have been silent for 10 minutes.
+-- It also forgets the unserved sessions whose calling jobs have ended.
 -- Parameters: $1 nonce retention in seconds float8, $2 limit of nonces integer, $3 now timestamptz or null.
 -- Rows: one: removed (the number of deleted nonces).
 -- Locks: the deleted rows.
--- Index: runner_nonces_seen.
+-- Index: runner_nonces_seen, runner_jobs_unserved, open_jobs_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($3::timestamptz, now()) AS now
 ), nonces AS (
@@ -23,6 +24,11 @@ WITH clock AS MATERIALIZED (
         WHERE NOT EXISTS (SELECT FROM :"schema".gateways AS g CROSS JOIN clock
                           WHERE g.instance = c.gateway_instance AND g.seen_at > clock.now - interval '10 minutes')
         FOR UPDATE SKIP LOCKED)
+), unserved AS (
+    UPDATE :"schema".runner_jobs SET unserved_at = NULL WHERE job_id = ANY (ARRAY(
+        SELECT r.job_id FROM :"schema".runner_jobs AS r
+        WHERE r.unserved_at IS NOT NULL AND (SELECT true FROM :"schema".open_jobs WHERE id = r.execution_job) IS NULL
+        FOR UPDATE SKIP LOCKED))
 ), replicas AS (
     DELETE FROM :"schema".gateways AS g WHERE g.seen_at < (SELECT clock.now FROM clock) - interval '1 day'
 )

@@ -1,0 +1,125 @@
+"""Lends the slots of jobs that wait for a runner, and finds the jobs for them. `claiming/look_ahead.py` decides."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager, suppress
+from contextvars import copy_context
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from rota.interfaces.sessions import RunnerWait
+from rota.io.backoff import Backoff
+from rota.io.clock import lease_clock
+from rota.model.lease import Lease
+from rota.queue.io.store import Store
+from rota.queue.job import ClaimedJob
+from rota.worker.claiming import events
+from rota.worker.claiming.look_ahead import Wait
+from rota.worker.claiming.planner import Planner
+
+if TYPE_CHECKING:
+    from rota.worker.io.execution.job_run import JobRun
+
+LEND_AFTER_S: Final = 0.25
+"""A free runner accepts a session sooner."""
+SEARCH_EVERY_S: Final = 0.25
+SEARCH_REST: Final = 5
+"""A search reads a task's whole backlog, so the next one waits this many times as long as it took."""
+
+
+class RunnerWaits:
+    """The runs of one worker that wait for a runner.
+
+    Args:
+        requeue: Stops jobs and requeues them without counting a try.
+
+    Attributes:
+        planner: The claim planner. Set it before the first job starts.
+        to_planner: Passes an event to it. Set it likewise.
+    """
+
+    planner: Planner
+    to_planner: Callable[[events.Event], None]
+
+    def __init__(self, store: Store, requeue: Callable[[Iterable[ClaimedJob]], None]) -> None:
+        self._store = store
+        self._requeue = requeue
+        self._resumed: dict[Lease, asyncio.Event] = {}
+        self._changed = asyncio.Event()
+        self._variables = copy_context()
+
+    def session_fields(self, run: "JobRun") -> dict[str, Any]:
+        """Returns the fields of `SessionRequest` through which a run lends its slot, if it can."""
+        if run.in_thread or not self.planner.look_ahead.applies_to(run.job.kind):
+            return {}
+        limits = run.handler.kind.limits
+        return {
+            "_waiting": partial(self._waiting, run),
+            # More runners would not start the jobs that a limit holds back.
+            "_counts_backlog": not limits.limits_concurrency and limits.rate is None,
+        }
+
+    @asynccontextmanager
+    async def _waiting(self, run: "JobRun", session: RunnerWait) -> AsyncIterator[None]:
+        """Lends a run's slot during a block, and then waits until the run has it back."""
+        loop, job, kind = asyncio.get_running_loop(), run.job, run.handler.kind
+        # A job that starts again would repeat its earlier sessions.
+        may_requeue = not (run.has_waited or session.has_fallback or kind.at_most_once) and job.max_tries > 1
+        run.has_waited = True
+        # The next job might find no connection in the job pool. A step's thread may have an event loop of its own.
+        if run.borrowed or run.task is None or run.task.get_loop() is not loop:
+            yield
+            return
+        wait = Wait(job, may_requeue, session.runner_only_tenant == job.tenant)
+        timer = loop.call_later(LEND_AFTER_S, self._lend, run, wait)
+        try:
+            yield
+            if job.lease in self._resumed:
+                await self._take_back(run, wait, session.hold_s)
+        finally:
+            timer.cancel()
+            self.planner.look_ahead.waits.pop(job.lease, None)
+            if self._resumed.pop(job.lease, None) and run.timeout is not None:
+                run.timeout.resume()
+
+    def resumed(self, lease: Lease) -> None:
+        """Lets a run continue, which has its slot back."""
+        self._resumed[lease].set()
+
+    async def search(self, backoff: Backoff) -> None:
+        """Keeps searching the queue for jobs that could use the lent slots."""
+        look_ahead, self._variables = self.planner.look_ahead, copy_context()
+        while True:
+            if not look_ahead.waits:
+                self._changed.clear()
+                await self._changed.wait()
+            began = lease_clock()
+            for kind in {wait.job.kind for wait in look_ahead.waits.values()}:
+                if wanted := look_ahead.wanted(kind):
+                    found = await self._store._look_ahead(kind, wanted, skip=look_ahead.runner_only_tenants(kind))
+                    self._requeue(look_ahead.choose(kind, found))
+            self.to_planner(events.WaitsChanged())
+            backoff.reset()
+            await asyncio.sleep(max(SEARCH_EVERY_S, SEARCH_REST * (lease_clock() - began)))
+
+    def _lend(self, run: "JobRun", wait: Wait) -> None:
+        self.planner.look_ahead.waits[run.job.lease] = wait
+        self._resumed[run.job.lease] = asyncio.Event()
+        self._changed.set()
+        if run.timeout is not None and self.planner.slots.running[run.job.kind] > run.handler.kind.limit:
+            # Without a lent slot, it would spend this time in the queue.
+            run.timeout.pause()
+
+    async def _take_back(self, run: "JobRun", wait: Wait, hold_s: float) -> None:
+        """Waits for a slot. After `hold_s`, the job is requeued, or exceeds the limit if it must not start again."""
+        wait.is_over, resumed = True, self._resumed[run.job.lease]
+        # The planner may start other jobs, which must not inherit the context variables of this one.
+        asyncio.get_running_loop().call_soon(self.to_planner, events.WaitsChanged(), context=self._variables)
+        if run.timeout is not None:
+            run.timeout.pause()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(hold_s):
+                await resumed.wait()
+        if not resumed.is_set() and wait.may_requeue:
+            self._requeue([run.job])
+            await resumed.wait()
