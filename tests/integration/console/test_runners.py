@@ -168,7 +168,7 @@ async def test_a_real_runner_is_paired_renamed_disabled_and_revoked(site, tmp_pa
     paired = await asyncio.to_thread(run_rota, command, folder=tmp_path, environ=environ)
     assert paired.status == 0, paired.err
     await page.goto(site.url + "/runners")
-    with running([*ROTA, "runner", "run"], folder=tmp_path, environ=environ):
+    with running([*ROTA, "runner", "run", "--label", "region=eu,gpu"], folder=tmp_path, environ=environ):
         await update_now(page)
         await expect(page.locator("#devices .badge")).to_have_text("connected")
         await check_page(page, "runners")
