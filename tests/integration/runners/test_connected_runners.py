@@ -102,6 +102,7 @@ async def test_labels_choose_the_runner_across_replicas(migrated_dsn):
         job = await engine.create(requires={"labels": ["region=eu"]})
         why = await run_json(migrated_dsn, "jobs", "why", job["jobId"])
         assert "requires region=eu" in str(why) and "has no label region=eu" in str(why)
+        assert sorted(one["labels"] for one in await run_json(migrated_dsn, "runner", "list")) == [[], ["gpu"]]
         same_key = job | {"requires": {"labels": ["gpu"]}}
         status, problem = await engine.request("POST", "/internal/v1/labelled-jobs", json=same_key)
         assert (status, problem["code"]) == (409, "labels_differ")

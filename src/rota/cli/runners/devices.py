@@ -47,6 +47,7 @@ def code(  # noqa: PLR0917 - the options of a command
 def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
     """List the paired devices, with the container runtime that each reported last."""
     paired = _run(lambda devices: devices.devices(org), dsn, schema)
+    labels = {device.device_id: (device.capabilities or {}).get("labels", []) for device in paired}
     if as_json:
         terminal.print_json(
             [
@@ -56,6 +57,7 @@ def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None
                     "seen_at": None if device.seen_at is None else device.seen_at.isoformat(),
                     "revoked_at": None if device.revoked_at is None else device.revoked_at.isoformat(),
                     "org_disabled": device.org_disabled, **_container_fields(stored_support(device.capabilities)),
+                    "labels": labels[device.device_id],
                 }
                 for device in paired
             ]
@@ -68,7 +70,8 @@ def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None
         ("device", "organisation", "name", "last connected", "state", "container", "image", "workspaces"),
         [
             (
-                device.device_id, terminal.plain(device.org_id), terminal.plain(device.name),
+                device.device_id, terminal.plain(device.org_id),
+                terminal.plain(" ".join([device.name, *(f"[{label}]" for label in labels[device.device_id])])),
                 "never" if device.seen_at is None else f"{device.seen_at:%Y-%m-%d %H:%M}",
                 device.state, *map(terminal.plain, _container_cells(stored_support(device.capabilities))),
             )

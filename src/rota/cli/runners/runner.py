@@ -14,6 +14,7 @@ from rota.formats.units import MINUTE_S, parse_duration
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.tls import trusted
+from rota.model.runner_labels import parse_labels
 from rota.runners.agent.io.capabilities import HostCapabilities, probe, system
 from rota.runners.agent.io.display import make_display, startup_facts
 from rota.runners.agent.io.identity import FILE_NAME, read_identity
@@ -129,13 +130,17 @@ def run(
     Ctrl-C waits for open sessions to finish. SIGTERM waits for `runner_stop_grace_s`, by default not at all. A pool
     runner gives one-shot jobs at least 120 seconds. A second signal stops all jobs immediately.
     """
+    try:
+        own_labels = parse_labels(",".join(labels or ()))
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--label") from None
     health = ServiceHealth()
     with health.opening():
         settings = read_settings(
             runner_gateway=gateway,
             runner_name=name,
             runner_low_priority=low_priority or None,
-            runner_labels=",".join(labels) if labels else None,
+            runner_labels=own_labels or None,
         )
     log.setup(settings)
     health.configure(settings)

@@ -44,6 +44,7 @@ def startup_facts(host: HostCapabilities, *, gateway: str, name: str) -> list[tu
         ("runner", name),
         ("system", f"{capabilities.os}/{capabilities.arch}, rota {capabilities.agent_version}"),
         ("slots", str(capabilities.slots)),
+        *([("labels", ", ".join(capabilities.labels))] if capabilities.labels else []),
         ("ffmpeg", f"none: {host.missing}" if host.missing else capabilities.ffmpeg_version),
         ("jobs", ", ".join(capabilities.job_types) or "none, until ffmpeg is installed"),
         ("isolation", ", ".join(capabilities.isolation) or "only the argv gate"),
