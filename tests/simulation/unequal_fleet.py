@@ -1,7 +1,7 @@
 """Simulates workers that claim jobs for exec servers which are broken, slow or absent.
 
-The claim share and `ServerHealth` are the real ones, beside the machines of `fleet`. Two rules are checked: a job that a
-healthy server can do succeeds, and no job waits beside an idle server that could take it.
+The claim share and `ServerHealth` are the real ones, beside the machines of `fleet`. Two rules are checked: a job that
+a healthy server can do succeeds, and no job waits beside an idle server that could take it.
 """
 
 from contextlib import nullcontext

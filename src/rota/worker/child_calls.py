@@ -109,7 +109,7 @@ def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], No
     inputs: dict[str, Stdin] = {
         file: (data or b"") if path is None else Path(path) for file, (data, path) in message.inputs.items()
     }
-    options = message.options | {"inputs": inputs, "_attempt": message.attempt}
+    options: dict[str, Any] = message.options | {"inputs": inputs, "_attempt": message.attempt}
     return Call(message.service, message.args, stdin, name=name, moved=moved, **options)
 
 

@@ -94,6 +94,14 @@ async def test_without_a_database_a_repeated_call_finds_another_server_behind_a_
             await app.stop()
 
 
+async def test_the_wait_for_another_server_counts_towards_the_delay_of_its_job(migrated_dsn, servers):
+    async with bench_of(migrated_dsn, *servers) as bench, busy(bench.app, servers[1]):
+        await bench.app.run("read", check=False)
+        with pytest.raises(rota.NoSlot) as raised:
+            await bench.app.run("read", wait_s=0.125)
+    assert raised.value.after_s == 59.875
+
+
 async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrated_dsn, servers, tmp_path, monkeypatch):
     monkeypatch.setattr(health, "REFRESH_S", 0)
     async with bench_of(migrated_dsn, *servers) as bench:

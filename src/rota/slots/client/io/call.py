@@ -70,6 +70,8 @@ class ExecRun:
         self.wanted_at = lease_clock()
         self.last_position: QueuePosition | None = None
         """The last known position in the exec server's queue, not counting unclaimed jobs."""
+        self.may_avoid = False
+        """Whether the call has failed before, or a server of its service is failing."""
         self.machine = ""
         """The exec server whose offer was accepted."""
         self.verdict: Verdict | None = None

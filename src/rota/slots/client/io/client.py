@@ -59,6 +59,8 @@ POSITION_WAIT_S: Final = 2.0
 """How long to wait for the exec servers to report a queue position."""
 NO_SLOT_WAIT_S: Final = 60.0
 """The minimum retry delay of a job that got no slot in time."""
+NO_OTHER_SLOT_WAIT_S: Final = 1.0
+"""The same beside a failing server. Workers then claim beyond their share, so a long delay can leave slots idle."""
 TOO_MANY_PIPES_WAIT_S: Final = 5.0
 """The retry delay of a job that got a slot while its own process had too many pipes open."""
 SEARCH_S: Final = 2.0
@@ -180,13 +182,14 @@ class SlotClient:
         self._runs[run.job_id] = run
         try:
             preference = await self._health.preference(call, self._demand.offering)
-            if may_avoid := bool(preference.failed_on or self._health.failing):
+            run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
+            if run.may_avoid:
                 await self._search(want, preference)
             if not run.has_ended:  # The client may have stopped meanwhile.
                 now = lease_clock()
                 self._apply(demand.SlotRequested(want, now + wait_s, preference))
                 self._tick_by(now + min(wait_s, pool.TICK_S))
-            if may_avoid:
+            if run.may_avoid:
                 self._notify_watchers()
             yield run
             await run.finish()
@@ -354,7 +357,7 @@ class SlotClient:
                     run.fail(ExecRefused(f"{run.call.service} was not run: {text}"))
                 case demand.GiveUp(job_id, offered):
                     self._stats.no_slot += 1
-                    self._runs[job_id].fail(self._no_slot(self._runs[job_id].call, offered=offered))
+                    self._runs[job_id].fail(self._no_slot(self._runs[job_id], offered=offered))
                 case _:
                     assert_never(command)
         return len(commands)
@@ -362,11 +365,14 @@ class SlotClient:
     def _count_offer(self, answer: str) -> None:
         self._stats.offers[answer] = self._stats.offers.get(answer, 0) + 1
 
-    def _no_slot(self, call: Call, *, offered: bool) -> NoSlot:
+    def _no_slot(self, run: ExecRun, *, offered: bool) -> NoSlot:
+        call = run.call
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         taken = f"every slot for {call.service} was taken for {wait_s:g} s"
         reason = taken if offered else self.unavailable_reason(call.service) or taken
-        return NoSlot(f"No slot came in time: {reason}.", after_s=NO_SLOT_WAIT_S)
+        # The time that it has waited counts, so that a call with a short `wait_s` does not repeat its task more often.
+        after_s = max(NO_OTHER_SLOT_WAIT_S, NO_SLOT_WAIT_S - wait_s) if offered and run.may_avoid else NO_SLOT_WAIT_S
+        return NoSlot(f"No slot came in time: {reason}.", after_s=after_s)
 
     def unavailable_reason(self, service: str) -> str | None:
         """Explains why no connected exec server can run a service. Returns `None` if one can."""
