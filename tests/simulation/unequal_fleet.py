@@ -163,17 +163,21 @@ class UnequalFleet(fleet.Fleet):
                 self.queue.remove(due[0])
                 worker.start(due.pop(0))
         claimed = [self.jobs[one.calls[want].name] for one in self.clients for want in one.demand.waiting()]
-        self._check_idle(due + claimed)
+        # A worker claims only a bounded number of jobs beyond its share.
+        is_full = any(one.demand.selective().get("cut", 0) > claim_share.SELECTIVE_MAX for one in self.clients)
+        self._check_idle(claimed, [] if is_full else due)
 
-    def _check_idle(self, waiting):
+    def _check_idle(self, claimed, due):
         now, rows = self.time.now, self.store.machines.failing(self.time.now)
         if any(row.resting_since and row.machine == "box0" for row in rows):
             raise InvariantViolation("a healthy server rests")
+        # Nor does it claim further jobs for a server that rests for one tenant.
+        resting = {row.machine for row in rows if row.resting_since}
         self.idle_since = {
             (server.name, job.name): self.idle_since.get((server.name, job.name), now)
             for server in self.servers()
             if len(server.links) == len(self.clients) and not (server.broker.draining or server.broker.in_use)
-            for job in waiting
+            for job in (claimed if server.name in resting else claimed + due)
             if server.name not in job.failed_on
             and not any(row.machine == server.name and row.rests_for(job.tenant) for row in rows)
         }

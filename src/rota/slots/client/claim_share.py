@@ -13,8 +13,11 @@ HEADROOM: Final = 2
 """Jobs claimed beyond the share, so that a freed slot finds a want waiting instead of waiting for the next claim."""
 LEGACY_SHARE: Final = 2
 """The share assumed for a legacy address, which does not report its number of slots."""
-SELECTIVE_MAX: Final = 100
-"""This many jobs can wait for particular servers outside the share, so that the other servers still get work."""
+SELECTIVE_MAX: Final = 10
+"""This many jobs can wait for particular servers outside the share, so that the other servers still get work.
+
+It is small, because each may hold a database connection while its timeout runs.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -231,7 +231,7 @@ class _Entry:
     """Connections that rejected the want. It is retried there after their next announcement."""
     placed: int | None = None
     is_selective: bool = False
-    """Whether it leaves out a server that other jobs can use."""
+    """Whether it leaves out a server that is not resting."""
 
 
 @dataclass(slots=True)
@@ -329,7 +329,7 @@ class Demand:
         return bool(self._failing) and connection in _worse(self._ranks(Want("", service), Preference()))
 
     def selective(self) -> Mapping[str, int]:
-        """Counts by service the waiting wants that leave out a server which other jobs can use."""
+        """Counts by service the waiting wants that leave out a server which is not resting."""
         return Counter(e.want.service for e in self._entries.values() if e.is_selective and e.placed is None)
 
     def waiting(self) -> list[str]:
@@ -363,14 +363,17 @@ class Demand:
         avoided = _worse(self._ranks(entry.want, entry.preference))
         return any(address in self._connections[connection].addresses for connection in entry.parked | avoided)
 
+    def _rests_for(self, want: Want, machine: str) -> bool:
+        row = self._failing.get((want.service, machine))
+        return row is not None and row.rests_for(want.tenant)
+
     def _ranks(self, want: Want, preference: Preference) -> dict[int, int]:
         """Ranks the connections that offer the want's service. The lowest rank is the best."""
         ranks = {}
         for number, machine in self.machines.items():
             if not self._connections[number].offers(want.service):
                 continue
-            row = self._failing.get((want.service, machine))
-            resting = row is not None and row.rests_for(want.tenant)
+            resting = self._rests_for(want, machine)
             if resting and machine == preference.trial:
                 ranks[number] = -1
             else:
@@ -387,7 +390,7 @@ class Demand:
         for number in entry.rejected_by:
             ranks.pop(number, None)
         avoided = _worse(ranks)
-        entry.is_selective = any(not self.is_resting(entry.want.service, number) for number in avoided)
+        entry.is_selective = any(not self._rests_for(entry.want, self.machines[number]) for number in avoided)
         best = ranks.keys() - avoided
         commands = self._unpark(entry, entry.parked - best)
         for number in sorted(best - entry.parked - self._full):

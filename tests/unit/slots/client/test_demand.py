@@ -1,9 +1,11 @@
 """The wants of one process over many connections."""
 
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
 
+from rota.model.machines import FailingMachine
 from rota.slots.client.demand import (  # fmt: skip
     Accept,
     Announced,
@@ -13,6 +15,7 @@ from rota.slots.client.demand import (  # fmt: skip
     Dropped,
     Event,
     GiveUp,
+    HealthChanged,
     Lose,
     Offered,
     PositionRequested,
@@ -291,6 +294,15 @@ def test_a_retry_uses_the_server_that_it_failed_on_only_while_there_is_no_other(
     assert handle(server(2, "b")) == [Send(1, Unwant("j")), Send(2, want)]
     assert handle(Offered(1, "j")) == []
     assert handle(leaves)[-1] == Send(1, want)
+
+
+def test_a_want_that_avoids_only_a_resting_server_stays_within_the_claim_share() -> None:
+    handle, want = Harness(), Want("j", "cut", tenant="acme")
+    handle(server(1, "a"))
+    handle(server(2, "b"))
+    handle(HealthChanged({("cut", "a"): FailingMachine("exec", "cut", "a", "", datetime.now(UTC), "acme")}))
+    assert handle(SlotRequested(want)) == [Send(2, want)]
+    assert not handle.demand.selective()
 
 
 @pytest.mark.parametrize("name", [None, "clone"])
