@@ -55,6 +55,20 @@ async def test_a_preference_holds_only_while_a_preferred_runner_is_idle(fleet):
     await fleet.one("us")
 
 
+@pytest.mark.parametrize(("tries", "claimed"), [(1, 1), (2, 0)])
+async def test_only_a_retry_avoids_the_runner_of_an_interrupted_session(fleet, tries, claimed):
+    await connect(fleet, "good")
+    caller = "INSERT INTO rota.open_jobs (id, kind, payload, tries) VALUES (gen_random_uuid(), 'cut', '{}', $1)"
+    ((execution,),) = await fleet.store.database.fetch(f"{caller} RETURNING id::text", tries)
+    await fleet.add(execution=execution, work_key="cut")
+    lease = (await fleet.one("slow")).lease
+    await fleet.store.accept(lease, now=fleet.now)
+    await fleet.store.cancel([lease.job_id], now=fleet.now)
+    await fleet.store.end([JobOutcome(lease, "cancelled")], now=fleet.now)
+    await fleet.add(execution=execution, work_key="cut")
+    assert len(await fleet.claim("slow")) == claimed
+
+
 async def test_a_retry_does_not_return_to_a_preferred_runner(fleet):
     await connect(fleet, "eu", EU)
     await connect(fleet, "us")

@@ -33,6 +33,7 @@ CREATE TABLE :"schema".failing_machines (
 );
 
 -- Records a failure. The next trial of a resting machine waits for 30 seconds, doubled by each trial, up to 10 minutes.
+-- An empty error stands for a call that was interrupted, as by a timeout. A retry avoids the machine, which is not blamed.
 CREATE FUNCTION :"schema".machine_failed(
     of_pool text, of_service text, of_machine text, of_work text, of_call text, error text, at timestamptz
 ) RETURNS void LANGUAGE plpgsql AS $$
@@ -41,6 +42,9 @@ BEGIN
     INSERT INTO :"schema".machine_failures (work, pool, service, machine, call, failed_at)
     VALUES (of_work, of_pool, of_service, of_machine, of_call, at)
     ON CONFLICT ON CONSTRAINT machine_failures_pkey DO UPDATE SET failed_at = at;
+    IF error = '' THEN
+        RETURN;
+    END IF;
     INSERT INTO :"schema".failing_machines AS m (pool, service, machine, failing_since, failed_at, last_error)
     VALUES (of_pool, of_service, of_machine, at, at, left(coalesce(error, ''), 500))
     ON CONFLICT ON CONSTRAINT failing_machines_pkey DO UPDATE

@@ -1,6 +1,7 @@
 """Retries go to another exec server, and a broken one rests and returns."""
 
 import asyncio
+import os
 from contextlib import asynccontextmanager
 
 import pytest
@@ -78,6 +79,26 @@ async def test_a_retry_waits_for_the_busy_server(migrated_dsn, servers, task, op
                 job = await bench.app.enqueue("read")
                 await until(bench.app.exec_servers._demand.selective)
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
+
+
+async def test_a_retry_avoids_the_server_on_which_its_command_was_interrupted(migrated_dsn, servers, tmp_path):
+    os.mkfifo(tmp_path / "bad")
+
+    async def impatient(ctx: rota.Context) -> str:
+        async with asyncio.timeout(None) as limit, ctx.exec("read") as run:
+            if ctx.job.tries == 1:
+                await until((tmp_path / "bad.calls").exists)
+                limit.reschedule(0)
+            return b"".join([chunk async for chunk in run.stdout]).decode()
+
+    async with bench_of(migrated_dsn, *servers) as bench:
+        bench.app.job("read", max_tries=2, retry=rota.Fixed(1))(impatient)
+        async with bench.working():
+            async with busy(bench.app, servers[1]):
+                job = await bench.app.enqueue("read")
+                await until(bench.app.exec_servers._demand.selective)
+            assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
+        assert await MachineStore(await bench.app.database()).failing() == []
 
 
 async def test_without_a_database_a_repeated_call_finds_another_server_behind_a_balancer(servers):

@@ -193,6 +193,10 @@ class SlotClient:
                 self._notify_watchers()
             yield run
             await run.finish()
+        except asyncio.CancelledError:
+            if run.machine and not run.has_ended:
+                self._spawn(self._health.interrupted(call, run.machine))
+            raise
         finally:
             if not run.has_ended:
                 self._apply(demand.Withdrawn(run.job_id))

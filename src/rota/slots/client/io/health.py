@@ -96,6 +96,13 @@ class ServerHealth:
                     await store.failed(call.service, machine, call.name, key, error)
                 self._refresh_at = -inf
 
+    async def interrupted(self, call: Call, machine: str) -> None:
+        """Records where a job's command was cancelled. The server may hang, so a retry avoids it."""
+        if (store := self._store_of(call)) is not None and call.name is not None:
+            self._run(call.name, call._attempt.epoch, call.service).failures.append((machine, "interrupted"))
+            async with self._best_effort():
+                await store.failed(call.service, machine, call.name, "interrupted", "")
+
     async def refresh(self) -> None:
         """Reads the failing servers, unless the cached list is recent."""
         async with self._refreshing:

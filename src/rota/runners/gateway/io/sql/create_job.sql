@@ -17,7 +17,7 @@
 WITH clock AS MATERIALIZED (
     SELECT coalesce($27::timestamptz, now()) AS now
 ), execution AS (
-    SELECT j.id, j.lease_epoch FROM :"schema".jobs AS j
+    SELECT j.id, j.lease_epoch, j.tries FROM :"schema".jobs AS j
     WHERE j.id = CASE WHEN $8::text ~ '^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$' THEN $8::text::uuid END
       AND j.place || '' = 'worker'
 ), made AS (
@@ -35,6 +35,15 @@ WITH clock AS MATERIALIZED (
 ), replaced AS (
     UPDATE :"schema".runner_jobs SET unserved_at = NULL
     WHERE execution_id = $8 AND (unserved_at IS NULL) IS FALSE AND EXISTS (SELECT FROM made)
+), avoided AS (
+    -- A retry avoids the runner on which this work was interrupted, as by a timeout. That runner may hang.
+    INSERT INTO :"schema".machine_failures (work, pool, service, machine, call, failed_at)
+    SELECT $8, 'runner', $5, p.runner_id, 'interrupted', clock.now
+    FROM execution CROSS JOIN clock JOIN :"schema".runner_jobs AS p ON p.execution_id = $8
+    WHERE p.work_key = $22 AND p.accepted_at IS NOT NULL AND p.cancel_reason IS NOT NULL
+      AND (execution.tries > 1 OR EXISTS (SELECT FROM :"schema".steps AS s
+                                          WHERE s.job_id = execution.id AND s.state = 'waiting' AND s.tries > 0))
+    ON CONFLICT DO NOTHING
 ), job AS (
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, run_after, max_tries, trace, place, execution_id, created_at)
