@@ -262,11 +262,14 @@
 :runner_would_take(c, j, r) =
     ({c}.takes_work AND {r}.job_id <> ALL ({c}.declined) AND :runner_fits({c}, {j}, {r}))
 
+-- Whether the runner c rests from anything, or that job's execution has failed anywhere. Otherwise its rank is 0.
+:may_be_avoided(c, r) =
+    ({c}.runner_id IN (SELECT machine FROM :"schema".failing_machines WHERE pool = 'runner' AND resting_since IS NOT NULL)
+     OR EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id))
+
 -- The machine_rank of the runner c for that job. The first case only saves the call.
 :runner_rank(c, j, r) =
-    CASE WHEN {c}.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines
-                                    WHERE pool = 'runner' AND resting_since IS NOT NULL)
-              AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id) THEN 0
+    CASE WHEN NOT :may_be_avoided({c}, {r}) THEN 0
          ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, {r}.last_try) END
 
 -- Whether the runner c leaves that job to another, busy or not, because it is resting or the execution has failed on it.

@@ -22,17 +22,9 @@ WITH clock AS MATERIALIZED (
 ), held AS MATERIALIZED (
     SELECT o.tenant, count(*) AS jobs FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place <> 'worker' AND o.place = 'CloudPool' AND $2 = 'CloudPool' GROUP BY o.tenant
-), idle AS MATERIALIZED (
-    SELECT c.* FROM :"schema".connected_runners AS c
-    WHERE c.target = $2 AND c.org_id IS NOT DISTINCT FROM $3 AND c.runner_id <> $1 AND c.free_slots > 0
-      AND NOT c.labels <@ $14
 ), fitting AS MATERIALIZED (
-    SELECT o.id, o.kind, o.tenant, o.priority, o.created_at, r.execution_id, r.last_try,
-           :waits_for_other(runner, o, r) OR NOT r.preferred_labels <@ runner.labels AND EXISTS (
-               SELECT FROM idle
-               WHERE idle.labels && r.preferred_labels AND :runner_would_take(idle, o, r)
-                 AND :preferred_count(idle, r) > :preferred_count(runner, r)
-                 AND :runner_rank(idle, o, r) <= :runner_rank(runner, o, r)) AS passed_over
+    SELECT o.id, o.tenant, o.priority, o.created_at,
+           NOT r.preferred_labels <@ runner.labels OR :may_be_avoided(runner, r) AS may_pass
     FROM :"schema".open_jobs AS o
     CROSS JOIN clock CROSS JOIN runner
     CROSS JOIN LATERAL (SELECT * FROM :"schema".runner_jobs WHERE job_id = o.id OFFSET 0) AS r
@@ -42,20 +34,19 @@ WITH clock AS MATERIALIZED (
                       WHERE x.job_id = o.id AND x.runner_id = $1 AND x.until > clock.now)
       AND NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = o.tenant)
       AND NOT EXISTS (SELECT FROM :"schema".pauses_of(o.kind, o.tenant, clock.now))
+), passed AS MATERIALIZED (
+    SELECT p.* FROM clock CROSS JOIN :"schema".left_to_other_runners(
+        ARRAY(SELECT id FROM fitting WHERE may_pass), $1, $2, $3, $14, clock.now) AS p
 ), trial AS MATERIALIZED (
-    SELECT f.id FROM fitting AS f CROSS JOIN clock CROSS JOIN runner
-    JOIN :"schema".failing_machines AS m ON (m.pool, m.service, m.machine) = ('runner', f.kind, $1)
-    LEFT JOIN held ON held.tenant = f.tenant
-    WHERE f.passed_over AND m.trial_at <= clock.now AND (held.jobs >= $10::integer) IS NOT TRUE
-      AND :runner_rank(runner, f, f) = 1
-      AND NOT EXISTS (SELECT FROM :"schema".machine_failures AS x WHERE x.work = f.execution_id)
+    SELECT f.id FROM fitting AS f LEFT JOIN held ON held.tenant = f.tenant
+    WHERE f.id = ANY ((SELECT trials FROM passed)::uuid[]) AND (held.jobs >= $10::integer) IS NOT TRUE
     LIMIT 1
 ), ranked AS MATERIALIZED (
-    SELECT f.id, f.priority, f.created_at, f.passed_over AS is_trial,
+    SELECT f.id, f.priority, f.created_at, f.id = (SELECT trial.id FROM trial) AS is_trial,
            coalesce(held.jobs, 0)
            + row_number() OVER (PARTITION BY f.tenant ORDER BY f.priority DESC, f.created_at, f.id) AS slot
     FROM fitting AS f LEFT JOIN held ON held.tenant = f.tenant
-    WHERE NOT f.passed_over OR f.id = (SELECT trial.id FROM trial)
+    WHERE f.id NOT IN (SELECT unnest(jobs) FROM passed) OR f.id = (SELECT trial.id FROM trial)
 ), next AS MATERIALIZED (
     SELECT o.id, o.kind, ranked.is_trial, clock.now
     FROM ranked JOIN :"schema".open_jobs AS o ON o.id = ranked.id CROSS JOIN clock
@@ -97,5 +88,5 @@ SELECT leased.id, leased.place AS target, leased.tenant AS org_id, leased.kind A
        extract(epoch FROM facts.deadline_at - leased.now)::double precision AS left_s, facts.required_labels, claim.passed_over,
        -- Other runners may have passed over more jobs than this one has slots for.
        CASE WHEN facts.preferred_labels && $14 THEN pg_notify(:'schema' || '_runners', 'labelled:')::text END AS notified
-FROM (SELECT bool_or(fitting.passed_over) AS passed_over FROM fitting) AS claim
+FROM (SELECT jobs IS NOT NULL AS passed_over FROM passed) AS claim
 LEFT JOIN (leased JOIN facts ON facts.job_id = leased.id) ON true

@@ -32,18 +32,6 @@ WITH clock AS MATERIALIZED (
     FROM clock WHERE NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = $4)
     ON CONFLICT (idempotency_key) DO NOTHING
     RETURNING r.job_id
-), replaced AS (
-    UPDATE :"schema".runner_jobs SET unserved_at = NULL
-    WHERE execution_id = $8 AND (unserved_at IS NULL) IS FALSE AND EXISTS (SELECT FROM made)
-), avoided AS (
-    -- A retry avoids the runner on which this work was interrupted, as by a timeout. That runner may hang.
-    INSERT INTO :"schema".machine_failures (work, pool, service, machine, call, failed_at)
-    SELECT $8, 'runner', $5, p.runner_id, 'interrupted', clock.now
-    FROM execution CROSS JOIN clock JOIN :"schema".runner_jobs AS p ON p.execution_id = $8
-    WHERE p.work_key = $22 AND p.accepted_at IS NOT NULL AND p.cancel_reason IS NOT NULL
-      AND (execution.tries > 1 OR EXISTS (SELECT FROM :"schema".steps AS s
-                                          WHERE s.job_id = execution.id AND s.state = 'waiting' AND s.tries > 0))
-    ON CONFLICT DO NOTHING
 ), job AS (
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, run_after, max_tries, trace, place, execution_id, created_at)
@@ -52,6 +40,8 @@ WITH clock AS MATERIALIZED (
     INSERT INTO :"schema".runner_audit (at, org_id, event, job_id, detail)
     SELECT clock.now, $4, 'job created', made.job_id, $5 || ' for ' || $3 FROM made CROSS JOIN clock
 )
-SELECT made.job_id AS id, pg_notify(:'schema' || '_runners', CASE
+SELECT made.job_id AS id,
+       (SELECT :"schema".supersede_sessions(e.id, e.tries, $5, $22, clock.now) FROM execution AS e CROSS JOIN clock),
+       pg_notify(:'schema' || '_runners', CASE
     WHEN cardinality($23 || $24) > 0 THEN 'labelled:'
     ELSE 'job:' || json_build_array($3::text, $4::text, $5::text, $9::text, $10::text, $12::bigint, 1) END) FROM made
