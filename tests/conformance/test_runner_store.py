@@ -144,7 +144,7 @@ async def test_concurrent_claims_do_not_exceed_the_cap(fleet: Fleet) -> None:
     database = fleet.store.database
     async with database.transaction() as conn:
         await fleet.store._fetch("lock_pool.sql", conn=conn)
-        next_one = asyncio.create_task(fleet.claim("pool:7"))
+        next_one = asyncio.create_task(fleet.claim("pool:7", cap=3))
         waits = "SELECT count(*) AS n FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
         async with asyncio.timeout(30):
             while (await database.fetch(waits))[0]["n"] == 0:

@@ -41,7 +41,7 @@ class LeaseStore(GatewayTables):
             request.output_bytes_max, request.free, lease_s, org_cap, instance, list(request.without),
             request.templates, request.labels, now,
         )  # fmt: skip
-        if request.target == POOL:
+        if request.target == POOL and org_cap is not None:
             async with self.database.transaction() as conn:
                 await self._fetch("lock_pool.sql", conn=conn)
                 rows = await self._fetch("claim_jobs.sql", *values, conn=conn)

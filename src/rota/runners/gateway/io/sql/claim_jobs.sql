@@ -9,7 +9,7 @@
 --   $9 lease_s float8, $10 pool slots per organisation integer or null, $11 gateway instance text, $12 jobs to skip
 --   uuid[], $13 template tags text[] (null: any), $14 labels text[], $15 now timestamptz or null.
 -- Rows: the claimed jobs with their sessions, unordered, or else one row with a null id. Each has passed_over.
--- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. For the pool, the caller holds the lock of lock_pool.sql.
+-- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. With $10, the caller holds the lock of lock_pool.sql.
 -- Index: open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey, runner_rejections_pkey, open_jobs_pkey,
 --   disabled_organisations_pkey, runner_connections_gateway, and the keys of machines.sql. A scan without an index
 --   gets a cost so high that the rest of the plan becomes arbitrary.
