@@ -4,7 +4,7 @@ The planner is real. The gateway and the search of look_ahead.sql are models. Th
 
 - idle: no job waits beside an idle runner that could take it, while a worker has a slot that no job is using.
 - limits: a worker runs no more jobs than the task's limit, and holds at most twice as many.
-- repeats: a job that must not start again is not requeued.
+- repeats: no job is requeued that must not start again, or that has a runner.
 - progress: every job ends.
 """
 
@@ -45,8 +45,10 @@ class Worker(ClaimDriver):
     def tick(self):
         self.handle(events.BecameDue([KIND.name]))
         if wanted := self.planner.look_ahead.wanted(KIND.name):
-            for job in self.planner.look_ahead.choose(KIND.name, self.pool.search()[:wanted]):
-                if job.id == self.pool.only_once:
+            for job in self.planner.look_ahead.choose(
+                KIND.name, self.pool.search()[:wanted], unassigned=self.pool.sessions
+            ):
+                if job.id == self.pool.only_once or job.id not in self.pool.sessions:
                     raise InvariantViolation(f"repeats: {job.id} is requeued")
                 del self.waits[job.lease], self.pool.sessions[job.id]
                 self.pool.queue[job.id] = job
@@ -116,7 +118,7 @@ class Pool:
             if self.free[job.tenant]:
                 self.free[job.tenant] -= 1
                 del self.sessions[job.id]
-                worker.assigned(job)
+                self.world.after(self.world.random.uniform(0, 0.5), partial(worker.assigned, job))
 
     def search(self):
         """As with labels, a job's needs are unknown until it has asked for a session."""

@@ -102,9 +102,10 @@ async def why(site, job_id):
 async def test_a_desktop_that_is_off_blocks_no_other_tenant(migrated_dsn, tmp_path, monkeypatch):
     async with site_of(migrated_dsn, tmp_path) as site:
         await site.fabric.pool_runner(site.devices, ROTA_RUNNER_SLOTS="12")
-        monkeypatch.setattr(opener, "HOLD_S", 0.2)
-        own = await site.add(12, ORG)
-        await site.has(WAITING, 10)
+        with monkeypatch.context() as patch:
+            patch.setattr(opener, "HOLD_S", 0.2)
+            own = await site.add(12, ORG)
+            await until(lambda: len(site.waits) == 10)
         first, last = await why(site, own[0]), await why(site, own[-1])
         assert first["headline"].startswith("waiting") and "in its queue" in first["line"]
         assert {"session_waiting", "no_runner"} <= first["codes"] & last["codes"]

@@ -4,7 +4,7 @@ Such a job still counts against its task's limit for ordinary claims, whose jobs
 to a job further back in the queue for which a runner may be free. See docs/adr/0032-waiting-for-runners.md.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -62,15 +62,17 @@ class LookAhead:
         """Returns the tenants whose further jobs would wait like the ones here."""
         return sorted({wait.job.tenant for wait in self._waits_of(kind) if wait.runner_only and wait.job.tenant})
 
-    def choose(self, kind: str, job_ids: Sequence[JobId]) -> list[ClaimedJob]:
+    def choose(self, kind: str, job_ids: Sequence[JobId], *, unassigned: Container[JobId]) -> list[ClaimedJob]:
         """Notes the jobs to claim next. Returns the waiting jobs that must return to the queue to make room for them.
 
-        These are never among the first that have filled the limit, which keep their turn at the gateway.
+        These are never among the first that have filled the limit, which keep their turn at the gateway. They are
+        among the `unassigned`, because a job can learn seconds late that it has a runner.
         """
         self._chosen[kind] = job_ids
         lacking = max(0, min(len(job_ids), self.wanted(kind)) - self._room(kind))
         later = self._waits_of(kind)[self._slots.kinds[kind].limit :]
-        return [wait.job for wait in reversed(later) if wait.may_requeue and not wait.is_over][:lacking]
+        jobs = [wait.job for wait in reversed(later) if wait.may_requeue and not wait.is_over]
+        return [job for job in jobs if job.id in unassigned][:lacking]
 
     def claim(self) -> Claim | None:
         """Returns a claim for the chosen jobs of one kind, if there is room for any."""

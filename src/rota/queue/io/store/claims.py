@@ -138,9 +138,10 @@ class Claims(StorePart):
         )
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
-    async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> list[JobId]:
-        """Returns due jobs for which a runner may be free. look_ahead.sql describes the arguments."""
-        return [row["id"] for row in await self._sql.fetch("look_ahead.sql", kind, most, skip, *self._served, None)]
+    async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> tuple[list[JobId], list[JobId]]:
+        """Returns due jobs for which a runner may be free, and the running ones that have none. See look_ahead.sql."""
+        rows = await self._sql.fetch("look_ahead.sql", kind, most, skip, *self._served, None)
+        return [row["id"] for row in rows], rows[0]["unassigned"] if rows else []
 
     async def _claim_chosen(self, request: ClaimRequest, ids: Sequence[JobId], *, holder: Holder) -> list[ClaimedJob]:
         """Like `claim_turns`, for those of these jobs that may start."""

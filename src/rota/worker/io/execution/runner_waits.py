@@ -96,8 +96,9 @@ class RunnerWaits:
             began = lease_clock()
             for kind in {wait.job.kind for wait in look_ahead.waits.values()}:
                 if wanted := look_ahead.wanted(kind):
-                    found = await self._store._look_ahead(kind, wanted, skip=look_ahead.runner_only_tenants(kind))
-                    self._requeue(look_ahead.choose(kind, found))
+                    skip = look_ahead.runner_only_tenants(kind)
+                    found, unassigned = await self._store._look_ahead(kind, wanted, skip=skip)
+                    self._requeue(look_ahead.choose(kind, found, unassigned=unassigned))
             self.to_planner(events.WaitsChanged())
             backoff.reset()
             await asyncio.sleep(max(SEARCH_EVERY_S, SEARCH_REST * (lease_clock() - began)))

@@ -5,7 +5,8 @@
 -- priority that wait for a busy runner or the tenant's cap, or 20 that wait for an absent runner.
 -- Parameters: $1 kind text, $2 limit integer, $3 further tenants that have a line text[], $4 queues and $5 guests as
 --   in claim.sql, $6 now timestamptz or null.
--- Rows: id. Tenants take turns, and those without waiting sessions go first. The last job of the others is tried early,
+-- Rows: id, and in each the kind's jobs whose sessions have no runner yet, unassigned uuid[].
+--   Tenants take turns, and those without waiting sessions go first. The last job of the others is tried early,
 --   because it takes minutes to learn the needs of a long backlog.
 -- Locks: none.
 -- Index: open_jobs_next, open_jobs_runner_next, and those of the view session_callers.
@@ -31,7 +32,7 @@ WITH clock AS MATERIALIZED (
     SELECT EXISTS (SELECT FROM idle WHERE target = 'CloudPool') AS is_idle,
            EXISTS (SELECT FROM waits WHERE is_typical AND place = 'CloudPool' AND state = 'queued') AS is_awaited
 )
-SELECT o.id
+SELECT o.id, ARRAY(SELECT caller_id FROM waits WHERE state = 'queued') AS unassigned
 FROM :"schema".open_jobs AS o
 -- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
 WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
