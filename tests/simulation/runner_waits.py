@@ -128,7 +128,8 @@ class Pool:
         self.assign()
         for worker in self.workers:
             worker.tick()
-        has_slot = any(len(worker.working) < KIND.limit for worker in self.workers)
+        # A job that cannot be requeued may keep its room in the worker while it waits.
+        has_slot = any(len(one.working | (one.runs.keys() & {self.only_once})) < KIND.limit for one in self.workers)
         idle = {job.tenant for job in self.queue.values() if self.free[job.tenant] and has_slot}
         # The time starts again whenever the workers learn the needs of a job, or start one of this tenant.
         keys = [(tenant, len(self.known), sum(job.tenant == tenant for job in self.queue.values())) for tenant in idle]
