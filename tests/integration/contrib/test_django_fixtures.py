@@ -44,7 +44,11 @@ async def app(shop):
 
 
 def test_every_table_with_rows_of_a_job_is_dumped(migrated_dsn, psql):
-    tables = "SELECT table_name FROM information_schema.columns WHERE (table_schema, column_name) = ('rota', 'job_id')"
+    tables = (
+        "SELECT table_name FROM information_schema.columns NATURAL JOIN information_schema.tables "
+        "WHERE (table_schema, column_name, table_type) = ('rota', 'job_id', 'BASE TABLE')"
+    )
+    assert "steps" in psql(migrated_dsn, tables).split()
     assert {name for name in psql(migrated_dsn, tables).split() if not name.startswith(NOT_DUMPED)} <= RELATED.keys()
 
 
