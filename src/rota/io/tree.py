@@ -16,7 +16,6 @@ from typing import Final, NamedTuple
 
 OPEN_LEVELS: Final = 16
 """A walk keeps this many levels of folders open. It returns to deeper ones through `..`, to save descriptors."""
-_FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _REPLACED: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP})
 
 
@@ -52,13 +51,18 @@ class _Level:
     names: list[str]
 
 
+def _open(name: str | Path, parent: int | None) -> int:
+    # The flags are not a constant, because Windows lacks them and `rota.testing` imports this module.
+    return os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
+
+
 def open_folder(name: str | Path, parent: int | None = None) -> int:
     """Returns a descriptor of a folder in which the owner may do anything. Raises `OSError` if it is a link."""
     try:
-        descriptor = os.open(name, _FOLDER, dir_fd=parent)
+        descriptor = _open(name, parent)
     except PermissionError:
         grant_owner(name, parent, stat.S_IRWXU)
-        descriptor = os.open(name, _FOLDER, dir_fd=parent)
+        descriptor = _open(name, parent)
     with contextlib.suppress(OSError):
         mode = stat.S_IMODE(os.fstat(descriptor).st_mode)
         if mode & stat.S_IRWXU != stat.S_IRWXU:
@@ -156,7 +160,7 @@ def _leave(levels: list[_Level]) -> int | None:
     level, parent = levels.pop(), levels[-1]
     if parent.descriptor is None:
         with contextlib.suppress(OSError):
-            parent.descriptor = os.open("..", _FOLDER, dir_fd=level.descriptor)
+            parent.descriptor = _open("..", level.descriptor)
             if not os.path.samestat(os.fstat(parent.descriptor), parent.status):
                 _close(parent)
     _close(level)
