@@ -81,6 +81,29 @@ async def test_a_retry_waits_for_the_busy_server(migrated_dsn, servers, task, op
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
 
 
+async def test_a_task_with_its_own_event_loop_has_a_position_and_retries_elsewhere(migrated_dsn, servers):
+    positions = []
+
+    async def read_on_own_loop(ctx):
+        async with ctx.exec("read") as run:
+            while ctx.job.tries > 1 and not positions:
+                positions.extend(filter(None, [await run.position()]))
+            return b"".join([chunk async for chunk in run.stdout]).decode()
+
+    async with bench_of(migrated_dsn, *servers) as bench:
+
+        @bench.app.job(max_tries=2, retry=RETRY, exec="read")
+        def plain(ctx: rota.Context) -> str:
+            return asyncio.run(read_on_own_loop(ctx))
+
+        async with bench.working():
+            async with busy(bench.app, servers[1]):
+                job = await bench.app.enqueue(plain)
+                await until(lambda: positions)
+            assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
+    assert (positions[0].ahead, positions[0].running) == (0, 1)
+
+
 async def test_a_retry_avoids_the_server_on_which_its_command_was_interrupted(migrated_dsn, servers, tmp_path):
     os.mkfifo(tmp_path / "bad")
 

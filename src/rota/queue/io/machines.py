@@ -1,5 +1,10 @@
 """Reads and writes the health of machines. The rule is in `schema/machines.sql`, which gateways call directly."""
 
+import operator
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
 from rota.io.logs.redaction import redacted
 from rota.io.postgres.database import Database
 from rota.model.machines import FailingMachine
@@ -8,10 +13,14 @@ from rota.queue.payloads.codec import cut_text
 
 
 class MachineStore:
-    """Implements `rota.interfaces.machines.HealthStore`, and the operators' view of all machines."""
+    """Implements `rota.interfaces.machines.HealthStore`, and the operators' view of all machines.
 
-    def __init__(self, database: Database) -> None:
-        self._fetch = queue_statements(database).fetch
+    Args:
+        through: Calls a function with its arguments on the database's event loop, for callers on other loops.
+    """
+
+    def __init__(self, database: Database, *, through: Callable[..., Awaitable[list[Any]]] = operator.call) -> None:
+        self._fetch = partial(through, queue_statements(database).fetch)
 
     async def failed(self, service: str, machine: str, work: str, call: str, error: str) -> None:
         """Records a failure on an exec server."""

@@ -17,11 +17,11 @@ import socket
 import sys
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from random import Random
-from typing import Final, Literal
+from typing import Any, Final, Literal, TypeVar
 from uuid import UUID
 
 from rota.errors import DatabaseAway, RotaError, SettingsError
@@ -42,7 +42,7 @@ from rota.io.postgres.listener import Listener
 from rota.io.process import buffered_files, exit_hooks, flush, gc_tuning
 from rota.io.process.system_check import log_missing_features
 from rota.model.ids import Holder, JobId, new_holder
-from rota.model.lease import Lease, Renewal
+from rota.model.lease import Lease
 from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declared_kinds import DeclaredKind
@@ -87,7 +87,6 @@ from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, FINAL_WRIT
 from rota.worker.io.leases.lock_file import LockFile
 from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.predecessors import release_predecessors
-from rota.worker.io.leases.renewals import Answers
 from rota.worker.io.leases.retirement import Retirement
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.overrides import LimitOverrides
@@ -124,6 +123,8 @@ EXIT_MARGIN_S: Final = 0.2
 LISTEN_ADVICE: Final = (
     "To start new jobs at once, set listen_dsn (ROTA_LISTEN_DSN) to a direct address of the database."
 )
+
+T = TypeVar("T")
 
 log = get_logger("rota.worker")
 
@@ -240,7 +241,8 @@ class Worker:
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
-        machines = MachineStore(self._database)
+        machines = MachineStore(self._database, through=self._through_pool)
+        unclaimed = partial(self._through_pool, self._unclaimed)
         self._executor: Executor = (partial(ConsumerExecutor, consumer) if consumer else Executor)(
             handlers,
             leases=self._leases,
@@ -250,7 +252,7 @@ class Worker:
             cancel_grace_s=self._options.cancel_grace_s,
             job_pool_size=self._options.job_pool_size,
             recorder=self._recorder,
-            commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed, machines),
+            commands=None if commands is None else lambda: ExecPositions(commands(), unclaimed, machines),
             sessions=None if sessions is None else lambda: self._job_sessions(sessions()),
             lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
             memory=MemorySampler(self._lock_file.record_memory),
@@ -538,7 +540,7 @@ class Worker:
             target=self._target,
             holder=self.holder,
             lock_file=self._lock_file,
-            through_pool=self._renew_through_pool,
+            through_pool=partial(self._through_pool, self._store.renew),
             stop=lambda lease, loss: self._call_on_loop(self._executor.lose, lease, loss),
             cancelled=self._on_cancelled,
             loop_late=lambda: lease_clock() - self._poll_loop.polled_at > POLL_LATE_S + 2 * self._options.poll_s,
@@ -725,6 +727,14 @@ class Worker:
             # The position in the exec server's queue alone is better than no position.
             return 0
 
+    async def _through_pool(self, query: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+        """Runs a query on the event loop that owns the pool, for a caller that may have a loop of its own."""
+        if self.loop is None or not self.loop.is_running() or self._disconnected:
+            raise DatabaseAway("The worker has stopped.")
+        if asyncio.get_running_loop() is self.loop:
+            return await query(*args)
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(query(*args), self.loop))
+
     def look_again(self) -> None:
         """Makes the worker check for due jobs immediately. Call it from the event loop's thread."""
         self._claim_loop.notify_due()
@@ -756,11 +766,6 @@ class Worker:
         with contextlib.suppress(RuntimeError):  # The loop has closed.
             if self.loop is not None:
                 self.loop.call_soon_threadsafe(call, *args)
-
-    async def _renew_through_pool(self, renewals: Sequence[Renewal]) -> Answers:
-        if self.loop is None or not self.loop.is_running() or self._disconnected:
-            raise DatabaseAway("The worker has stopped.")
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._store.renew(renewals), self.loop))
 
     def _on_cancelled(self, job_id: JobId) -> None:
         self._executor.record_cancel(job_id)

@@ -76,7 +76,8 @@ class ServerHealth:
 
     async def record(self, call: Call, machine: str, error: str | None) -> None:
         """Records that a call has failed on a server, or without an `error` that it has succeeded."""
-        await self.refresh()
+        if (store := self._store_of(call)) is not None:
+            await self.refresh()
         failures = self._run(call.name, call._attempt.epoch, call.service).failures
         is_failing = (call.service, machine) in self.failing
         if error is None and not failures and not is_failing:
@@ -88,7 +89,7 @@ class ServerHealth:
         elif not call._attempt.is_retry:
             for failure in earlier:
                 failures.remove(failure)
-        if (store := self._store_of(call)) is not None and call.name is not None and (error or earlier or is_failing):
+        if store is not None and call.name is not None and (error or earlier or is_failing):
             async with self._best_effort():
                 if error is None:
                     await store.succeeded(call.service, machine, call.name, key, call.tenant)
