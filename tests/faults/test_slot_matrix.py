@@ -65,7 +65,9 @@ def test_jobs_finish_after_an_exec_server_is_killed_and_restarted(site: Site, mi
     # Its running job is requeued, and fewer slots mean a smaller claim share.
     two.wait_for_counts(1, 2)
     back = site.exec_server(port=one.port)
-    back.wait_for_counts(1, 2)
+    # The retry of the lost command waits only for the other server.
+    back.wait_for_counts(1, 1)
+    two.wait_for_counts(1, 2)
     assert psql(migrated_dsn, "SELECT max(tries) FROM rota.jobs") == "2"
     site.go.touch()
     until(all_done(psql, migrated_dsn, 4), "all are done")
