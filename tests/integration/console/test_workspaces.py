@@ -67,7 +67,7 @@ async def test_a_job_shows_its_workspace_and_its_rebuilds(site, replica, migrate
             "spec": {"template": {"name": "canvas", "version": MARKUP}},
         }
         first = await engine.create(execution, purpose="first", **body)
-        assert await blockers(migrated_dsn, queue_job) == ["running", "workspace_waiting"]
+        assert await blockers(migrated_dsn, queue_job) == ["workspace_waiting", "no_runner", "running"]
         async with connected(replica, await pool_auth(replica), capabilities=PODMAN) as runner:
             assign = await runner.take()
             await engine.until(first, "Running")

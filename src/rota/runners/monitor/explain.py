@@ -105,7 +105,10 @@ def explain_wait(
         return Explanation(explanation.headline, [*gates, *explanation.gates], line)
     if session.state != State.QUEUED:
         return explanation
-    return Explanation(headline(row, waiting=True), [*gates, *explanation.gates], _position(facts))
+    # A workspace has a blocker of its own for the same wait.
+    gates[0] = next((gate for gate in explanation.gates if gate.code == "workspace_waiting"), gates[0])
+    gates += [gate for gate in explanation.gates if gate not in gates]
+    return Explanation(headline(row, waiting=True), gates, _position(facts))
 
 
 def _queue_blockers(job: RunnerJob, facts: RunnerFacts) -> list[Blocker]:
