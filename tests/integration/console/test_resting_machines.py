@@ -5,7 +5,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from rota.cli.worker_metrics import _queue_metrics
+from rota.model.metrics import collect
 from rota.queue.io.machines import MachineStore
+from rota.queue.monitor.io.metrics import DATABASE_METRICS
 from rota.queue.monitor.worker_stats import WorkerStats
 from tests.integration.console.sites import MARKUP, check_page, text_of
 
@@ -26,7 +28,8 @@ async def test_only_the_deployment_sees_a_resting_machine_and_for_a_week(site, m
     assert MARKUP not in page.text and "hunter2" not in page.text
     assert "box:8750" not in (await (await site.client("viewer", tenant="acme")).get("/")).text
     snapshot = await _queue_metrics(site.app, WorkerStats)._all._query()
-    assert [row.machine for row in snapshot.resting] == ["box:8750"]
+    series = {family.metric.name: family.series for family in collect(DATABASE_METRICS, snapshot)}
+    assert series["machines_resting"] == {("exec", "box:8750", "ocr"): 1}
     for days, left in ((6, 1), (8, 0)):
         await (await site.app.store()).prune_batches(keep_s=1, now=datetime.now(UTC) + timedelta(days=days))
         assert len(await machines.failing()) == len(await machines.failures("ocr", "a")) == left

@@ -223,11 +223,9 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
         lambda now: {row.queue: int(row.paused) for row in now.queues},
     ),
     Metric(
-        "machines_resting", "gauge", ("pool",),
-        "Exec servers (`exec`) and runners (`runner`) that rest. `rota doctor` shows their names and last errors.",
-        lambda now: {
-            pool: len({row.machine for row in now.resting if row.pool == pool}) for pool in ("exec", "runner")
-        },
+        "machines_resting", "gauge", ("pool", "machine", "service"),
+        "1 for each exec server (`exec`) or runner (`runner`) that rests. `rota doctor` shows its last error.",
+        lambda now: {(row.pool, row.machine, row.service): 1 for row in now.resting},
     ),
 )  # fmt: skip
 
