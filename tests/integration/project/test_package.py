@@ -202,7 +202,7 @@ import rota
 names = [found.name for found in pkgutil.walk_packages(rota.__path__, "rota.")]
 # The fixtures need pytest.
 skipped = {"rota.io.postgres.embedded.launcher", "rota.demo.queue.worker", "rota.testing.fixtures"}
-skipped.add("rota.contrib.celery")
+skipped |= {"rota.contrib.celery", "rota.cli.celery_sidecar"}
 for name in names:
     # These integrations need their frameworks.
     if name not in skipped and not name.startswith(("rota.contrib.django", "rota.contrib.alembic")):
