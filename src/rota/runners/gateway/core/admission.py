@@ -154,6 +154,7 @@ class Admission:
                 live = self._jobs.enter(conn, job, State.CANCELLING if job.cancelling else State.RUNNING)
                 if job.cancelling:
                     live.answer_by = self._out.grace_ends_at()
+            live.gate.knows_all_ops = False  # The runner may have been at another replica.
             self._jobs.attach(conn, live)
             if not job.accepted or live.state is State.OFFERED:
                 self._out.emit(events.StoreAccept(job.lease))

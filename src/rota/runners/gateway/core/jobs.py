@@ -60,7 +60,6 @@ class LiveJobs:
     def enter(self, conn: RunnerConnection, job: Job, state: State) -> LiveJob:
         """Adds a job for the runner of this connection."""
         gate = OpGate(self._out.now - job.age_s + job.timeout_s, float(job.limits.idle_timeout_sec), self._out.now)
-        gate.knows_all_ops = state is State.OFFERED
         live = LiveJob(job, runner_id_of(conn), None, state, gate, self._out.now + LEASE_S)
         self.by_id[job.lease.job_id] = live
         self._sessions[job.session_id] = live

@@ -140,6 +140,16 @@ def test_another_replica_recognises_a_cached_answer_by_its_result(result, succee
     assert bool(of(events.Succeed, other.answer(proof, result=result))) is succeeds
 
 
+def test_a_replica_that_the_runner_returns_to_recognises_a_cached_answer():
+    gateway, proof = running()
+    gateway.connect(2, running=MINE)
+    gateway(events.Kept(2, (job_of(accepted=True),)))
+    gateway.request_op(op="close")
+    answer = messages.OpResponse(op_id="op-1", ok=True, result={"exists": True}, **proof)
+    commands = gateway.receive(answer, at=2, job_id=JOB, session_id=job_of().session_id)
+    assert of(events.AnswerOp, commands) and not of(events.Succeed, commands)
+
+
 @pytest.mark.parametrize("sign_of_life", ["message", "time"])
 def test_a_job_that_the_hello_omits_ends_and_its_op_fails(sign_of_life):
     gateway, _ = running()
