@@ -599,7 +599,9 @@ async def test_an_idle_worker_sends_about_one_statement_a_second(migrated_dsn: s
             began_at, begin = time.monotonic(), log.stat().st_size
 
             def statements() -> list[str]:
-                return re.findall(r"LOG:  (?:execute|statement).*", log.read_bytes()[begin:].decode())
+                sent = re.findall(r"LOG:  (?:execute|statement).*(?:\n\t.*)*", log.read_bytes()[begin:].decode())
+                # asyncpg looks up a type when a connection first uses it.
+                return [text for text in sent if not re.search(r"typeinfo_tree|set_config\('jit'", text)]
 
             await until(lambda: len(statements()) >= 5, what="the worker polls")
             assert len(statements()) <= (time.monotonic() - began_at) / 0.9 + 2, statements()
