@@ -81,24 +81,30 @@ async def test_a_retry_waits_for_the_busy_server(migrated_dsn, servers, task, op
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
 
 
-async def test_a_task_with_its_own_event_loop_has_a_position_and_retries_elsewhere(migrated_dsn, servers):
+@pytest.mark.parametrize("in_step", [False, True])
+async def test_a_task_with_its_own_event_loop_has_a_position_and_retries_elsewhere(migrated_dsn, servers, in_step):
     positions = []
 
     async def read_on_own_loop(ctx):
         async with ctx.exec("read") as run:
-            while ctx.job.tries > 1 and not positions:
+            while (ctx.current_step if in_step else ctx.job).tries > 1 and not positions:
                 positions.extend(filter(None, [await run.position()]))
             return b"".join([chunk async for chunk in run.stdout]).decode()
 
     async with bench_of(migrated_dsn, *servers) as bench:
 
-        @bench.app.job(max_tries=2, retry=RETRY, exec="read")
         def plain(ctx: rota.Context) -> str:
             return asyncio.run(read_on_own_loop(ctx))
 
+        async def workflow(ctx: rota.Context) -> str:
+            # The running sibling keeps the job in its worker between the tries of the step.
+            sibling = ctx.step("sibling", until, lambda: positions)
+            return (await asyncio.gather(ctx.step("read", plain, ctx), sibling))[0]
+
+        bench.app.job("read", max_tries=2, retry=RETRY, exec="read")(workflow if in_step else plain)
         async with bench.working():
             async with busy(bench.app, servers[1]):
-                job = await bench.app.enqueue(plain)
+                job = await bench.app.enqueue("read")
                 await until(lambda: positions)
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
     assert (positions[0].ahead, positions[0].running) == (0, 1)

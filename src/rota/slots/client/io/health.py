@@ -62,7 +62,8 @@ class ServerHealth:
         run = self._run(call.name, attempt.epoch, call.service)
         if (store := self._store_of(call)) is not None and call.name is not None:
             await self.refresh()
-            if attempt.epoch > 1 and not run.is_loaded:
+            # Each event loop has its own client, so an earlier try of a step may have used another.
+            if (attempt.epoch > 1 or attempt.is_retry) and not run.is_loaded:
                 async with self._best_effort():
                     run.failures.extend(await store.failures(call.service, call.name))
                     run.is_loaded = True
