@@ -98,17 +98,17 @@ def explain_wait(
     """Adds to the explanation of a worker's job why a session has no runner: its own, or that of a job before it."""
     subject = "It waits" if is_own else "Jobs of its task and tenant wait"
     details = [f"The session is the {session.job_type} job {session.id}, for {session.target}."]
-    gates = [Blocker("session_waiting", f"{subject} for a runner.", details), *_queue_blockers(session, facts)]
+    wait, causes = Blocker("session_waiting", f"{subject} for a runner.", details), _queue_blockers(session, facts)
     if row.state is State.QUEUED:
         # The first sentence has the position. The rest estimates the start from a throughput that does not apply.
         line = explanation.line and explanation.line.partition(". ")[0].rstrip(".") + "."
-        return Explanation(explanation.headline, [*gates, *explanation.gates], line)
+        return Explanation(explanation.headline, [wait, *causes, *explanation.gates], line)
     if session.state != State.QUEUED:
         return explanation
     # A workspace has a blocker of its own for the same wait.
-    gates[0] = next((gate for gate in explanation.gates if gate.code == "workspace_waiting"), gates[0])
-    gates += [gate for gate in explanation.gates if gate not in gates]
-    return Explanation(headline(row, waiting=True), gates, _position(facts))
+    waits = [gate for gate in explanation.gates if gate.code == "workspace_waiting"]
+    others = [gate for gate in explanation.gates if gate.code != "workspace_waiting"]
+    return Explanation(headline(row, waiting=True), [*(waits or [wait]), *causes, *others], _position(facts))
 
 
 def _queue_blockers(job: RunnerJob, facts: RunnerFacts) -> list[Blocker]:

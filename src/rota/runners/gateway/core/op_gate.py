@@ -59,7 +59,7 @@ class OpGate:
         ends_at: When the session times out.
         idle_s: The longest time without an op.
         used_at: When an op last started, made progress, lost a waiter or finished.
-        knows_all_ops: Whether the runner has not reconnected during the session, so that no other replica sent an op.
+        knows_all_ops: Whether this replica has sent every op. That is unknown once the runner has reconnected.
     """
 
     ends_at: float
