@@ -22,7 +22,8 @@ def test_the_owner_reports_before_another_worker_sweeps(jobs, migrated_dsn, tmp_
         owners.stall()
         others.go_down("The database is restarting")
         jobs.set_flag("go")
-        until(lambda: "the database is away" in other.log.read_text(), what="the outage is noticed")
+        # Only the poll loop counts outages. One that really outlasts a lease always reaches that loop.
+        until(lambda: '"loop": "look"' in other.log.read_text(), what="the outage is noticed")
         jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now()")
         others.come_back()
         unseen = "SELECT FROM rota.open_jobs WHERE grace_until IS NULL"
