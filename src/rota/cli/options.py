@@ -15,7 +15,7 @@ from rota.io import preload
 from rota.io.importing import import_app
 from rota.queue.payloads.codec import check_text
 from rota.settings import Settings
-from rota.settings.loading import django_settings_module
+from rota.settings.loading import broker_url, django_settings_module
 
 Dsn = Annotated[
     str | None,
@@ -78,10 +78,17 @@ def confirm(question: str, *, unconfirmed: str, as_json: bool) -> None:
 def read_settings(**flags: Any) -> Settings:
     """Loads the settings, with the command's flags overriding the file and the environment.
 
-    A command that has both `--dsn` and `--schema` uses the database, which a Django project may supply.
+    A command that has both `--dsn` and `--schema` uses the database, which a Django project may supply, or else
+    `CELERY_BROKER_URL`.
     """
-    settings = settings_module.load(flags={"database": database_option.given, **flags})
-    return django_project.with_database(settings) if {"dsn", "schema"} <= flags.keys() else settings
+    flags = {"database": database_option.given, **flags}
+    settings = settings_module.load(flags=flags)
+    if not {"dsn", "schema"} <= flags.keys():
+        return settings
+    settings = django_project.with_database(settings)
+    if django_project.names_database(settings) or (url := broker_url()) is None:
+        return settings
+    return settings_module.load(flags=flags | {"dsn": url})
 
 
 def program_name(given: str | None) -> str | None:

@@ -111,8 +111,10 @@ _UNSUPPORTED: Final[Mapping[str, tuple[tuple[str, ...], str]]] = {
 _SQLALCHEMY_OPTIONS: Final = ("async_fallback", "prepared_statement_cache_size", "statement_cache_size")
 
 _SCHEME: Final = re.compile(r"([a-z][a-z0-9]*)(\+\w+)?://", re.IGNORECASE)
-_POSTGRES_SCHEMES: Final = ("postgresql", "postgres", "postgis", "pgsql", "psql")
-_QUERY_START: Final = re.compile(rf"\?(?:{'|'.join([*VARIABLES, *_ALIASES])})=")
+_POSTGRES_SCHEMES: Final = ("postgresql", "postgres", "postgis", "pgsql", "psql", "rota")
+_BROKER_OPTIONS: Final = ("schema", "priority_order", "report_as")
+"""The parameters of a `rota://` URL that are not for PostgreSQL."""
+_QUERY_START: Final = re.compile(rf"\?(?:{'|'.join([*VARIABLES, *_ALIASES, *_BROKER_OPTIONS])})=")
 _HOST_AND_PORT: Final = re.compile(r"(?:\[([^\]]+)\]|([^\[\]:]*))(?::([^:]*))?")
 _KEYWORD_PAIR: Final = re.compile(
     r"([^=\s]+)\s*=\s*(?:'((?:\\.|[^'\\])*+)'|(?!')((?:\\.|[^\s\\])*+)\\?)\s*", re.DOTALL | re.ASCII
@@ -167,7 +169,19 @@ def parse(dsn: str) -> dict[str, str]:
     pairs = _url_pairs(text[scheme.end() :], sqlalchemy=bool(scheme[2])) if scheme else _keyword_pairs(text)
     if any("\0" in key + value for key, value in pairs):
         raise DsnError("it contains a NUL character")
-    return dict(_canonical(key, value) for key, value in pairs if value)
+    skipped = _BROKER_OPTIONS if is_broker_url(text) else ()
+    return dict(_canonical(key, value) for key, value in pairs if value and key not in skipped)
+
+
+def is_broker_url(dsn: str) -> bool:
+    """Whether the text is a `rota://` URL, which is a PostgreSQL URL with a few more parameters."""
+    return _trimmed(dsn).lower().startswith("rota://")
+
+
+def broker_options(url: str) -> dict[str, str]:
+    """Returns the parameters of a `rota://` URL that `parse` leaves out. Raises `DsnError` if it is invalid."""
+    pairs = _url_pairs(_trimmed(url).partition("://")[2], sqlalchemy=False)
+    return {key: value for key, value in pairs if value and key in _BROKER_OPTIONS}
 
 
 def parse_service(text: str, name: str) -> dict[str, str] | None:

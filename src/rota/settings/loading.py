@@ -99,7 +99,7 @@ def load(
     if path := _find_file(environ, folder):
         _read_file(path, collected)
     _read_environment(environ, collected)
-    for name, value in (flags or {}).items():
+    for name, value in _with_broker_url(flags or {}, collected).items():
         if name in DATABASE_TABLES and value is not None:
             for key, entry in value.items():
                 _add_dsn(collected, name, key, _RawValue(entry, f"{name}.{key}"))
@@ -177,8 +177,42 @@ def django_settings_module() -> str | None:
     return os.environ.get("DJANGO_SETTINGS_MODULE", "").strip() or None
 
 
+def broker_url() -> str | None:
+    """Returns the value of `CELERY_BROKER_URL`, if it is a `rota://` URL."""
+    url = os.environ.get("CELERY_BROKER_URL", "")
+    return url if dsns.is_broker_url(url) else None
+
+
+def broker_address(url: str) -> tuple[str | None, str | None]:
+    """Returns the DSN and the schema of a `rota://` URL. None leaves either to the settings.
+
+    A URL that names a database leaves nothing to them, so that it means the same in every program.
+
+    Raises:
+        SettingsError: The URL is invalid.
+    """
+    try:
+        dsn, schema = url if dsns.parse(url) else None, dsns.broker_options(url).get("schema")
+    except dsns.DsnError as error:
+        raise SettingsError(f"Invalid rota:// URL: {error}.") from None
+    if schema is None:
+        return dsn, dsn and Settings().schema
+    return dsn, _RawValue(schema, "schema in the rota:// URL").checked(CHECKS["schema"])
+
+
+def _with_broker_url(flags: Mapping[str, Any], collected: _Collected) -> Mapping[str, Any]:
+    """If the DSN is a `rota://` URL, returns the flags with what it names. `--schema` overrides that."""
+    url = flags.get("dsn") or getattr(collected.values.get("dsn"), "value", None)
+    if not (isinstance(url, str) and dsns.is_broker_url(url)):
+        return flags
+    dsn, schema = broker_address(url)
+    return {**flags, "dsn": dsn, "schema": flags.get("schema") or schema}
+
+
 def dsn_source(dsn: str) -> str:
     """Names the variable that a DSN came from, for messages."""
+    if dsns.is_broker_url(dsn):
+        return "the rota:// URL"
     if dsn != stripped(os.environ.get(f"{PREFIX}DSN", "")) and dsn == _fallback_dsn(os.environ):
         return "the PG* variables" if dsn == dsns.ONLY_VARIABLES else URL_VARIABLE
     return f"{PREFIX}DSN"

@@ -152,6 +152,13 @@ class Target:
             return f"ROTA_{'LISTEN_' if self.dsn == self.listen_dsn else ''}DSN_{self.name.upper()}"
         return "ROTA_LISTEN_DSN" if self.dsn == self.listen_dsn else dsn_source(self.dsn)
 
+    @property
+    def migration_advice(self) -> str:
+        """The sentence that says how to create or upgrade this schema."""
+        if dsns.is_broker_url(self.dsn):
+            return "Run: rota migrate up --dsn URL, with this rota:// URL. To use another schema, add ?schema=NAME."
+        return SchemaError._advice
+
 
 async def connect(target: Target) -> Connection:
     """Opens one connection, with Rota's session timeouts.
@@ -281,7 +288,7 @@ def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR09
             )
         case asyncpg.UndefinedTableError() | asyncpg.UndefinedFunctionError() | asyncpg.InvalidSchemaNameError():
             return SchemaError(
-                f"The schema {target.schema!r} in {target.shown} is missing or incomplete. {SchemaError._advice}"
+                f"The schema {target.schema!r} in {target.shown} is missing or incomplete. {target.migration_advice}"
             )
         case asyncpg.InsufficientPrivilegeError():
             return DatabaseError(

@@ -191,10 +191,12 @@ async def require_current(target: Target) -> None:
         if not missing:
             await complete_grants(conn, target.schema)
     if not applied:
-        raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. {SchemaError._advice}")
+        raise SchemaError(
+            f"The schema {target.schema!r} in {target.shown} does not exist yet. {target.migration_advice}"
+        )
     if missing:
         names = ", ".join(step.label for step in missing)
-        raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. {SchemaError._advice}")
+        raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. {target.migration_advice}")
 
 
 async def complete_grants(conn: Connection, schema: str) -> None:
