@@ -6,8 +6,8 @@ from celery import Celery
 
 app = Celery("shop")
 app.conf.update(
-    broker_transport="rota.contrib.celery:Transport",
-    result_backend="rota.contrib.celery:Backend",
+    broker_url="rota://",
+    result_backend="rota://",
     task_routes={"shop.build_report": {"queue": "reports"}},
     beat_schedule={"greeting": {"task": "shop.greet", "schedule": 60, "args": ["world"]}},
 )

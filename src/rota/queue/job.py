@@ -45,6 +45,8 @@ class State(StrEnum):
     EXPIRED = "expired"
 
 
+MESSAGE_KIND: Final = "kombu.message"
+"""The kind of the job for a kombu message that is not a task. A consumer takes it, and no worker."""
 CANCEL_GRACE_S: Final = 30.0
 """How long a worker has to respond to a cancellation before the sweep ends the job."""
 

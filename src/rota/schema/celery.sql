@@ -39,6 +39,23 @@ CREATE TABLE :"schema".celery_schedules (
     PRIMARY KEY (name, task)
 ) WITH (fillfactor = 50);
 
+-- The queues that are bound to each exchange, as any program has declared them.
+CREATE TABLE :"schema".celery_bindings (
+    exchange text,
+    routing_key text,
+    queue text,
+    holder text,  -- of a temporary queue: the connection that renews the row; otherwise empty
+    exchange_type text NOT NULL,  -- direct, topic or fanout
+    expires_at timestamptz,  -- null: never
+    PRIMARY KEY (exchange, routing_key, queue, holder)
+);
+
+-- The brokers that the settings of live workers still name. Two of them may be two deployments that share this schema.
+CREATE TABLE :"schema".celery_old_brokers (
+    description text PRIMARY KEY,  -- its server, its database number or virtual host, and its key prefix
+    seen_at timestamptz NOT NULL
+);
+
 -- Who receives remote control commands or events. Each receiver renews its row.
 CREATE UNLOGGED TABLE :"schema".celery_subscriptions (
     address text PRIMARY KEY,
@@ -50,7 +67,7 @@ CREATE UNLOGGED TABLE :"schema".celery_subscriptions (
     expires_at timestamptz NOT NULL
 );
 
--- The commands, replies and events that have not been received.
+-- The commands, replies and events that have not been received. The results of rpc:// are replies too.
 CREATE UNLOGGED TABLE :"schema".celery_messages (
     address text,
     id bigint GENERATED ALWAYS AS IDENTITY,
@@ -58,6 +75,7 @@ CREATE UNLOGGED TABLE :"schema".celery_messages (
     expires_at timestamptz NOT NULL DEFAULT now() + interval '5 minutes',
     PRIMARY KEY (address, id)
 );
+CREATE INDEX celery_messages_expiry ON :"schema".celery_messages (expires_at);
 
 -- Only a role that may end jobs may command workers. Grants cannot express that, because a sender writes its events and
 -- results to the same tables.

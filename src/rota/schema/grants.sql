@@ -37,6 +37,7 @@ AS $$
            (75, true,  NULL,      'celery_values',   NULL,      '{celery_messages}'),
            (75, false, NULL,      'celery_values',   NULL,      '{celery_subscriptions}'),
            (86, true,  NULL,      'servers',         NULL,      '{machine_failures, failing_machines}'),
+           (86, false, NULL,      'celery_values',   NULL,      '{celery_bindings, celery_old_brokers}'),
            (86, false, NULL,      'gateways',        NULL,      '{runner_connections}'),
            (86, false, 'SELECT',  'gateways',        NULL,      '{connected_runners}'),
            (86, false, 'INSERT',  'servers',         'SELECT',  '{connected_runners, session_callers}'),
@@ -151,6 +152,9 @@ CREATE TRIGGER grants_requested AFTER UPDATE OF holder ON :"schema".servers
 
 -- Triggers read the sequence, and every worker reads the table. Neither holds a secret.
 GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
+
+-- A sender reads the bindings, even if its grants were written for an earlier release and made after the upgrade.
+GRANT SELECT ON :"schema".celery_bindings TO PUBLIC;
 
 -- Where new functions are private, a role whose grants name each function of an earlier release needs these too.
 -- Give a new function a statement of its own: an upgrade repeats a changed one, which would undo a REVOKE.

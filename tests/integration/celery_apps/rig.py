@@ -4,6 +4,7 @@ import json
 import sys
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from urllib.parse import urlencode
 
 import psutil
 import psycopg
@@ -16,8 +17,24 @@ CELERY = (sys.executable, "-m", "celery", "--app=shop:app")
 SWITCH = {"broker_transport": "rota.contrib.celery:Transport", "result_backend": "rota.contrib.celery:Backend"}
 
 
+def url_of(dsn, **parameters):
+    """Returns the broker URL of a database."""
+    url = "rota://" + dsn.partition("://")[2]
+    return url + ("&" if "?" in url else "?") * bool(parameters) + urlencode(parameters)
+
+
 class Shop:
     """The application with further code and settings. Its old broker's URL leads nowhere."""
+
+    @classmethod
+    def on_url(cls, folder, dsn, code="", **conf):
+        """Returns the application with a `rota://` URL as its only setting, and without ROTA_DSN."""
+        conf = {"broker_transport": None, "broker_url": url_of(dsn), "result_backend": url_of(dsn)} | conf
+        folder.mkdir(exist_ok=True)
+        shop = cls(folder, dsn, code, **conf)
+        del shop.environ["ROTA_DSN"]
+        shop.app.conf.update({"broker_transport_options": {}} | conf)
+        return shop
 
     def __init__(self, folder, dsn, code="", **conf):
         self.folder, self.dsn = folder, dsn

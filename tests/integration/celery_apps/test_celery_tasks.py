@@ -239,8 +239,7 @@ def test_routes_the_length_of_a_queue_and_purging(shop):
     assert [job.queue for job in shop.jobs(result)] == ["video"]
     with pytest.raises(rota.EnqueueError, match="routing key 'sound'"):
         shop.s("early", "ok").apply_async(exchange="media", routing_key="sound")
-    with pytest.raises(rota.EnqueueError, match="broadcast"):
-        shop.s("early", "ok").apply_async(queue="everyone")
+    assert shop.jobs(shop.s("early", "ok").apply_async(queue="everyone")) == []
     assert outcome(shop.s("early", "ok").delay()) == 0
     with shop.app.connection() as connection:
         assert connection.default_channel.queue_declare("Video", durable=True).message_count == 1

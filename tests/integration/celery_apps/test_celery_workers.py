@@ -186,9 +186,8 @@ def test_settings_apply_or_are_named(tmp_path, migrated_dsn):
 @pytest.mark.parametrize(
     ("conf", "message"),
     [
-        ({"broker_transport": None}, "Set broker_transport"),
+        ({"broker_transport": None}, "Set broker_url"),
         ({"broker_url": "redis+socket://nothing.sock"}, "with a + in its scheme"),
-        ({"result_backend": "rpc://"}, "rpc://"),
         ({"task_protocol": 1}, "task_protocol"),
         ({"broker_transport_options": {"priority_order": "up"}}, "lowest_first or highest_first"),
         ({"imports": ["missing"]}, "it needs the module 'missing'"),

@@ -8,7 +8,7 @@ import pytest
 from celery import Celery
 
 from rota.contrib.celery import outcomes
-from rota.contrib.celery.broker import Options
+from rota.contrib.celery.address import Options
 from rota.contrib.celery.consumer.ending import UNSEEN, decide
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import ignored_by_celery_worker, queue_order

@@ -1,8 +1,8 @@
 """Runs a Celery application on Rota, without changing its tasks.
 
 ```python
-broker_transport = "rota.contrib.celery:Transport"
-result_backend = "rota.contrib.celery:Backend"  # optional
+broker_url = "rota://shop@db/shop"
+result_backend = broker_url  # optional
 ```
 
 `celery worker` then consumes from Rota, and so does `rota worker shop.celery:app`. See docs/reference/celery.md.

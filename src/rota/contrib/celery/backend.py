@@ -17,7 +17,8 @@ from celery.result import GroupResult, ResultSet, allow_join_result
 from celery.utils.log import get_logger
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
-from rota.contrib.celery.broker import Broker, broker_of, sent_once
+from rota.contrib.celery import address
+from rota.contrib.celery.broker import Broker, broker_of_results, sent_once
 from rota.errors import DatabaseAway
 from rota.reflection.lazy_attribute import lazy_attribute
 
@@ -31,22 +32,25 @@ log = get_logger("celery.backends.rota")
 
 
 class Backend(KeyValueStoreBackend):
-    """Stores Celery's results in Rota's database. Name it in the Celery setting `result_backend`."""
+    """Stores Celery's results in Rota's database. Celery selects it for a `result_backend` of `rota://…`."""
 
     supports_autoexpire = supports_native_join = True
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
+    def __init__(self, *args: Any, url: str | None = None, **options: Any) -> None:
+        super().__init__(*args, url=url, **options)
         # `get()` calls this before any method of the backend. Each Celery app has its own subclass.
         self.app.AsyncResult._maybe_reraise_parent_error = _raise_earlier_error
 
     @lazy_attribute
     def _broker(self) -> Broker:
-        return broker_of(self.app.connection_for_write())
+        return broker_of_results(self.url, self.app.connection_for_write())
+
+    def __reduce__(self, args: Any = (), kwargs: Any = None) -> Any:
+        return super().__reduce__(args, {"url": self.url, **(kwargs or {})})
 
     def as_uri(self, include_password: bool = False) -> str:
-        """Returns the backend's name for banners and logs."""
-        return "rota://"
+        """Returns the backend's URL for banners and logs."""
+        return address.shown(self.url, with_password=include_password)
 
     def exception_safe_to_retry(self, exc: Exception) -> bool:
         """Returns whether `result_backend_always_retry` applies to an error."""
@@ -217,4 +221,4 @@ def _tasks_of(results: Iterable[Any]) -> Iterator[Any]:
 
 def _share_database(one: Any, other: Any) -> bool:
     """A task can name another backend, and each thread has its own instance of the app's."""
-    return isinstance(one, Backend) and type(one) is type(other) and one.app is other.app
+    return isinstance(one, Backend) and type(one) is type(other) and (one.app, one.url) == (other.app, other.url)

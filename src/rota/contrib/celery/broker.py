@@ -7,18 +7,21 @@ import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, TypeVar
 
 import msgspec
+from celery import _state
 
 from rota.app import App
-from rota.errors import DatabaseAway, SettingsError
+from rota.contrib.celery.address import Address, Options, place_of, read
+from rota.errors import DatabaseAway, SchemaError, SettingsError
+from rota.formats.dsn import is_broker_url
 from rota.io.importing import import_app
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.job import NewJob, throttle_key
 from rota.reflection.lazy_attribute import lazy_attribute
-from rota.settings.loading import django_settings_module
+from rota.settings.loading import broker_address, django_settings_module, load
 from rota.worker.io.execution.current import CURRENT
 
 T = TypeVar("T")
@@ -31,40 +34,47 @@ IN_TASK: Final = ContextVar("rota_celery_in_task", default=False)
 """Whether this is a task in Celery's own worker."""
 SQL: Final = f"{__package__}.sql"
 _KEYS: Final = ContextVar[Iterator[str] | None]("rota_celery_keys", default=None)
-_ORDERS: Final = {
-    **dict.fromkeys(("redis", "rediss", "sentinel", "valkey", "valkeys"), "lowest_first"),
-    **dict.fromkeys(("amqp", "amqps", "pyamqp", "librabbitmq"), "highest_first"),
-}
-
-
-class Options(msgspec.Struct, frozen=True):
-    """Rota's entries of `broker_transport_options`. docs/reference/celery.md describes them."""
-
-    app: str | None = None
-    transactional: bool = False
-    priority_order: Literal["lowest_first", "highest_first"] | None = None
 
 
 class Broker:
     """One database, as all Celery connections of a process with the same settings use it."""
 
-    def __init__(self, options: Options, dsn: str | None) -> None:
-        self.options = options
-        self._dsn = dsn
+    def __init__(self, address: Address, options: Options) -> None:
+        self.address, self.options = address, options
         self.in_sidecar: Callable[[str, tuple[Any, ...]], list[Any] | None] | None = None
         """In Celery's worker: runs a statement on the sidecar's connection, or returns None."""
 
     @lazy_attribute
     def app(self) -> App:
         """The app that enqueues the jobs."""
+        address, options = self.address, self.options
+        if address.schema is None:
+            return self._configured_app(address.dsn)
+        if _uses_test_database():
+            return self._configured_app(None)
+        named = App(settings=address.applied_to(load() if address.dsn else self._configured_app(None).settings))
+        if options.app is None and not options.transactional:
+            return named
+        own = self._configured_app(None)
+        if place_of(own.target) != place_of(named.target):
+            raise SettingsError(
+                f"The broker transport option {'app' if options.app else 'transactional'} sends tasks to the schema "
+                f"{own.target.schema!r} in {own.target.shown}, but the broker's URL names {named.target.schema!r} in "
+                f"{named.target.shown}. Remove the option, or use the bare URL rota://."
+            )
+        return own
+
+    def _configured_app(self, dsn: str | None) -> App:
         if self.options.app is not None:
             return import_app(self.options.app, App)
         if not uses_django():
-            return App(dsn=self._dsn)
-        from rota.contrib.django import isolation, project  # noqa: PLC0415 - needs Django
+            return App(dsn=dsn)
+        from rota.contrib.django import conf, isolation, project  # noqa: PLC0415 - needs Django
 
         isolation.install()
-        return project.DjangoApp(dsn=self._dsn)
+        if isolation.DATABASES.is_redirected() and not conf.is_installed():
+            SchemaError._advice = 'Add "rota.contrib.django" to INSTALLED_APPS, so that a test database has the tables.'
+        return project.DjangoApp(dsn=dsn)
 
     def transaction(self) -> Any:
         """Returns the Django connection whose transaction a message joins, or None."""
@@ -126,30 +136,49 @@ _shared: Final = functools.cache(Broker)
 
 def broker_of(connection: Any) -> Broker:
     """Returns the broker for the URL and the transport options of a kombu connection."""
-    url = connection.hostname or ""
-    scheme = url.partition("://")[0].lower()
-    try:
-        options = msgspec.convert({"priority_order": _ORDERS.get(scheme), **connection.transport_options}, Options)
-    except msgspec.ValidationError as error:
-        raise SettingsError(
-            f"Invalid broker_transport_options: {error}. Rota takes app (module:attribute), transactional "
-            "(True or False) and priority_order (lowest_first or highest_first)."
-        ) from None
+    address, options = read(connection.hostname or "", connection.transport_options)
     if options.transactional and not uses_django():
         raise SettingsError("The broker transport option transactional needs Django: set DJANGO_SETTINGS_MODULE.")
-    return _shared(options, url if scheme in ("postgres", "postgresql") else None)
+    return _shared(address, options)
+
+
+def broker_of_results(url: str | None, connection: Any) -> Broker:
+    """Returns the database of a result backend: the one that a `rota://` URL names, or else that of the connection."""
+    broker = broker_of(connection)
+    if not (url and is_broker_url(url)) or (address := Address(*broker_address(url))).matches(broker.address):
+        return broker
+    return _shared(address, Options())
+
+
+def is_rota(connection: Any) -> bool:
+    """Returns whether a kombu connection leads to Rota."""
+    name = str(getattr(connection.transport_cls, "__module__", connection.transport_cls))
+    return name == "rota" or name.startswith(__package__)
 
 
 def uses_rota(celery: Any) -> bool:
     """Returns whether a Celery app sends its tasks to Rota."""
-    transport = celery.connection_for_write().transport_cls
-    return str(getattr(transport, "__module__", transport)).startswith(__package__)
+    return is_rota(celery.connection_for_write())
+
+
+def active_apps() -> list[Any]:
+    """Returns the Celery apps of this process that have read their settings."""
+    return [app for app in list(_state._get_active_apps()) if app.configured]
 
 
 def uses_django() -> bool:
     """Returns whether this process belongs to a Django project."""
     conf = sys.modules.get("django.conf")
     return conf is not None and (conf.settings.configured or django_settings_module() is not None)
+
+
+def _uses_test_database() -> bool:
+    """Only a project that has installed Rota's app has the tables in its test database."""
+    if not uses_django():
+        return False
+    from rota.contrib.django import conf, isolation  # noqa: PLC0415 - needs Django
+
+    return conf.is_installed() and isolation.DATABASES.is_redirected()
 
 
 @contextmanager

@@ -19,6 +19,7 @@ from rota.io.postgres.database import channel
 NOTIFICATION: Final = "!celery"
 """Tells Celery's workers that a command has arrived. Other workers ignore it."""
 POLL_S: Final = 0.2
+RECEIVE_MAX: Final = 1000
 RENEW_S: Final = 2.0
 """How often a receiver checks its subscription, which a crash of the database deletes."""
 RELAYS: Final[dict[tuple[int, Broker], Callable[[str | None, str, str], None]]] = {}
@@ -57,7 +58,12 @@ def publish(broker: Broker, exchange: str | None, key: str, envelope: Envelope) 
 
 def receive(broker: Broker, address: str) -> list[Envelope]:
     """Takes the messages of an address."""
-    return [kombu_json.loads(row["envelope"]) for row in broker.fetch("receive.sql", address)]
+    return [kombu_json.loads(row["envelope"]) for row in broker.fetch("receive.sql", address, RECEIVE_MAX)]
+
+
+def reply_address(queue: str) -> str:
+    """Returns the address of a queue's transient replies."""
+    return f"queue:{queue}"
 
 
 class Subscription:

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from celery import platforms, states
 from celery.backends.base import DisabledBackend
+from celery.backends.rpc import RPCBackend
 from celery.utils.functional import maybe_list
 
 from rota.contrib.celery.broker import Broker
@@ -33,8 +34,8 @@ def revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[A
     broker.fetch("set.sql", [f"revoked:{task_id}" for task_id in ids], b"%d" % number, REVOKED_S)
     jobs = broker.run(lambda sql: _cancel(sql, "lock_tasks.sql", ids, running=terminate, reason="Revoked"))
     running = {job["execution_id"] for job in jobs if job["state"] == "leased"}
-    # A worker announces each cancelled job, but a task that was never sent has none.
-    for backend in (app.backend for app in celery_apps if not isinstance(app.backend, DisabledBackend)):
+    # A worker announces each cancelled job, but a task that was never sent has none. rpc:// has no address for it.
+    for backend in (app.backend for app in celery_apps if not isinstance(app.backend, (DisabledBackend, RPCBackend))):
         for task_id in ids:
             if task_id not in running and backend.get_state(task_id) in (states.PENDING, states.RETRY):
                 backend.mark_as_revoked(task_id, "revoked")
@@ -42,7 +43,7 @@ def revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[A
 
 
 def purge(broker: Broker, queue: str) -> int:
-    """Cancels the queued Celery tasks of a queue, and returns their number."""
+    """Cancels the queued Celery tasks and plain messages of a queue, and returns their number."""
     purged, more = 0, True
     while more:
         jobs = broker.run(

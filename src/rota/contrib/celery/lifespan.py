@@ -1,4 +1,4 @@
-"""Sends the start and stop signals of Celery's worker and of its children, and runs the worker's background threads."""
+"""Sends the start and stop signals of Celery's worker and of its children, and starts the worker's housekeeping."""
 
 import logging
 import multiprocessing.util
@@ -16,8 +16,8 @@ import billiard
 from celery import current_task, signals
 from celery.app import trace
 
-from rota.contrib.celery import beat, reports, settings
-from rota.contrib.celery.broker import uses_django
+from rota.contrib.celery import beat, housekeeping, settings
+from rota.contrib.celery.messages import queue_name
 from rota.contrib.celery.node import Node
 from rota.errors import DatabaseError, RotaError, SettingsError
 from rota.io.logs.log import get_logger
@@ -26,9 +26,6 @@ from rota.worker.io.children import child_logs
 
 HEARTBEAT_S: Final = 2.0
 """The interval of Celery's signal `heartbeat_sent`, on which liveness probes are often built."""
-PRUNE_S: Final = 60.0
-PRUNE_ROWS: Final = 5000
-ERROR_WAIT_S: Final = 3.0
 INDEX_TRIES: Final = 50
 STOP_S: Final = 5.0
 """How long a shutdown waits for each thread."""
@@ -104,8 +101,8 @@ def _free_index(lock: socket.socket, count: int) -> int:
     return os.getpid() % count
 
 
-def of_worker(node: Node) -> Iterator[None]:
-    """The lifespan of a worker process."""
+def of_worker(node: Node, queues: Sequence[str] | None) -> Iterator[None]:
+    """The lifespan of a worker process that serves these queues, or all."""
     for name, reason in settings.not_honoured(node.app, node.broker.options):
         log.warning("a Celery setting is not honoured", setting=name, reason=reason)
     shutting_down = cache(
@@ -120,12 +117,27 @@ def of_worker(node: Node) -> Iterator[None]:
                     shutting_down()
         return HEARTBEAT_S
 
+    # Unlike the connection's own channels, this one does not wait for the end of an outage.
+    connection = node.app.connection_for_read()
+    channel = connection.transport.create_channel(connection.transport)
+
+    def declare_queues() -> float:
+        for queue in list(node.app.amqp.queues.values()):
+            if not queues or queue_name(queue.name) in queues:
+                queue(channel).declare()
+        return threading.TIMEOUT_MAX
+
     scheduler, stopping = _scheduler(node), threading.Event()
-    loops = [(heartbeat, HEARTBEAT_S), (lambda: reports.report_next(node), 0.0)]
-    threads = start_housekeeping(node, loops if scheduler is None else [*loops, (scheduler.tick, 0.0)], stopping)
+    loops: list[tuple[Callable[[], float], float]] = [(heartbeat, HEARTBEAT_S)]
+    try:
+        declare_queues()
+    except DatabaseError:
+        loops.append((declare_queues, 0.0))
+    threads = housekeeping.start(node, loops if scheduler is None else [*loops, (scheduler.tick, 0.0)], stopping)
     signals.worker_ready.send(sender=node)
-    _close_connections()
+    housekeeping.close_connections()
     yield
+    connection.transport.close_connection(None)
     stopping.set()
     shutting_down()
     for thread in threads:
@@ -137,23 +149,6 @@ def of_worker(node: Node) -> Iterator[None]:
     signals.worker_shutdown.send(sender=node)
 
 
-def start_housekeeping(
-    node: Node, loops: Sequence[tuple[Callable[[], float], float]], stopping: threading.Event
-) -> list[threading.Thread]:
-    """Starts a thread that deletes expired rows, and one for each function, which first waits for its seconds."""
-
-    def prune() -> float:
-        return 0.0 if node.broker.fetch("prune.sql", PRUNE_ROWS)[0]["more"] else PRUNE_S
-
-    threads = [
-        threading.Thread(target=_repeat, args=(*loop, stopping), name="rota-celery", daemon=True)
-        for loop in [(prune, PRUNE_S), *loops]
-    ]
-    for thread in threads:
-        thread.start()
-    return threads
-
-
 def _scheduler(node: Node) -> beat.SharedScheduler | None:
     in_workers = beat.runs_in_workers(node.app)
     if not in_workers or "django_celery_beat.models" in sys.modules:
@@ -163,25 +158,3 @@ def _scheduler(node: Node) -> beat.SharedScheduler | None:
         )
     scheduler = beat.SharedScheduler(node.app) if in_workers else None
     return scheduler if scheduler is not None and scheduler.schedule else None
-
-
-def _repeat(work: Callable[[], float], wait_s: float, stopping: threading.Event) -> None:
-    while not stopping.wait(wait_s):
-        wait_s = ERROR_WAIT_S
-        try:
-            try:
-                wait_s = work()
-            finally:
-                _close_connections()
-        except DatabaseError as error:
-            log.warning("Celery's housekeeping waits for the database", error=str(error))
-        except Exception:
-            log.exception("Celery's housekeeping failed")
-
-
-def _close_connections() -> None:
-    """Closes what a schedule, an errback or a receiver has opened in this thread."""
-    if uses_django():
-        from django.db import connections  # noqa: PLC0415 - needs Django
-
-        connections.close_all()

@@ -20,8 +20,8 @@ from kombu.utils import json as kombu_json
 from kombu.utils.encoding import ensure_bytes
 from msgspec import UNSET, Struct, UnsetType, field, structs
 
-from rota.errors import EnqueueError, PayloadError
-from rota.queue.job import NewJob
+from rota.errors import PayloadError
+from rota.queue.job import MESSAGE_KIND, NewJob
 from rota.queue.new_job import build_job
 from rota.queue.payloads.codec import SEALED, cut_text, encode
 
@@ -63,15 +63,12 @@ def queue_name(name: str) -> str:
 
 def job_of(envelope: Envelope, queue: str, *, priority_order: str | None) -> NewJob:
     """Returns the job for a task's message."""
-    headers, priority = envelope["headers"], int(envelope["properties"].get("priority") or 0)
-    task_id = task_id_of(envelope)
-    if priority and priority_order is None:
-        warnings.warn(UNKNOWN_ORDER, stacklevel=1)
+    headers, task_id = envelope["headers"], task_id_of(envelope)
     job = build_job(
         headers["task"],
         {**_arguments(envelope), SEALED: kombu_json.dumps(envelope)},
         queue=queue_name(queue),
-        priority=priority * {"highest_first": 1, "lowest_first": -1, None: 0}[priority_order],
+        priority=_priority(envelope, priority_order),
         run_after=_time(headers.get("eta")),
         expires=_time(headers.get("expires")),
         timeout_s=(headers.get("timelimit") or [None])[0] or None,
@@ -80,11 +77,46 @@ def job_of(envelope: Envelope, queue: str, *, priority_order: str | None) -> New
     return structs.replace(job, _execution_id=task_id)
 
 
+def plain_job_of(envelope: Envelope, queue: str, *, priority_order: str | None, expires_s: float | None) -> NewJob:
+    """Returns the job for a message that is not a task. The message's own `expiration` overrides `expires_s`."""
+    expiration_ms = envelope["properties"].get("expiration")
+    return build_job(
+        MESSAGE_KIND,
+        {"body": _readable_body(envelope), SEALED: kombu_json.dumps(envelope)},
+        queue=queue_name(queue),
+        priority=_priority(envelope, priority_order),
+        expires=expires_s if expiration_ms is None else max(float(expiration_ms), 1) / 1000,
+        # Any worker may sweep a job that is not on its last try, and no lost delivery uses one.
+        max_tries=2,
+    )
+
+
+def plain_envelope_of(payload: dict[str, Any]) -> Envelope:
+    """Returns the message of such a job. If someone has changed or added the job, its `body` is sent as JSON."""
+    envelope: Envelope = kombu_json.loads(payload[SEALED]) if SEALED in payload else {"headers": {}, "properties": {}}
+    if SEALED in payload and _canonical(payload.get("body")) == _canonical(_readable_body(envelope)):
+        return envelope
+    envelope["headers"].pop("compression", None)
+    envelope["properties"]["body_encoding"] = "base64"
+    body = base64.b64encode(json.dumps(payload.get("body")).encode())
+    return envelope | {"body": body, "content-type": JSON, "content-encoding": "utf-8"}
+
+
+def is_task(envelope: Envelope) -> bool:
+    """Returns whether a message is a Celery task, with task_protocol = 2."""
+    return "task" in envelope["headers"] and "id" in envelope["headers"]
+
+
 def task_id_of(envelope: Envelope) -> str:
-    """Returns the Celery ID of a message. Raises `EnqueueError` if it is not a task's."""
-    if not {"task", "id"} <= envelope["headers"].keys():
-        raise EnqueueError("Rota carries only Celery's tasks, with task_protocol = 2. This message is not one.")
+    """Returns the Celery ID of a task's message."""
     return str(envelope["headers"]["id"])
+
+
+def _priority(envelope: Envelope, order: str | None) -> int:
+    priority = int(envelope["properties"].get("priority") or 0)
+    if priority and order is None:
+        warnings.warn(UNKNOWN_ORDER, stacklevel=1)
+    return priority * {"highest_first": 1, "lowest_first": -1, None: 0}[order]
 
 
 def message_of(
@@ -189,7 +221,7 @@ def _float(token: str) -> float | str:
 def _arguments(envelope: Envelope) -> dict[str, Any]:
     """Returns the arguments for people: as JSON if possible, unless the caller has hidden them with its own repr."""
     shown: dict[str, Any] = {}
-    body: Any = readable(_body(envelope)) if envelope["content-type"] == JSON else None
+    body = _readable_body(envelope)
     # A custom serializer may write tuples or dicts in a form of its own.
     is_plain = isinstance(body, list) and list(map(type, body[:2])) == [list, dict]
     for index, name in enumerate(("args", "kwargs")):
@@ -198,6 +230,10 @@ def _arguments(envelope: Envelope) -> dict[str, Any]:
         else:
             shown[name] = body[index]
     return shown
+
+
+def _readable_body(envelope: Envelope) -> Any:
+    return readable(_body(envelope)) if envelope["content-type"] == JSON else None
 
 
 def _body(envelope: Envelope) -> bytes:

@@ -9,7 +9,7 @@ from typing import Any
 from celery import states
 from kombu.utils import json as kombu_json
 
-from rota.contrib.celery import messages, transport
+from rota.contrib.celery import channel, messages
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.settings import hard_limit
 from rota.queue.job import NewJob
@@ -88,10 +88,10 @@ def holding_retry(broker: Broker, task: Any, request: Mapping[str, Any]) -> Iter
             broker.enqueue(job)
         return True
 
-    token = transport.TAKES.set(takes)
+    token = channel.TAKES.set(takes)
     try:
         yield held
     finally:
-        transport.TAKES.reset(token)
+        channel.TAKES.reset(token)
         for job in held:
             broker.enqueue(job)

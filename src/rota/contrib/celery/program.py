@@ -7,6 +7,7 @@ import json
 import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from celery import Celery
@@ -14,11 +15,13 @@ from celery.utils.nodenames import default_nodename, host_format
 
 from rota.app import App
 from rota.contrib.celery import chart, lifespan, running, settings, versions
+from rota.contrib.celery.address import place_of
 from rota.contrib.celery.broker import Broker, broker_of, uses_django
 from rota.contrib.celery.messages import ID, Call, queue_name
 from rota.contrib.celery.node import Node
 from rota.contrib.celery_app import VARIABLE
 from rota.errors import SettingsError
+from rota.formats.dsn import DsnError
 from rota.io.host import cpu_count
 from rota.io.importing import import_app, program_errors
 from rota.io.logs.log import get_logger
@@ -57,7 +60,7 @@ def celery_signals() -> Iterator[None]:
         yield from lifespan.of_child(node)
     else:
         log.info("Celery tasks are served", queues=", ".join(app.settings.queue or app.settings.role))
-        yield from lifespan.of_worker(node)
+        yield from lifespan.of_worker(node, app.settings.queue)
 
 
 def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping[str, Any]) -> tuple[Node, App]:
@@ -71,7 +74,7 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
         settings.apply_flags(celery, options)
         celery.finalize()
     settings.check(celery)
-    broker = broker_of(celery.connection_for_write())
+    broker = broker_of(celery.connection_for_read())
     app = _rota_app(broker, is_worker=is_worker).override(**flags, stop_grace_s=chart.stop_grace_s())
     if ALL_ROLES not in app.settings.role and (names := chart.queues(celery, app.settings)):
         slots = concurrency_of(roles_of(app.settings), app.settings)
@@ -116,15 +119,25 @@ def _rota_app(broker: Broker, *, is_worker: bool) -> App:
             from rota.contrib.django import conf, project  # noqa: PLC0415 - needs Django
 
             others = [project.project_app()] if conf.is_installed() else others
-    addresses = {(one.settings.dsn or one.settings.fallback_dsn, one.settings.schema) for one in (broker.app, *others)}
-    if len(others) > 1 or (is_worker and len(addresses) > 1):
+    if broker.address.schema is not None:
+        # A Django project without Rota tasks may well use the broker of another service.
+        others = [one for one in others if one._functions or _share_database(one, broker.app)]
+    if len(others) > 1 or (is_worker and others and not _share_database(others[0], broker.app)):
         raise SettingsError(
             "This program has several rota.App objects, or one with another database than Celery's tasks are sent to. "
-            'Name the one to use for both: broker_transport_options = {"app": "shop.jobs:app"}.'
+            'Name the one to use for both, with the URL rota://: broker_transport_options = {"app": "shop.jobs:app"}.'
         )
     if is_worker and len(broker.app.settings.databases) > 1 and broker.app.settings.database is None:
         raise SettingsError("A Celery app uses one of the databases. Set ROTA_DATABASE for its senders and workers.")
     return others[0] if others else broker.app
+
+
+def _share_database(*apps: App) -> bool:
+    if len({(one.settings.dsn or one.settings.fallback_dsn, one.settings.schema) for one in apps}) == 1:
+        return True
+    with suppress(SettingsError, DsnError):  # An app has no valid database.
+        return place_of(apps[0].target) == place_of(apps[1].target)
+    return False
 
 
 def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[str]) -> tuple[str, ...] | None:

@@ -10,7 +10,8 @@ from celery import bootsteps, signals
 from celery.app.defaults import DEFAULTS
 from celery.utils.time import rate
 
-from rota.contrib.celery.broker import Options, uses_rota
+from rota.contrib.celery.address import Options, old_broker
+from rota.contrib.celery.broker import is_rota
 from rota.contrib.celery.messages import UNKNOWN_ORDER, queue_name
 from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
@@ -56,6 +57,16 @@ _OF_ROTAS_WORKER: Final = {
 }
 """Rota's settings that do not apply to the tasks of `celery worker`, and the nearest flag of that command."""
 _NO_EFFECT: Final = "It has no effect on Rota."
+OWN_SCHEMA: Final = (
+    "Deployments that share a schema run each other's tasks. Give each a rota:// URL that ends in ?schema=NAME as its "
+    "broker_url, and create the schema with: rota migrate up --dsn URL"
+)
+_INSTEAD: Final = {
+    "global_keyprefix": f"{_NO_EFFECT} {OWN_SCHEMA}",
+    "priority_steps": f"{_NO_EFFECT} For Redis's order, a rota:// URL needs priority_order=lowest_first.",
+}
+_OF_KOMBU: Final = ("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout")
+"""The transport options that kombu itself applies when it connects."""
 _STRATEGY: Final = "queue_order_strategy"
 _QUEUE_ORDERS: Final[dict[str, Any]] = {"round_robin": None, "priority": list, "sorted": sorted}
 _NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "beat_init": "celery beat"}
@@ -63,16 +74,14 @@ _NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "b
 
 def check(celery: Any) -> None:
     """Raises `SettingsError` for a setting with which the app's tasks or results would not arrive."""
-    if not uses_rota(celery):
+    if not is_rota(celery.connection_for_read()):
         raise SettingsError(
-            'This Celery app does not send its tasks to Rota. Set broker_transport = "rota.contrib.celery:Transport" '
-            "(in Django, CELERY_BROKER_TRANSPORT). A broker_url with a + in its scheme overrides that setting: "
-            "shorten redis+socket://… to redis://."
+            "This Celery app does not use Rota as its broker. Set broker_url (in Django, CELERY_BROKER_URL) to "
+            "rota://user@host/database, or to rota:// for the database of Rota's or Django's settings. "
+            "A broker_url with a + in its scheme overrides broker_transport."
         )
     if celery.conf.task_protocol != 2:
         raise SettingsError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
-    if str(celery.backend_cls or celery.conf.result_backend).partition(":")[0] == "rpc":
-        raise SettingsError('The result_backend rpc:// needs an AMQP broker. Use "rota.contrib.celery:Backend".')
 
 
 def apply_flags(celery: Any, options: Mapping[str, Any]) -> None:
@@ -137,12 +146,13 @@ def queue_order(celery: Any) -> Callable[[Iterable[str]], list[str]] | None:
 def _of_broker(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
     conf = celery.conf
     for name, value in sorted(conf.broker_transport_options.items()):
-        if name not in Options.__struct_fields__ and not (name == _STRATEGY and str(value) in _QUEUE_ORDERS):
-            yield f"broker_transport_options[{name!r}]", _NO_EFFECT
+        is_known = name in (*Options.__struct_fields__, *_OF_KOMBU)
+        if not (is_known or (name == _STRATEGY and str(value) in _QUEUE_ORDERS)):
+            yield f"broker_transport_options[{name!r}]", _INSTEAD.get(name, _NO_EFFECT)
+    if "database" in old_broker(celery):
+        yield "broker_url", f"Rota ignores its database number or virtual host. {OWN_SCHEMA}"
     for queue in celery.amqp.queues.values():
-        if queue.exchange is not None and queue.exchange.type == "fanout":
-            yield f"task_queues[{queue.alias or queue.name!r}]", "Rota refuses to broadcast a task."
-        elif ignored := sorted((queue.queue_arguments or {}).keys() - {"x-max-priority", "x-queue-type"}):
+        if ignored := sorted((queue.queue_arguments or {}).keys() - {"x-max-priority", "x-queue-type"}):
             yield f"task_queues[{queue.name!r}]", f"Rota ignores {', '.join(ignored)}."
     if str(conf.broker_url).startswith("sqs:"):
         yield "MessageGroupId", "Rota ignores SQS's message groups, so they are neither ordered nor served in turns."

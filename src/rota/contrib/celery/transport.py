@@ -1,167 +1,31 @@
-"""The kombu transport: enqueues each of Celery's tasks as a job, and passes commands and events to the `bus`."""
+"""The kombu transport: holds the state of one connection, and polls for its consumers."""
 
 import sys
 import time
 from collections.abc import Callable
-from contextvars import ContextVar
 from math import inf
 from typing import Any, Final
 
-from celery import _state, signals
+from celery import signals
 from kombu.transport import virtual
 
-from rota.contrib.celery import bus
-from rota.contrib.celery.broker import Broker, broker_of, uses_rota
-from rota.contrib.celery.messages import Envelope, job_of, queue_name
+from rota.contrib.celery import address, bus
+from rota.contrib.celery.bindings import Bindings
+from rota.contrib.celery.broker import Broker, broker_of
+from rota.contrib.celery.channel import Channel
 from rota.contrib.celery.node import Node
-from rota.errors import DatabaseAway, EnqueueError, SettingsError
-from rota.queue.job import NewJob
+from rota.errors import DatabaseAway, SettingsError
+from rota.formats.dsn import is_broker_url
+from rota.reflection.lazy_attribute import lazy_attribute
 from rota.version import __version__
 
-TAKES: Final = ContextVar[Callable[[Envelope, NewJob], bool]]("rota_celery_takes", default=lambda *_: False)
-"""Returns whether the running task takes over a message, which continues it."""
-MAILBOXES: Final[dict[str, "Channel"]] = {}
-"""The channels on which the workers of this process receive commands, by queue."""
-_MAILBOX: Final = ".pidbox"
+TURN_S: Final = 0.05
+"""How long the other consumers of a worker may keep its event loop from its tasks."""
 _STEP: Final = f"{__package__}.consumer.step:Rota"
 
 
-class Channel(virtual.Channel):
-    """Routes messages with kombu's exchanges.
-
-    Attributes:
-        on_settled: Set on the channel from which a worker takes tasks. It gets the tag of each acknowledged or rejected
-            message, and for the latter whether to requeue it.
-    """
-
-    from_transport_options = ()
-    on_settled: Callable[[str, bool | None], None] | None = None
-
-    @property
-    def _broker(self) -> Broker:
-        return broker_of(self.connection.client)
-
-    def _apps(self) -> list[Any]:
-        """Returns the Celery apps that use this broker. kombu does not tell a transport which one it serves."""
-        apps = [app for app in list(_state._get_active_apps()) if app.configured and uses_rota(app)]
-        return [app for app in apps if broker_of(app.connection_for_write()) is self._broker]
-
-    def basic_publish(
-        self, message: Envelope, exchange: str, routing_key: str, *, buffer: list[NewJob] | None = None, **_: Any
-    ) -> None:
-        """Enqueues a task in each queue of its route, or sends a command, a reply or an event."""
-        if (
-            "task" not in message["headers"]
-            and exchange
-            and (exchange.endswith(_MAILBOX) or self._has_events(exchange))
-        ):
-            self._inplace_augment_message(message, exchange, routing_key)
-            if "ticket" in message["headers"]:
-                bus.publish(self._broker, None, f"{routing_key}.{exchange}", message)
-            elif exchange.endswith(_MAILBOX):
-                from rota.contrib.celery import commands  # noqa: PLC0415 - slow to load
-
-                commands.send(self._broker, exchange, message, self._apps())
-            else:
-                bus.publish(self._broker, exchange, routing_key, message)
-            return
-        # When kombu repeats a call, the properties have the tag of the first.
-        first = dict(message["properties"])
-        self._inplace_augment_message(message, exchange, routing_key)
-        message["properties"].update(first)
-        broker = self._broker
-        for queue in self._queues_of(exchange, routing_key) if exchange else [routing_key]:
-            job = job_of(message, queue, priority_order=broker.options.priority_order)
-            if not TAKES.get()(message, job):
-                broker.enqueue(job, conn=broker.transaction(), repeated="delivery_tag" in first, buffer=buffer)
-
-    @property
-    def supports_batch_publish(self) -> bool:
-        """Enqueue middleware surrounds each send: it reads the caller's context, and may refuse the task."""
-        return not self._broker.app._hooks.enqueue_middleware
-
-    def create_publish_batch(self, max_size: int) -> Any:
-        """Returns the buffer of a `Producer.batch()` block."""
-        from rota.contrib.celery.publish_batch import PublishBatch  # noqa: PLC0415 - needs kombu 5.7
-
-        return PublishBatch(self, self._broker, max_size)
-
-    def _queues_of(self, exchange: str, routing_key: str) -> list[str]:
-        # Another broker learns these bindings from the workers.
-        for celery in self._apps():
-            for queue in list(celery.amqp.queues.values()):
-                queue(self).declare()
-        if self.typeof(exchange).type == "fanout":
-            raise EnqueueError(f"Rota cannot broadcast a task, so it refuses the fanout exchange {exchange!r}.")
-        if not (queues := sorted(self._lookup(exchange, routing_key))):
-            raise EnqueueError(f"No queue in task_queues has the routing key {routing_key!r} on exchange {exchange!r}.")
-        return queues
-
-    def _has_events(self, exchange: str) -> bool:
-        return any(app.configured and app.conf.event_exchange == exchange for app in list(_state._get_active_apps()))
-
-    def basic_consume(self, queue: str, no_ack: bool, *args: Any, **options: Any) -> None:
-        """Subscribes to events. Only Celery's worker may consume tasks, and its sidecar keeps track of them."""
-        if bindings := [one for one in self.state.queue_bindings(queue) if self._has_events(one.exchange)]:
-            keys = [one.routing_key for one in bindings]
-            self.connection.inboxes[queue] = bus.Subscription(self._broker, bindings[0].exchange, keys)
-        elif queue in bus.REPLIES:
-            self.connection.inboxes[queue] = bus.REPLIES[queue]
-        elif queue.endswith(_MAILBOX):
-            MAILBOXES[queue] = self
-        elif self.on_settled is None:
-            raise _not_consumable(queue)
-        super().basic_consume(queue, True, *args, **options)
-
-    def basic_cancel(self, consumer_tag: str) -> None:
-        """Ends a subscription."""
-        if consumer_tag in self._consumers and (
-            inbox := self.connection.inboxes.pop(self._tag_to_queue[consumer_tag], None)
-        ):
-            inbox.close()
-        super().basic_cancel(consumer_tag)
-
-    @property
-    def consumed(self) -> list[str]:
-        """The queues that have a consumer."""
-        return list(self._active_queues)
-
-    def deliver(self, envelope: Envelope, queue: str) -> None:
-        """Calls the consumer of a queue."""
-        self.connection._deliver(envelope, queue)
-
-    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
-        """Calls `on_settled`."""
-        if self.on_settled is not None:
-            self.on_settled(delivery_tag, None)
-
-    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
-        """Calls `on_settled`."""
-        if self.on_settled is not None:
-            self.on_settled(delivery_tag, bool(requeue))
-
-    def queue_declare(self, queue: str | None = None, passive: bool = False, **options: Any) -> Any:
-        """Counts the queue's due jobs, except when kombu declares it before sending."""
-        declared = super().queue_declare(queue, passive, **options)
-        if "nowait" in options and not passive:
-            return declared
-        return declared._replace(message_count=self._broker.fetch("count_due.sql", queue_name(declared.queue))[0][0])
-
-    def _get(self, queue: str, timeout: float | None = None) -> Envelope:
-        raise _not_consumable(queue)
-
-    def after_reply_message_received(self, queue: str) -> None:
-        """Drops the replies beyond the caller's limit."""
-        bus.REPLIES.pop(queue, None)
-
-    def _purge(self, queue: str) -> int:
-        from rota.contrib.celery import control  # noqa: PLC0415 - slow to load
-
-        return control.purge(self._broker, queue_name(queue))
-
-
 class Transport(virtual.Transport):
-    """Makes Rota the broker of a Celery app. Name it in the Celery setting `broker_transport`."""
+    """Makes Rota the broker of a Celery app. kombu selects it for a `rota://` URL, or by `broker_transport`."""
 
     Channel = Channel
     can_parse_url = True
@@ -173,13 +37,28 @@ class Transport(virtual.Transport):
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
+        _prevent_failover(client)
+        self.broker: Broker = broker_of(client)
+        if report_as := self.broker.options.report_as:
+            # For the whole process, because kombu's `info()` reads this table before it creates a transport.
+            client.resolve_aliases["rota"] = report_as
         self.inboxes: dict[str, bus.Inbox] = {}
+        self.bindings = Bindings(self.broker)
+        self._hub: Any = None
+        self._is_polling = False
         self.wait: Callable[[float], bool | None] = time.sleep
         """Passes the time between two polls. A worker delivers tasks instead, and returns True."""
         if "celery.beat" in sys.modules:
             from rota.contrib.celery import beat  # noqa: PLC0415 - only for a process that may be celery beat
 
             beat.coordinate_with_workers()
+
+    @lazy_attribute
+    def receiver(self) -> Any:
+        """The `Receiver` of the consumers that are not workers."""
+        from rota.contrib.celery.receiving import Receiver  # noqa: PLC0415 - slow to load
+
+        return Receiver(self.broker)
 
     @property
     def default_connection_params(self) -> dict[str, Any]:
@@ -188,38 +67,79 @@ class Transport(virtual.Transport):
 
     def establish_connection(self) -> Any:
         """Fails during an outage. kombu applies the intervals of a retry policy only to attempts to connect."""
-        broker_of(self.client).check_available()
+        self.broker.check_available()
         return super().establish_connection()
 
-    def as_uri(self, *_: Any, **__: Any) -> str:
-        """Returns the broker's name for banners and logs."""
-        return "rota://"
+    def close_connection(self, connection: Any) -> None:
+        """Requeues the unacknowledged messages, and ends the bindings of auto-delete queues."""
+        super().close_connection(connection)
+        self.bindings.release()
+
+    def as_uri(self, uri: str | None, include_password: bool = False, mask: str = "**") -> str:
+        """Returns the broker's URL for banners and logs."""
+        return address.shown(uri, with_password=include_password)
 
     def driver_version(self) -> str:
         """Returns Rota's version."""
         return __version__
 
+    def add_inbox(self, queue: str, inbox: bus.Inbox) -> None:
+        """Begins to poll for a consumer."""
+        self.inboxes[queue] = inbox
+        if self._hub is not None and not self._is_polling:
+            self._is_polling = True
+            self._hub.call_later(0, self._poll)
+
+    def register_with_event_loop(self, _connection: Any, hub: Any) -> None:
+        """A worker with an event loop never calls `drain_events`, so a timer serves its other consumers."""
+        self._hub = hub
+        for queue, inbox in list(self.inboxes.items()):
+            self.add_inbox(queue, inbox)
+
+    def _poll(self) -> None:
+        ends_at, has_more = time.monotonic() + TURN_S, True
+        try:
+            while has_more and time.monotonic() < ends_at:
+                has_more = self._deliver_next(is_last=False)
+        finally:
+            self._is_polling = bool(self.inboxes)
+            if self._is_polling:
+                self._hub.call_later(TURN_S / 10 if has_more else self._pause_s(inf), self._poll)
+
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
-        """Delivers a reply, an event or a worker's tasks. Raises `TimeoutError` if none arrives in time."""
+        """Delivers a message, or a worker's tasks. Raises `TimeoutError` if none arrives in time."""
         began = time.monotonic()
         while True:
             waited_s = time.monotonic() - began
             left_s = inf if timeout is None else timeout - waited_s
-            for queue, inbox in list(self.inboxes.items()):
-                if (envelope := inbox.next(is_last=left_s <= 0)) is not None:
-                    self._deliver(envelope, queue)
-                    return
+            if self._deliver_next(is_last=left_s <= 0):
+                self.wait(0)  # A backlog of messages must not keep a worker from its tasks.
+                return
             if left_s <= 0:
                 raise TimeoutError
-            if self.wait(min([left_s, 1.0, *(inbox.pause_s(waited_s) for inbox in self.inboxes.values())])):
+            if self.wait(min(left_s, self._pause_s(waited_s))):
                 return
 
+    def _deliver_next(self, *, is_last: bool) -> bool:
+        for queue, inbox in list(self.inboxes.items()):
+            if (envelope := inbox.next(is_last=is_last)) is not None:
+                self.inboxes[queue] = self.inboxes.pop(queue)  # The queues take turns.
+                self._deliver(envelope, queue)
+                return True
+        return False
 
-def _not_consumable(queue: str) -> SettingsError:
-    return SettingsError(
-        f"Celery cannot consume the queue {queue!r} from Rota, which delivers only tasks to workers, commands and "
-        "events. The result_backend rpc:// and a ConsumerStep with its own queue need another broker."
-    )
+    def _pause_s(self, waited_s: float) -> float:
+        return min([1.0, *(inbox.pause_s(waited_s) for inbox in self.inboxes.values())])
+
+
+def _prevent_failover(client: Any) -> None:
+    """After an error, kombu would switch to the next URL of a list, and to the transport of its scheme."""
+    if len(set(client.alt)) > 1 and any(is_broker_url(str(url)) for url in client.alt):
+        raise SettingsError(
+            "A rota:// URL cannot be one of several broker URLs. For a failover, name the servers in one URL: "
+            "rota://user@db1,db2/shop?target_session_attrs=read-write. In a password, write a semicolon as %3B."
+        )
+    client.alt, client.cycle = [], None
 
 
 def _add_bootstep() -> None:

@@ -19,7 +19,7 @@ from rota.model.ids import JobId
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
 from rota.queue.client.io.transactions import is_in_transaction
-from rota.queue.job import Dedupe, NewJob
+from rota.queue.job import MESSAGE_KIND, Dedupe, NewJob
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
 _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
@@ -118,8 +118,9 @@ def check_joins(connection: Any) -> None:
 
 
 def _is_from_celery(jobs: NewJob | Sequence[NewJob]) -> bool:
-    """Celery has its own option, `transactional`. Only its jobs have an execution ID."""
-    return any(job._execution_id is not None for job in ([jobs] if isinstance(jobs, NewJob) else jobs[:1]))
+    """Celery has its own option, `transactional`. Only its tasks have an execution ID."""
+    first = [jobs] if isinstance(jobs, NewJob) else jobs[:1]
+    return any(job._execution_id is not None or job.kind == MESSAGE_KIND for job in first)
 
 
 def _open_transactions() -> list[Any]:

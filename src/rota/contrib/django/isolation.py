@@ -20,6 +20,11 @@ from rota.io.postgres import redirect
 
 VARIABLE: Final = "_ROTA_DJANGO_TEST_DATABASES"
 """Passes the test databases to child processes, such as workers: JSON of {alias: [real name, test name]}."""
+_FOR_CELERY: Final = (
+    ' For Celery\'s tasks without a database, set CELERY_BROKER_URL = "memory://" and CELERY_RESULT_BACKEND = '
+    '"cache+memory://" in the test settings, and no CELERY_BROKER_TRANSPORT. For celery_session_worker, let your '
+    "celery_config fixture request django_db_setup."
+)
 
 
 class TestDatabases:
@@ -113,6 +118,7 @@ class TestDatabases:
                 f"Rota does not use the real database during tests, and Django has not created a test database for "
                 f"{conf.alias()!r}. Make this call inside a TestCase or TransactionTestCase whose `databases` include "
                 f"{conf.alias()!r} (with pytest-django: the django_db mark), or use rota.testing.in_memory(app)."
+                + (_FOR_CELERY if "rota.contrib.celery" in sys.modules else "")
             )
         return True
 

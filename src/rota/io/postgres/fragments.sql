@@ -21,6 +21,10 @@
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage,
     coalesce(j.received_notes, j.payload_notes), j.interrupted_epoch IS NOT NULL
 
+-- Whether kombu has sent this job of a worker: it is a Celery task, or a plain message.
+:is_kombu_message(job) =
+    ({job}.execution_id IS NOT NULL OR {job}.kind = 'kombu.message')
+
 -- The notes on the payload of a new_job.
 :notes_of(job) =
     CASE WHEN starts_with({job}.needs, '{') THEN {job}.needs END

@@ -12,7 +12,7 @@ from typing import Final
 
 from rota.formats.durations import duration
 from rota.formats.vocabulary import label
-from rota.queue.job import JobRow
+from rota.queue.job import MESSAGE_KIND, JobRow
 from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
 from rota.queue.monitor.waits import awaited_key, due_at
@@ -134,6 +134,8 @@ def paused(pause: PauseFacts) -> Blocker:
 
 def _no_worker(facts: Facts) -> Blocker:
     kind = facts.job.kind
+    if kind == MESSAGE_KIND:
+        return Blocker("no_queue", f"It is a message, and waits for a kombu consumer of the queue {facts.job.queue}.")
     if not facts.roles:
         return Blocker("no_server", "No worker is running.", opens="rota worker module:app")
     if (queue := facts.job.queue) is not None:

@@ -1,5 +1,4 @@
 -- Finds the sessions that no runner took.
 -- oldest program: 74
--- routines: be6db81989
 
 CREATE INDEX runner_jobs_unserved ON :"schema".runner_jobs (unserved_at) WHERE unserved_at IS NOT NULL;

@@ -77,7 +77,7 @@ class BusClient:
         setup, holders = self._setup, self._holders
         with suppress(RotaError, OSError):
             await self._sql.fetch("subscribe.sql", self._address, setup.exchange, "", setup.node, self._queues, holders)
-            for row in await self._sql.fetch("receive.sql", self._address):
+            for row in await self._sql.fetch("receive.sql", self._address, bus.RECEIVE_MAX):
                 self._control.send(protocol.Command(row["envelope"]))
             return True
         return False

@@ -12,8 +12,9 @@ from celery.utils.nodenames import worker_direct
 from celery.worker import state as worker_state
 from kombu.utils import json as kombu_json
 
-from rota.contrib.celery import bus, chart, lifespan, reports, settings, transport, versions
-from rota.contrib.celery.broker import broker_of, uses_rota
+from rota.contrib.celery import bus, chart, housekeeping, settings, versions
+from rota.contrib.celery.broker import broker_of, is_rota
+from rota.contrib.celery.channel import MAILBOXES
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.deliveries import Deliveries
 from rota.contrib.celery.consumer.link import Link
@@ -35,7 +36,7 @@ class Rota(bootsteps.StartStopStep):
 
     def include_if(self, consumer: Any) -> bool:
         """Leaves alone the workers of other brokers."""
-        return uses_rota(consumer.app)
+        return is_rota(consumer.app.connection_for_read())
 
     def create(self, consumer: Any) -> None:
         """Starts the sidecar, which then loads while Celery starts its pool."""
@@ -90,14 +91,8 @@ class Rota(bootsteps.StartStopStep):
             worker_state.maybe_shutdown()
             self._read_ready([self._link.control], WAIT_S)
         node = Node(consumer.app, self._broker, consumer.hostname, consumer.controller.concurrency)
-        lifespan.start_housekeeping(
-            node,
-            [
-                (lambda: reports.report_next(node, consumer.event_dispatcher), 0.0),
-                (self._deliveries.watch_shutdown, 0.0),
-            ],
-            self._stopping,
-        )
+        loops = [(self._deliveries.watch_shutdown, 0.0)]
+        housekeeping.start(node, loops, self._stopping, eventer=lambda: consumer.event_dispatcher)
         if consumer.pool.is_green:
             # The consumer's own greenlet blocks while the pool is full.
             consumer.pool.spawn_n(self._serve_control)
@@ -207,7 +202,7 @@ class Rota(bootsteps.StartStopStep):
             self._deliveries.receive(job, partial(self._channel.deliver, queue=queue))
 
     def _run_commands(self) -> None:
-        while self._commands and (channel := transport.MAILBOXES.get(self._mailbox)) and channel.consumed:
+        while self._commands and (channel := MAILBOXES.get(self._mailbox)) and channel.consumed:
             self._replies = replies = list[protocol.Publish]()
             try:
                 channel.deliver(kombu_json.loads(self._commands.pop(0)), self._mailbox)
