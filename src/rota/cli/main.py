@@ -52,6 +52,7 @@ COMMANDS: Final = {
     "webhooks": Entry("webhooks.targets", "app", "Manage webhook targets and replay their deliveries."),
     "objects": Entry("objects", "app", "Upload, download, list and delete files in the object store."),
     "sanitize": Entry("sanitize", "sanitize", "Make a restored copy of production safe for staging."),
+    "transfer": Entry("transfer", "transfer", "Move queued Celery tasks from one broker to another."),
     "execserver": Entry("slots.execserver", "execserver", "Start an exec server, which runs commands for workers."),
     "exec": Entry(
         "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True
@@ -86,7 +87,7 @@ SECTIONS: Final = {
     "Everyday commands": ("migrate", "worker", "dev", "jobs", "schedules", "console"),
     "Monitoring": ("top", "errors", "doctor", "admin", "probe"),
     "Pauses and limits": ("pause", "resume", "limit", "keys"),
-    "Administration": ("accounts", "webhooks", "objects", "sanitize"),
+    "Administration": ("accounts", "webhooks", "objects", "sanitize", "transfer"),
     "Exec servers and runners": ("execserver", "exec", "slots", "config", "gateway", "runner"),
     "Other commands": ("demo", "completion"),
 }
