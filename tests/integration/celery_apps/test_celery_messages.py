@@ -3,6 +3,7 @@
 import json
 import signal
 import sys
+import threading
 import time
 from contextlib import suppress
 
@@ -115,17 +116,27 @@ def test_rpc_results(tmp_path, migrated_dsn, start):
         assert shop.sql("SELECT FROM rota.jobs WHERE execution_id IS NULL") == []
 
 
-def test_a_requeued_reply_keeps_its_place(shop):
+def test_a_requeued_result_keeps_its_place_and_other_replies_are_jobs(shop):
     with Connection(url_of(shop.dsn)) as connection:
         for state in ("started", "done"):
-            connection.Producer().publish(state, "replies", correlation_id="1", delivery_mode=1)
-        replies = Queue("replies")(connection)
-        replies.get().requeue()
-        assert ([replies.get().payload for _ in range(2)], replies.get(), states(shop)) == (
-            ["started", "done"],
-            None,
-            [],
-        )
+            connection.Producer().publish(state, shop.app.thread_oid, correlation_id="1", delivery_mode=1)
+        results = Queue(shop.app.thread_oid)(connection)
+        results.get(no_ack=False).requeue()
+        assert [results.get(no_ack=True).payload for _ in range(2)] == ["started", "done"]
+        connection.Producer().publish("paid", "orders", correlation_id="1", delivery_mode=1)
+        assert (results.get(), shop.sql("SELECT queue, expires_at FROM rota.jobs")) == (None, [("orders", None)])
+
+
+def test_a_closed_connection_leaves_no_thread(shop):
+    before = set(threading.enumerate())
+    with Connection(url_of(shop.dsn)) as connection:
+        buffer = connection.SimpleBuffer("buffer")
+        buffer.put(1)
+        assert buffer.get().payload == 1
+        threads = [one for one in set(threading.enumerate()) - before if one.name == "rota-kombu"]
+    for thread in threads:
+        thread.join(10)
+    assert [thread.is_alive() for thread in threads] == [False, False]
 
 
 def test_plain_messages_are_acknowledged_rejected_or_requeued(shop):

@@ -82,6 +82,7 @@ class Bindings:
         if ended and self._renewer.is_own:
             with suppress(DatabaseError):
                 self._store(ended, 0.0)
+            self._renewer.wake()
 
     @property
     def _has_database(self) -> bool:

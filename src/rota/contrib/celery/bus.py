@@ -62,7 +62,7 @@ def receive(broker: Broker, address: str) -> list[Envelope]:
 
 
 def reply_address(queue: str) -> str:
-    """Returns the address of a queue's transient replies."""
+    """Returns the address of a queue's rpc:// results."""
     return f"queue:{queue}"
 
 

@@ -1,5 +1,6 @@
 """The kombu channel: decides what each message is, routes it, and connects consumers to their queues."""
 
+import re
 import warnings
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -8,7 +9,6 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final
 
-from celery.utils.time import maybe_timedelta
 from kombu.common import Broadcast
 from kombu.transport import virtual
 from kombu.transport.virtual.base import queue_declare_ok_t
@@ -28,6 +28,8 @@ MAILBOXES: Final[dict[str, "Channel"]] = {}
 """The channels on which the workers of this process receive commands, by queue."""
 _MAILBOX: Final = ".pidbox"
 _TRANSIENT: Final = 1
+_RESULT_QUEUE: Final = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[35][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
+"""The name-based UUID of `Celery.thread_oid`, at which a caller receives the results of rpc://."""
 
 
 class Channel(virtual.Channel):
@@ -95,15 +97,15 @@ class Channel(virtual.Channel):
         broker, properties = self._broker, message["properties"]
         if "reply_to" in properties and any(app.conf.task_protocol != 2 for app in active_apps()):
             raise EnqueueError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
-        is_reply = is_direct and "correlation_id" in properties and "reply_to" not in properties
         for queue in queues:
-            if is_reply and properties.get("delivery_mode") == _TRANSIENT:
-                # As jobs, the results of rpc:// that nobody reads would look like a backlog in countless queues.
+            is_result = is_direct and "correlation_id" in properties and _RESULT_QUEUE.fullmatch(queue)
+            if is_result and properties.get("delivery_mode") == _TRANSIENT:
+                # As jobs, the results that nobody reads would look like a backlog in countless queues.
                 broker.fetch("put_reply.sql", bus.reply_address(queue), kombu_json.dumps(message), _result_s(), None)
             else:
-                expires_s = _result_s() if is_reply else None
+                expires_s = _result_s() if is_result else None
                 job = plain_job_of(message, queue, priority_order=broker.options.priority_order, expires_s=expires_s)
-                broker.enqueue(job, conn=None if is_reply else broker.transaction())
+                broker.enqueue(job, conn=None if is_result else broker.transaction())
 
     def _route(self, message: Envelope, exchange: str, routing_key: str) -> list[str]:
         """Returns the queues of a message. A task also reaches those of its app that no worker has declared yet."""
@@ -274,5 +276,6 @@ def _has_events(exchange: str) -> bool:
 
 def _result_s() -> float | None:
     """Returns the longest `result_expires` of this process's apps, or None if one keeps its results for ever."""
-    times = [maybe_timedelta(app.conf.result_expires) for app in active_apps()] or [timedelta(days=1)]
-    return max(times).total_seconds() if all(times) else None
+    given = [app.conf.result_expires for app in active_apps()] or [timedelta(days=1)]
+    seconds = [one.total_seconds() if isinstance(one, timedelta) else float(one or 0) for one in given]
+    return max(seconds) if all(seconds) else None

@@ -1,6 +1,6 @@
 """Delivers a queue's messages to consumers that are not workers, and stores their acknowledgements.
 
-A message is a job, which is leased until it is acknowledged. A transient reply is a row of `celery_messages` instead.
+A message is a job, which is leased until it is acknowledged. A result of rpc:// is a row of `celery_messages` instead.
 """
 
 import json
@@ -92,6 +92,10 @@ class Receiver:
                 self._finish(Finish(lease, Outcome.FAILED, "A consumer has rejected the message"))
             case _Job(lease, is_task), None:
                 self._finish(moved(lease) if is_task else Finish(lease, Outcome.DONE))
+
+    def close(self) -> None:
+        """Ends the renewals, once the channels have requeued their messages."""
+        self._renewer.wake()
 
     def _finish(self, finish: Finish) -> None:
         if not self._write(lambda store: store.finish([finish])):

@@ -2,7 +2,6 @@
 
 import os
 import threading
-import time
 from collections.abc import Callable
 from typing import Final
 
@@ -20,7 +19,7 @@ class Renewer:
     def __init__(self, renew: Callable[[], bool]) -> None:
         self._renew, self._pid = renew, os.getpid()
         self._is_running = self._is_wanted = False
-        self._lock = threading.Lock()
+        self._lock, self._woken = threading.Lock(), threading.Event()
 
     @property
     def is_own(self) -> bool:
@@ -30,16 +29,23 @@ class Renewer:
     def start(self, every_s: float) -> None:
         """Makes sure that the function is called again."""
         if not self.is_own:
-            self._pid, self._is_running, self._lock = os.getpid(), False, threading.Lock()
+            self._pid, self._is_running = os.getpid(), False
+            self._lock, self._woken = threading.Lock(), threading.Event()
         with self._lock:
             was_running, self._is_running, self._is_wanted = self._is_running, True, True
         if not was_running:
             threading.Thread(target=self._run, args=(every_s,), name="rota-kombu", daemon=True).start()
 
+    def wake(self) -> None:
+        """Calls the function early, so that the thread of a closed connection ends."""
+        if self._is_running and self.is_own:
+            self._woken.set()
+
     def _run(self, every_s: float) -> None:
         wait_s = every_s
         while True:
-            time.sleep(wait_s)
+            self._woken.wait(wait_s)
+            self._woken.clear()
             self._is_wanted = False
             try:
                 has_more, wait_s = self._renew(), every_s

@@ -74,6 +74,8 @@ class Transport(virtual.Transport):
         """Requeues the unacknowledged messages, and ends the bindings of auto-delete queues."""
         super().close_connection(connection)
         self.bindings.release()
+        if "receiver" in vars(self):
+            self.receiver.close()
 
     def as_uri(self, uri: str | None, include_password: bool = False, mask: str = "**") -> str:
         """Returns the broker's URL for banners and logs."""

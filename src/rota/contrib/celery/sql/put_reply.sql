@@ -1,4 +1,4 @@
--- Stores a transient reply, or puts one back in its place. A caller takes the last state of a task for the current one.
+-- Stores a result of rpc://, or puts one back in its place. A caller takes the last state of a task for the current one.
 -- Parameters: $1 address text, $2 envelope text, $3 seconds until it expires float8 (null: never), $4 its former id bigint
 --   (null: it is new).
 -- Rows: none.

@@ -15,7 +15,9 @@ WHERE j.id = (SELECT coalesce(
      ORDER BY o.lease_until LIMIT 1 FOR UPDATE SKIP LOCKED),
     (SELECT o.id FROM :"schema".open_jobs AS o
      WHERE :queued_in($1) AND :is_kombu_message(o)
-       AND ($4::boolean OR (o.execution_id IS NOT NULL OR o.run_after <= now()) AND :may_claim(NULL, NULL, now())
-                           AND NOT EXISTS (SELECT FROM :"schema".pauses_of(o.kind, NULL, now())))
+       -- This is evaluated once, so that a poll does not read the whole backlog of a paused queue.
+       AND ($4::boolean OR ($1 = ANY (:paused_queues(now())::text[])) IS NOT TRUE)
+       AND ($4 OR (o.execution_id IS NOT NULL OR o.run_after <= now()) AND :may_claim(NULL, NULL, now())
+                  AND NOT EXISTS (SELECT FROM :"schema".pauses_of(o.kind, NULL, now())))
      ORDER BY o.priority DESC, o.run_after, o.id LIMIT 1 FOR UPDATE SKIP LOCKED)) FROM :state_program)
 RETURNING j.id, j.lease_epoch, j.kind, j.execution_id, j.payload, j.trace
