@@ -15,11 +15,13 @@ from rota.io.importing import import_app, program_errors
 
 PROGRESS_S: Final = 2.0
 
-Source = Annotated[str, typer.Argument(help="The URL of the broker to empty: Redis, RabbitMQ or Rota.")]
-Destination = Annotated[str, typer.Argument(help="The URL of the broker to fill.")]
+Source = Annotated[
+    str, typer.Argument(help="The URL of the broker to empty: Redis, RabbitMQ or Rota.", metavar="SOURCE")
+]
+Destination = Annotated[str, typer.Argument(help="The URL of the broker to fill.", metavar="DESTINATION")]
 Program = Annotated[
     str | None,
-    typer.Option("--app", "-A", help="The Celery app, as shop.celery:app, for its queues and transport options."),
+    typer.Option("--app", "-A", metavar="APP", help="The Celery app, as shop.celery:app, for its queues and options."),
 ]
 Queues = Annotated[
     list[str] | None,

@@ -165,6 +165,7 @@ def test_plain_messages_are_acknowledged_rejected_or_requeued(shop):
         assert states(shop) == ["done"] * 4
 
 
+@pytest.mark.ci
 def test_a_consumer_follows_its_prefetch_count_priorities_expiry_and_pauses(shop):
     def drained():
         with suppress(TimeoutError):

@@ -87,6 +87,7 @@ def test_an_invalid_url_is_refused(url, message):
     assert "s3cret" not in str(raised.value)
 
 
+@pytest.mark.ci
 def test_two_urls_are_two_brokers_and_results_may_have_a_third(tmp_path, migrated_dsn):
     urls = {name: url_of(migrated_dsn, schema=name, priority_order="lowest_first") for name in ("rota", "eu")}
     assert run([*ROTA, "migrate", "up", "--dsn", urls["eu"]], folder=tmp_path).status == 0
@@ -102,6 +103,7 @@ def test_two_urls_are_two_brokers_and_results_may_have_a_third(tmp_path, migrate
         assert shop.sql("TABLE eu.celery_values") == []
 
 
+@pytest.mark.ci
 def test_an_option_that_sends_to_another_database_is_refused(tmp_path, migrated_dsn):
     code = "\nimport rota\njobs = rota.App(dsn=os.environ['OWN'])"
     with Shop.on_url(tmp_path, migrated_dsn, code, broker_transport_options={"app": "shop:jobs"}) as shop:
@@ -164,6 +166,7 @@ def test_the_length_of_a_queue(tmp_path, migrated_dsn):
         assert shop.python(code).out == "redis 1\n"
 
 
+@pytest.mark.ci
 def test_task_protocol_1_is_not_taken_for_a_plain_message(tmp_path, migrated_dsn):
     with Shop.on_url(tmp_path, migrated_dsn) as shop:
         shop.environ["SHOP_CONF"] = json.dumps(json.loads(shop.environ["SHOP_CONF"]) | {"task_protocol": 1})
