@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from rota.runners.gateway.io.retention import Retention
-from tests.integration.runners.gateways import NO_POLLING, WAIT_S, Engine, connected, gateway, pair
+from tests.integration.runners.gateways import NO_POLLING, WAIT_S, Engine, LateReplica, connected, gateway, pair
 from tests.integration.runners.test_runner_why import blockers, run_json
 
 
@@ -106,3 +106,24 @@ async def test_labels_choose_the_runner_across_replicas(migrated_dsn):
         same_key = job | {"requires": {"labels": ["gpu"]}}
         status, problem = await engine.request("POST", "/internal/v1/labelled-jobs", json=same_key)
         assert (status, problem["code"]) == (409, "labels_differ")
+
+
+async def test_a_poll_during_a_runners_claim_makes_it_claim_again(migrated_dsn, monkeypatch):
+    async with gateway(migrated_dsn, pace=NO_POLLING, of=LateReplica) as replica, Engine(replica) as engine:
+        store, queried, resume = replica.driver.store, asyncio.Event(), asyncio.Event()
+        claim = store.claim
+
+        async def slow_claim(*args, **options):
+            jobs = await claim(*args, **options)
+            queried.set()
+            await resume.wait()
+            return jobs
+
+        monkeypatch.setattr(store, "claim", slow_claim)
+        async with connected(replica, (await pair(replica, engine)).auth()) as runner:
+            await runner.send("ready", {"freeSlots": 1})
+            await asyncio.wait_for(queried.wait(), WAIT_S)
+            job = await engine.create(preferredLabels=["gpu"])
+            await replica._poll()  # as the job's notification would
+            resume.set()
+            assert (await runner.accept())["jobId"] == job["jobId"]

@@ -216,8 +216,8 @@ class Registry:
         return [] if queue is None else list(queue.values())
 
     def any_free(self) -> bool:
-        """Returns whether any connection has a free slot."""
-        return bool(self._idle)
+        """Returns whether any connection has a free slot, or one that a claim in flight may leave free."""
+        return bool(self._idle) or any(conn.claiming for conn in self.connections.values())
 
     def forget(self, conn: RunnerConnection) -> None:
         """Marks a connection as closing and removes it from the indexes."""
