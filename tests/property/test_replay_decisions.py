@@ -214,7 +214,7 @@ def quiet():
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=() if n < 6 else pytest.mark.soak) for n in range(SEEDS)])
 def test_no_replay_contradicts_a_recorded_decision(seed, monkeypatch):
     assert next(contradictions(seed, monkeypatch), None) is None
 

@@ -40,6 +40,7 @@ def test_a_data_migration_sends_a_task_in_a_new_database(tmp_path, dsn):
     assert shop.sql("SELECT payload -> 'args' AS args FROM rota.jobs") == [(["migrated"],)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("start", [Shop.celery_worker, Shop.worker])
 def test_a_service_uses_the_broker_in_another_database(tmp_path, dsn, migrated_dsn, start):
     with project(tmp_path, dsn, migrated_dsn) as shop:
@@ -73,7 +74,9 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize(
+    "case", [pytest.param(case, marks=pytest.mark.soak if case.startswith("fixed") else ()) for case in CASES]
+)
 def test_an_error_in_a_test_names_a_fix_that_works(tmp_path, migrated_dsn, case):
     name, fixture, environ, message = CASES[case]
     shop = project(tmp_path, migrated_dsn, migrated_dsn)

@@ -233,6 +233,7 @@ app.steps["consumer"].add(Index)
 
 
 @pytest.mark.ci
+@pytest.mark.matrix
 @pytest.mark.parametrize("pool", ["prefork", "gevent"])
 def test_a_consumer_step_runs_beside_the_tasks(tmp_path, migrated_dsn, pool):
     with Shop.on_url(tmp_path, migrated_dsn, STEP) as shop, shop.celery_worker("-P", pool, "-c", "1"):

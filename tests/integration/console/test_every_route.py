@@ -23,7 +23,7 @@ def shape_of(link):
     return re.sub(r"=[^&]*|[0-9a-f-]{16,}", "", re.sub(r"(/\?\w+).*", r"\1", link))
 
 
-async def crawl(client, things):
+async def crawl(client, things, links_per_shape=LINKS_PER_SHAPE):
     """Gets every route with these values, and follows the pages' links. Returns the successful responses by URL."""
     pending = [url for path in GET_PATHS for url in filled_in(path, things)]
     found, shapes = {}, {}
@@ -37,7 +37,7 @@ async def crawl(client, things):
         for link in map(html.unescape, re.findall(r'<a [^>]*href="([^"#]+)', response.text)):
             assert link.startswith(PREFIX), f"{url} links to {link}"
             followed = shapes.setdefault(shape_of(link), set())
-            if link not in followed and len(followed) < LINKS_PER_SHAPE:
+            if link not in followed and len(followed) < links_per_shape:
                 followed.add(link)
                 pending.append(link.removeprefix(PREFIX))
     return found

@@ -32,6 +32,7 @@ from tests.integration.console.sites import (
 from tests.integration.console.test_every_route import containing, crawl
 from tests.integration.console.test_start_conditions import blocked
 from tests.integration.programs import run_rota, until
+from tests.levels import sized
 
 
 @pytest.fixture
@@ -166,10 +167,11 @@ async def test_a_job_that_two_databases_have_is_not_guessed(site, dsns, psql):
 
 
 @pytest.mark.ci
-async def test_every_page_works_and_a_tenant_sees_nothing_of_another(site):
+@sized("links_per_shape", 1, soak=2)
+async def test_every_page_works_and_a_tenant_sees_nothing_of_another(site, links_per_shape):
     owned = await fill(site, database="us")
     admin = await site.client(tenant=OWN)
-    seen = await crawl(admin, owned[OWN])
+    seen = await crawl(admin, owned[OWN], links_per_shape)
     assert len(containing(seen, OWN)) > 50 and "/db/us/webhooks" in seen
     assert containing(seen, OTHER, *owned[OTHER].ids, *owned[OTHER].fingerprints) == {}
     links = {link for page in seen.values() for link in re.findall(r'(?:href|action)="([^"#?]+)', page.text)}

@@ -402,7 +402,14 @@ async def test_a_malformed_file_raises_an_error_that_names_it(
 
 
 @pytest.mark.parametrize("name", ["contact_sheet", "loudness", "transcode", "waveform"])
-@pytest.mark.parametrize("clip", ["cut clip.mp4", "cut clip.mkv", "nicked clip.mp4", "nicked clip.mkv"])
+@pytest.mark.parametrize(
+    "clip",
+    [
+        "cut clip.mp4",
+        "nicked clip.mkv",
+        *(pytest.param(one, marks=pytest.mark.soak) for one in ("cut clip.mkv", "nicked clip.mp4")),
+    ],
+)
 async def test_a_truncated_file_raises_and_keeps_the_previous_output(
     name: str, clip: str, clips: Path, tools: Tools, tmp_path: Path
 ) -> None:

@@ -39,6 +39,7 @@ def work(tmp_path, tools):
     nothing_runs(folder)
 
 
+@pytest.mark.soak
 def test_killed_workers_repeat_no_finished_step_even_after_an_interrupted_demo(work):
     argv, own = [*ROTA, "demo", "pipeline", CLIP], work / "rota-demo" / "pipeline"
     with running(argv, folder=work, name="interrupted") as interrupted:

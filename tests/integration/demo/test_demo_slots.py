@@ -35,6 +35,7 @@ def work(tmp_path: Path) -> Iterator[Path]:
     nothing_runs(folder)
 
 
+@pytest.mark.soak
 def test_all_jobs_succeed_although_an_exec_server_is_killed(work: Path) -> None:
     done = run([*ROTA, "demo", "slots", "a [b] clip.mp4", "tone.wav", "--json"], folder=work, timeout_s=300)
     assert (done.status, done.err) == (0, "")

@@ -17,6 +17,7 @@ from tests.integration.programs import ROTA, nothing_runs, run
 from tests.workspace_image import environ_for
 
 
+@pytest.mark.soak
 def test_the_video_comes_from_the_other_runner_and_has_all_frames_and_sound(tmp_path):
     sandbox = environ_for("bubblewrap" if shutil.which("bwrap") else "podman")
     paths = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))

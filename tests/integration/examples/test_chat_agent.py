@@ -19,7 +19,6 @@ import rota
 from tests.integration.console.browser import chromium, expect
 from tests.integration.console.sites import MARKUP
 from tests.integration.programs import ROTA, WAIT_S, running, until
-from tests.levels import sized
 from tests.pages import ROOT
 
 CHECKING = ["Let me check.", "Your parcel is lost. A colleague must approve the refund."]
@@ -58,7 +57,6 @@ def read_until(client, last_id, text):
     return events, last_id
 
 
-@pytest.mark.soak
 def test_a_conversation_survives_its_worker_and_its_connection(place):
     with (
         serving(place) as url,
@@ -93,7 +91,6 @@ def test_a_conversation_survives_its_worker_and_its_connection(place):
         assert chat.put(f"/messages/{uuid4()}", json={"text": "late"}).status_code == 409
 
 
-@pytest.mark.soak
 async def test_a_browser_discards_a_half_answer_and_approves_a_refund(place, browser):
     page, timeout = await browser.new_page(viewport={"width": 700, "height": 600}), 1000 * WAIT_S
     lines = [f"flaky {MARKUP}", f"You wrote: flaky {MARKUP}", "Refund 42, please"]
@@ -130,11 +127,10 @@ def calls_in(*workers):
     return sorted(re.findall(r"^(?:Asking|Finding|Tracking|Refunding) .*", "".join(one.out for one in workers), re.M))
 
 
-@sized("agents", 25, soak=200)
-async def test_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(place, migrated_dsn, psql, agents):
+async def test_agents_wait_on_one_worker_and_repeat_nothing_after_a_kill(place, migrated_dsn, psql):
     with (place["folder"] / "agent.py").open("a") as file:
         file.write(OTHER_TASK)
-    orders, waits = range(agents), "SELECT job_id || ' ' || name FROM rota.steps WHERE type = 'wait'"
+    orders, waits = range(200), "SELECT job_id || ' ' || name FROM rota.steps WHERE type = 'wait'"
 
     async def start(text):
         job = await app.enqueue("conversation")

@@ -39,6 +39,7 @@ async def edit(ctx: rota.Context) -> list[str]:
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("runtime", "store", "ending"), [("podman", "s3", signal.SIGKILL), ("bubblewrap", "folder", signal.SIGTERM)]
 )
@@ -77,6 +78,7 @@ async def test_a_runner_ends_during_a_command(migrated_dsn, tmp_path, runtime, s
         assert await deployment.journal_keys() == []
 
 
+@pytest.mark.soak
 async def test_an_idle_session_is_rebuilt_but_a_cancelled_one_is_not(migrated_dsn, tmp_path):
     async with deploy(migrated_dsn, tmp_path, "bubblewrap", "folder") as deployment:
         app = deployment.app
@@ -98,6 +100,7 @@ async def test_an_idle_session_is_rebuilt_but_a_cancelled_one_is_not(migrated_ds
             assert ws.recoveries == ()
 
 
+@pytest.mark.soak
 async def test_a_killed_worker_is_continued_and_the_example_of_the_guide_renders(migrated_dsn, tmp_path):
     async with deploy(migrated_dsn, tmp_path, "podman", "folder") as deployment:
         app, folder = deployment.app, deployment.fabric.folder

@@ -421,7 +421,7 @@ def test_oversized_commands_are_rejected() -> None:
     )
     with pytest.raises(ArgvNotAllowed, match="reads more than"):
         compile_argv("ffmpeg", ["-f", "concat", "-i", "l.txt"] * 3 + ["-f", "null", "-"], many)
-    scripts = Listing(["in.mp4"], {"g.txt": ",".join(["null"] * 1999)})
+    scripts = Listing(["in.mp4"], {"g.txt": "null" + " " * 10_000})
     with pytest.raises(ArgvNotAllowed, match="characters in total"):
         compile_argv("ffmpeg", ["-i", "in.mp4", *["-filter_script", "g.txt"] * 300, "o.mp4"], scripts)
     assert "longer than 1,048,576" in refused(*["-metadata", "a=" + "x" * 60_000] * 18, "o.mp4")

@@ -211,7 +211,7 @@ async def test_outside_a_job_a_block_counts_if_it_has_succeeded(rig, error):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("blocks", [1, 12])
+@pytest.mark.parametrize("blocks", [pytest.param(1, marks=pytest.mark.soak), 12])
 @pytest.mark.parametrize(
     "script",
     [
