@@ -74,9 +74,7 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize(
-    "case", [pytest.param(case, marks=pytest.mark.soak if case.startswith("fixed") else ()) for case in CASES]
-)
+@pytest.mark.parametrize("case", CASES)
 def test_an_error_in_a_test_names_a_fix_that_works(tmp_path, migrated_dsn, case):
     name, fixture, environ, message = CASES[case]
     shop = project(tmp_path, migrated_dsn, migrated_dsn)

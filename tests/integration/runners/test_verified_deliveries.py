@@ -198,7 +198,10 @@ async def test_every_shape_of_upload_is_judged_alike_in_any_container(app, tmp_p
 
 @pytest.mark.parametrize(
     "container",
-    [one if one in ("mp4", "separate sound") else pytest.param(one, marks=pytest.mark.soak) for one in CONTAINERS],
+    [
+        one if one in ("mp4", "ts", "separate sound") else pytest.param(one, marks=pytest.mark.soak)
+        for one in CONTAINERS
+    ],
 )
 async def test_a_short_sound_is_refused_if_expect_states_another_length(app, container):
     start_s = 12 if container == "ts" else 0

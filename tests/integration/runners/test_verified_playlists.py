@@ -56,10 +56,8 @@ async def app(tmp_path):
 BOTH_WAYS = pytest.mark.parametrize("publish", [publish_set, publish_each])
 FILE_BY_FILE = {"segments named mp4"}
 """Every format is published as a set. Publishing the other formats file by file too adds little."""
-VARIANTS = {"segments named mp4", "base url", "dash without a timeline", "dash in one file, with hls"}
-"""These differ little from another format."""
 DELIVERIES = [
-    *(pytest.param(name, publish_set, marks=pytest.mark.soak if name in VARIANTS else ()) for name in FORMATS),
+    *((name, publish_set) for name in FORMATS),
     *(pytest.param(name, publish_each, marks=() if name in FILE_BY_FILE else pytest.mark.soak) for name in FORMATS),
 ]
 

@@ -112,7 +112,6 @@ def chain(event):
     return [value["type"] for value in event["exception"]["values"]]
 
 
-@pytest.mark.matrix
 @pytest.mark.parametrize("setup", SETUPS)
 def test_each_failed_job_is_one_event_with_its_cause_and_its_own_scope(work, enqueue, setup, tmp_path):
     random, expected, mails = Random(setup), {}, []
