@@ -96,7 +96,6 @@ def test_bindings_are_shared_until_they_are_removed(shop):
         Queue("a")(sender).delete()
         with pytest.warns(UndeliverableWarning, match="'app.error'"):
             assert receivers("app.error") == []
-    assert {job.state for job in shop.sql("TABLE rota.jobs") if job.queue == "a"} == {"cancelled"}
 
 
 @with_each_worker
@@ -240,3 +239,14 @@ def test_a_consumer_step_runs_beside_the_tasks(tmp_path, migrated_dsn, pool):
         send(shop, *range(100))
         until(lambda: states(shop) == ["done"] * 200, "the messages and their tasks")
         assert sorted(map(json.loads, shop.events("echo"))) == list(range(100))
+
+
+def test_deleting_a_queue_cancels_its_jobs_only_if_the_connection_has_declared_it(shop):
+    send(shop, "kept")
+    with Connection(url_of(shop.dsn)) as connection:
+        queue = INDEXER(connection)
+        queue.delete()
+        assert states(shop) == ["queued"]
+        queue.declare()
+        queue.delete()
+        assert states(shop) == ["cancelled"]

@@ -158,11 +158,10 @@ class Channel(virtual.Channel):
         self.connection.bindings.remove(exchange or "", routing_key or "", queue)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **_: Any) -> None:
-        """Deletes a queue's bindings, and cancels its jobs."""
+        """Deletes a queue's bindings. kombu also purges it, if this connection has declared it."""
         if not (if_empty and self._size(queue)):
-            self.state.queue_bindings_delete(queue)
             self.connection.bindings.remove(queue=queue)
-            self._purge(queue)
+            super().queue_delete(queue)
 
     def exchange_delete(self, exchange: str, **_: Any) -> None:
         """Deletes an exchange's bindings."""
