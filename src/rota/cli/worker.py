@@ -326,6 +326,8 @@ async def _exit_after(working: Awaitable[int], health: WorkerHealth) -> int:
         status = await working
     except LifespanError as error:
         status = _start_failed(error, health)
+    finally:
+        fork_server.stop_if_unused()
     await exit_hooks.outside_task(lambda: exit_hooks.exit_with(status))
     return status
 

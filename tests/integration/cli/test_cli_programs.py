@@ -35,7 +35,10 @@ SECRET = "hunter2"
 
 def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     folder = rota.folder
-    (folder / "empty.py").write_text("import rota\napp = rota.App()")
+    # The delay keeps the worker's fork server from exiting by itself before the supervisor looks for orphans.
+    (folder / "empty.py").write_text(
+        "import os, time, rota\napp = rota.App()\nos.register_at_fork(after_in_child=lambda: time.sleep(3))"
+    )
     (folder / "twice.py").write_text(
         "import rota\napp = rota.App()\napp.job('a')(lambda ctx: 1)\napp.job('a')(lambda ctx: 2)"
     )

@@ -15,6 +15,7 @@ from rota.formats.framing import encode_frame
 from rota.io.process import exit_hooks, flush, forking, import_watch, signals
 from rota.io.process.fork_safety import why_never, why_unsafe
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
+from rota.io.process.tree import kill_tree
 from rota.settings.fields import ForkMode
 from rota.worker import transitions
 from rota.worker.child_forks import ForkMessage, Program, Serving, fork_frames
@@ -53,6 +54,16 @@ def start(mode: ForkMode, *, close: Iterable[int] = ()) -> None:
                     os.dup2(empty.fileno(), 0)
                 ForkLoop(theirs, worker=worker, fresh=False).run()
     Prepared.server = ServerProcess(pid, ours, partial(os.waitpid, pid, 0))
+
+
+def stop_if_unused() -> None:
+    """Kills the server of `start` unless a worker has taken it. The supervisor would report it as an orphan."""
+    server, Prepared.server = Prepared.server, None
+    if server is not None:
+        kill_tree(server.pid)
+        server.control.close()
+        with contextlib.suppress(ChildProcessError):
+            server.reap()
 
 
 def main(control_fd: int, worker: int) -> None:
