@@ -25,7 +25,7 @@ import pytest
 from rota.io.logs.log import configured_structlog
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
-from rota.io.process import prctl
+from rota.io.process.system import prctl
 from tests.delays import delay_statements
 from tests.postgres_servers import (
     ALL_SERVERS,

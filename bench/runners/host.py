@@ -25,7 +25,7 @@ from bench.runners.crowd import Crowd, CrowdConfig, CrowdStats
 from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.net.websocket_server import QuietWebSocket
 from rota.io.postgres.database import Target
-from rota.io.process.open_files import raise_limit
+from rota.io.process.system.open_files import raise_limit
 from rota.runners.frames import SUBPROTOCOL
 from rota.runners.gateway.io.main import Replica
 from rota.settings import Settings

@@ -14,7 +14,7 @@ from bench.report import Line, Sample, Target
 from bench.rounds import BACKGROUND_LOAD_MAX, Measurement, Rounds
 from bench.runners import encoders, gate, peers, storm, workloads
 from bench.server import Server, private_server
-from rota.io.process.open_files import limit, raise_limit
+from rota.io.process.system.open_files import limit, raise_limit
 
 WORKLOADS: Final = ("op", "assign", "gate", "encode", "crowd")
 FILES_PER_RUNNER: Final = 2

@@ -16,7 +16,8 @@ from rota.errors import EnqueueError
 from rota.io.postgres.database import Database, channel
 from rota.model.ids import BatchId, Holder, JobId
 from rota.model.lease import Lease, Renewal
-from rota.queue.history import LogEntry, OverlapReport, StoredLogEntry, Try
+from rota.queue.history.retention import Keep, Pruned, Rule
+from rota.queue.history.tries import LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import (
     Answer,
@@ -36,7 +37,6 @@ from rota.queue.job import (
     State,
     Swept,
 )
-from rota.queue.retention import Keep, Pruned, Rule
 from tests.invariants import check_rows
 from tests.reference.store import ReferenceStore
 

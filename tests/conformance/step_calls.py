@@ -1,6 +1,6 @@
 """Calls the `steps` of the store under test, with the queue's clock."""
 
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import State
 from tests.invariants import check_rows
 

@@ -3,7 +3,7 @@
 import pytest
 
 from rota.queue.crashes import CRASHES_MAX, NOT_REPEATED, SOLO_CRASHES_MAX
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import Outcome, State, queued_key
 from tests.conformance.queues import LEASE_S, Queue
 

@@ -7,9 +7,9 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.failures import fingerprint, from_message
-from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
+from rota.queue.history.retention import Keep, Rule
+from rota.queue.history.tries import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
 from rota.queue.job import Answer, Finish, Outcome, Release, State, forever_key, open_key, queued_key
-from rota.queue.retention import Keep, Rule
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue, plain
 
 # Tries

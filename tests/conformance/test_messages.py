@@ -3,8 +3,8 @@
 import pytest
 
 from rota.errors import JobNotFound, SignalRefused
+from rota.queue.arguments.signals import UNREAD_BYTES_MAX
 from rota.queue.job import Outcome, forever_key, open_key, queued_key, replace_key, throttle_key
-from rota.queue.signals import UNREAD_BYTES_MAX
 from rota.queue.steps import NEVER, RESULT_BYTES_MAX, Discard, Order, Receive, StepType, Wait
 from tests.conformance.queues import OTHER, UNKNOWN_ID
 from tests.conformance.step_calls import due_at, load, send, signal, started, states, suspend, write, write_all

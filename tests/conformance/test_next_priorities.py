@@ -1,6 +1,6 @@
 """The priority of the job that a claim would take next."""
 
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.job import NewJob
 from rota.queue.pause import PauseScope
 

@@ -3,7 +3,7 @@
 import pytest
 from msgspec import structs
 
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.job import ClaimRequest, NewJob, Outcome, State, queued_key
 from rota.queue.pause import PauseScope
 from rota.worker.claiming.prefetch import give_back

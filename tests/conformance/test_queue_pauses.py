@@ -5,10 +5,10 @@ import pytest_asyncio
 from msgspec import structs
 
 from rota.queue.conditions import Conditions
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import Server
 from rota.queue.limits import Limits
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.servers import Server
 from tests.conformance.queues import HOLDER, claim_request
 from tests.conformance.test_pauses import pause, pauses, resume
 

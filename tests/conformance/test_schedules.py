@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from rota import KeyLimit, Rate
+from rota.queue.arguments.metadata import metadata_of
 from rota.queue.job import Outcome, State
-from rota.queue.metadata import metadata_of
 from rota.queue.new_job import build_job
 from rota.queue.periodic import Declared, reconcile
 from rota.queue.schedules import (

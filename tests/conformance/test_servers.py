@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.model.ids import Holder
-from rota.queue.capacity_report import ServerFacts
+from rota.queue.fleet.capacity_report import ServerFacts
+from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from rota.queue.periodic import Declared, PutPass
-from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from tests.conformance.queues import HOLDER, OTHER, Queue
 
 HERE = Server(

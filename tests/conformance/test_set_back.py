@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import ClaimRequest, NewJob, Outcome, State
 from rota.queue.limits import Limits, Rate
-from rota.queue.servers import LIVE_S
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue
 from tests.conformance.test_servers import HERE, THERE, serve, servers
 

@@ -2,7 +2,7 @@
 
 from random import Random
 
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.job import ClaimRequest, NewJob, SharedClaim
 from rota.queue.limits import Limits, Rate
 from tests.conformance.queues import HOLDER, Queue

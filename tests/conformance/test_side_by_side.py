@@ -17,8 +17,9 @@ from rota.errors import JobNotFound
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import JobId, uuid_v7s
 from rota.model.lease import Lease, Renewal
-from rota.queue.claim_cursor import ClaimCursor
-from rota.queue.history import OverlapReport
+from rota.queue.claims.claim_cursor import ClaimCursor
+from rota.queue.history.retention import Rule
+from rota.queue.history.tries import OverlapReport
 from rota.queue.io.store import Store
 from rota.queue.job import (
     ClaimRequest,
@@ -41,7 +42,6 @@ from rota.queue.job import (
     throttle_key,
 )
 from rota.queue.limits import Limits, Rate
-from rota.queue.retention import Rule
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, OTHER, UNKNOWN_ID, empty, plain
 from tests.invariants import check_rows
 from tests.reference.store import ReferenceStore

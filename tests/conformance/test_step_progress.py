@@ -4,7 +4,7 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.crashes import NOT_REPEATED
-from rota.queue.history import LOG_LINES_KEPT, LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry
+from rota.queue.history.tries import LOG_LINES_KEPT, LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry
 from rota.queue.job import Outcome, State
 from rota.queue.steps import Failed, Succeeded, Uncommitted, Wait
 from tests.conformance.queues import LEASE_S

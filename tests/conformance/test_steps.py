@@ -8,7 +8,7 @@ from msgspec import structs
 from rota.errors import StepError
 from rota.model.lease import Lease
 from rota.queue.failures import from_message
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import NewJob, Outcome, State, open_key, queued_key, replace_key
 from rota.queue.steps import (
     NEVER,
@@ -23,7 +23,7 @@ from rota.queue.steps import (
     Wait,
 )
 from rota.steps.tries import step_failed
-from rota.worker.transitions import describe_error
+from rota.worker.completions.transitions import describe_error
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID
 from tests.conformance.step_calls import due_at, load, signal, started, states, suspend, write, write_all
 

@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 
 from rota.queue.crashes import NOT_REPEATED
-from rota.worker.suspects import CHILDREN_MAX
+from rota.worker.recovery.suspects import CHILDREN_MAX
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.jobs import Jobs
 from tests.faults.processes import Workers, until, workers

@@ -4,10 +4,10 @@ import pytest
 
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
-from rota.queue.history import TryEnd
+from rota.queue.fleet.servers import Server
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release
-from rota.queue.servers import Server
 from rota.queue.steps import Failed, Join, Receive, Rejected, Sleep, Spawn, Succeeded, Wait
 
 HOLDER = Holder("web:1:aa")

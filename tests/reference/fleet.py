@@ -6,15 +6,15 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from rota.model.ids import Holder, JobId
-from rota.queue.capacity_report import NO_FACTS, ServerFacts
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from rota.queue.job import State
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.fleet import MemoryFleet, pass_payload
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.periodic import MarkPass
-from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
 class ReferenceFleet(MemoryFleet):

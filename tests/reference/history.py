@@ -6,7 +6,8 @@ from datetime import datetime, timedelta
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.history import (
+from rota.queue.history.retention import Keep
+from rota.queue.history.tries import (
     LOG_LINES_KEPT,
     LOG_RUNS_KEPT,
     LogEntry,
@@ -15,7 +16,6 @@ from rota.queue.history import (
 )
 from rota.queue.job import JobRow
 from rota.queue.memory.history import History
-from rota.queue.retention import Keep
 
 
 @dataclass(slots=True)

@@ -7,12 +7,12 @@ from datetime import datetime
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.capacity_report import UNCLAIMED_MAX
-from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry
+from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
+from rota.queue.history.retention import SCAN_ROWS, Keep, Pruned, Rule
+from rota.queue.history.tries import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry
 from rota.queue.job import FailedJob, JobFilter, JobRow, Scope, State
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.rows import EPOCH, after
-from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
 
 
 class ReferenceJobs(MemoryJobs):

@@ -11,10 +11,11 @@ from msgspec import structs
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
+from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
 from rota.queue.failures import Failure
-from rota.queue.history import TryEnd
+from rota.queue.fleet.servers import CLOCK_AHEAD_S
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import (
     CANCEL_GRACE_S,
     ClaimRequest,
@@ -30,7 +31,6 @@ from rota.queue.job import (
 from rota.queue.memory.conditions import may_start
 from rota.queue.memory.leases import PREFETCH_MARK, MemoryLeases, is_before, lease_end
 from rota.queue.memory.rows import after
-from rota.queue.servers import CLOCK_AHEAD_S
 from rota.worker.claiming.capacity import at_least
 
 LAST_TRY: Final = "The lease ran out on the last try"

@@ -19,8 +19,8 @@ from msgspec import structs
 
 from rota.model.ids import Holder
 from rota.queue.conditions import Conditions
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import Finish, NewJob, Outcome, SharedClaim
-from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.worker.claiming import events, prefetch

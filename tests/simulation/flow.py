@@ -11,8 +11,8 @@ from msgspec import structs
 
 import rota
 from rota.model.ids import BatchId
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, NewJob
-from rota.queue.kind import Kind
 from rota.queue.limits import Limits
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Declared

@@ -12,8 +12,8 @@ from collections import Counter
 from functools import partial
 from random import Random
 
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimRequest, NewJob
-from rota.queue.kind import Kind
 from rota.queue.pause import NOTHING_PAUSED
 from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots

@@ -6,11 +6,11 @@ from random import Random
 from typing import Final, Literal
 
 import rota
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, NewJob
-from rota.queue.kind import Kind
 from rota.queue.periodic import Declared
 from rota.queue.retry import Fixed
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 Style = Literal["coroutine", "thread", "blocking"]
 """How a handler can be stopped: a coroutine at its next step, a thread when it checks, and a blocking one not

@@ -18,12 +18,12 @@ from rota.model.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
 from rota.queue.periodic import PutPass, reconcile
-from rota.worker import transitions
 from rota.worker.claiming import events, prefetch
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.planner import Planner
+from rota.worker.completions import transitions
+from rota.worker.completions.transitions import Stop
 from rota.worker.io.leases.heartbeat import PAUSE_MAX_S, WAKE_MARGIN_S
-from rota.worker.transitions import Stop
 from tests.simulation.checks import Checks
 from tests.simulation.claim_driver import ClaimDriver
 from tests.simulation.scripts import Program, Script

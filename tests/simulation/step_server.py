@@ -22,8 +22,9 @@ from rota.steps.idle import Idle, Resume
 from rota.steps.io.writer import StepWriter
 from rota.steps.replay import Action, action_for
 from rota.testing.steps import without_real_time
-from rota.worker import transitions
-from rota.worker.handler import Handler
+from rota.worker.completions import transitions
+from rota.worker.completions.time_limit import time_limit_of
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.handler_tasks import track_tasks
@@ -31,7 +32,6 @@ from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
 from rota.worker.io.execution.idle_runs import QUERY_S, IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout
-from rota.worker.time_limit import time_limit_of
 from tests.simulation.event_loop import SimulatedLoop
 from tests.simulation.server import Run, Server
 from tests.simulation.step_wait_checks import WaitChecks

@@ -17,9 +17,9 @@ from typing import Final
 from unittest.mock import patch
 
 import rota
+from rota.queue.history.retention import Rule
 from rota.queue.job import ENDED, NewJob, State, open_key, replace_key
 from rota.queue.memory.handover import StandbyEnqueue
-from rota.queue.retention import Rule
 from rota.worker.io.execution import idle_runs
 from tests.simulation.checks import Checks
 from tests.simulation.history import FAULTS_S, Faults, Summary, play

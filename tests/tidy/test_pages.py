@@ -11,8 +11,8 @@ import typer.main
 
 import rota
 from rota.cli import main
+from rota.queue.arguments.mistakes import Mistake
 from rota.queue.job import NEXT_STATES
-from rota.queue.mistakes import Mistake
 from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.tidy.files import assert_none, files
 from tools.docs import reference
@@ -121,7 +121,7 @@ def test_commands_exist():
         (
             "Workers",
             [
-                "queue/[cim]*/**/*.py", "worker/**/*.py", "io/process/supervisor.py", "io/postgres/listener.py",
+                "queue/[cim]*/**/*.py", "worker/**/*.py", "io/process/supervision/supervisor.py", "io/postgres/listener.py",
                 "io/postgres/parameters.py", "contrib/django/discovery.py", "contrib/django/pool.py", "steps/**/*.py",
                 "app/worker_setup.py",
             ],
@@ -130,7 +130,7 @@ def test_commands_exist():
         ("Webhooks", ["webhooks/**/*.py"]),
         ("Console", ["console/**/*.py", "queue/admin/**/*.py"]),
         ("Exec server clients", ["slots/client/**/*.py"]),
-        ("Exec servers", ["slots/server/**/*.py", "io/process/subreaper_pool.py"]),
+        ("Exec servers", ["slots/server/**/*.py", "io/process/subreapers/subreaper_pool.py"]),
         ("Gateways", ["runners/gateway/**/*.py"]),
     ],
 )  # fmt: skip

@@ -20,7 +20,10 @@ from rota.formats.durations import Duration, to_seconds
 from rota.io import at_exit, tracing, waiting  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import served
 from rota.model.ids import BatchId, JobId
-from rota.queue.after import After, IfFailed
+from rota.queue.arguments.after import After, IfFailed
+from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
+from rota.queue.arguments.validation import checked_option
+from rota.queue.arguments.wakes import checked_sleep_name
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import KeyLimit, checked_hold
 from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
@@ -36,18 +39,15 @@ from rota.queue.new_job import (
 )
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.noted import noted
-from rota.queue.signals import encode_message, encode_signal, no_holder
 from rota.queue.streams import StreamItem, checked_offset
-from rota.queue.validation import checked_option
-from rota.queue.wakes import checked_sleep_name
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
-from rota.worker.handler import Handler
-from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.job_options import KindOptions, check_names
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.registry import Hooks
-from rota.worker.job_options import KindOptions, check_names
 
 if TYPE_CHECKING:
     from rota.app.compute_clients import ComputeClients

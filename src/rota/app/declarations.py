@@ -20,12 +20,15 @@ from rota.errors import EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
 from rota.io import tracing
 from rota.model.ids import JobId
-from rota.queue.after import After, IfFailed
+from rota.queue.arguments.after import After, IfFailed
+from rota.queue.arguments.validation import PRIORITY_MAX, is_number
 from rota.queue.conditions import KeyLimit, Served
-from rota.queue.error_rules import ErrorClasses, as_tuple
+from rota.queue.declarations.error_rules import ErrorClasses, as_tuple
+from rota.queue.declarations.kind_settings import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, Kind
+from rota.queue.declarations.queues import kinds_of, served_by
+from rota.queue.declarations.registry import Registry
 from rota.queue.failures import JobFailure
 from rota.queue.job import Dedupe, NewJob
-from rota.queue.kind import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.new_job import (
     KindRules,
@@ -35,21 +38,18 @@ from rota.queue.new_job import (
 from rota.queue.pass_run import PassRun
 from rota.queue.payloads.codec import CustomPayload, check_text, decoder
 from rota.queue.payloads.round_trip import PayloadType
-from rota.queue.registry import Registry
 from rota.queue.retry import Fixed, RetryWaits
-from rota.queue.role import kinds_of, served_by
-from rota.queue.validation import PRIORITY_MAX, is_number
 from rota.reflection.introspection import program_stacklevel, signature_of
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
-from rota.worker.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
-from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
+from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, with_defaults
+from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
-from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
-from rota.worker.signatures import signature_warning
 
 if TYPE_CHECKING:
     from rota.queue.periodic import Declared, Schedule
@@ -452,7 +452,7 @@ class Declarations(HookDecorators):
         """
         from rota.io.host import cpu_count
         from rota.worker.claiming.budget import default_limit
-        from rota.worker.time_limit import default_quiet_s
+        from rota.worker.completions.time_limit import default_quiet_s
 
         settings = self.settings
         handlers, usual_limit = {}, default_limit(settings, cpu_count)

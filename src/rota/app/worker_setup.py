@@ -16,9 +16,9 @@ from rota.io.postgres import served
 from rota.io.postgres.database import Target
 from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
-from rota.queue.declared_kinds import DeclaredKind, declared_kinds
+from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
+from rota.queue.fleet.declared_kinds import DeclaredKind, declared_kinds
 from rota.queue.monitor.io.recorder import StatsRecorder
-from rota.queue.role import WEBHOOK_ROLE, roles_of
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.settings import Settings
 from rota.settings.shared import shared_values
@@ -26,13 +26,13 @@ from rota.settings.unread import unread_settings
 from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
-from rota.worker.handler import Handler
+from rota.worker.completions.time_limit import with_recovery_time
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.children.pooling import in_children
 from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
-from rota.worker.time_limit import with_recovery_time
 
 log: Final = get_logger("rota.worker")
 

@@ -3,7 +3,7 @@
 import os
 import sys
 
-from rota.io.process.init import fork_if_init
+from rota.io.process.supervision.init import fork_if_init
 
 if __name__ == "__main__":
     fork_if_init()

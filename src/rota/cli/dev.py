@@ -23,7 +23,7 @@ from rota.formats.dsn import secrets_in
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.postgres.upgrade import Options
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.io.terminal import out
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED

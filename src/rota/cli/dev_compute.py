@@ -17,7 +17,7 @@ from rota.errors import MediaError, RunnerError, SettingsError
 from rota.io import terminal
 from rota.io.net.loopback import free_port, is_listening, until
 from rota.io.net.server import require_websockets
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.objects.io.from_settings import FOLDER, MOUNT_PATH
 from rota.runners.agent.io.instance_lock import lock_state_folder
 from rota.runners.client.io.from_settings import client_of

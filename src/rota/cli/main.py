@@ -16,7 +16,7 @@ from rota.cli.exit_status import exiting_on_error
 from rota.cli.lazy import Entry, LazyGroup
 from rota.errors import SettingsError
 from rota.io.process import gc_tuning
-from rota.io.process.init import fork_if_init
+from rota.io.process.supervision.init import fork_if_init
 from rota.io.terminal import write
 from rota.version import __version__
 

@@ -18,7 +18,7 @@ from rota.errors import SettingsError
 from rota.formats.text import visible
 from rota.io import terminal
 from rota.io.cancellation import cancel_and_wait
-from rota.io.process.supervisor import ProcessTree
+from rota.io.process.supervision.supervisor import ProcessTree
 
 RELOAD_GRACE_S: Final = 5.0
 """How long a reload waits for running jobs. After that they are requeued without losing a try."""

@@ -8,7 +8,7 @@ import signal
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
-from rota.io.process.supervisor import stop_signals
+from rota.io.process.supervision.supervisor import stop_signals
 
 T = TypeVar("T")
 

@@ -30,12 +30,23 @@ from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
-from rota.io.process import exit_guard, exit_hooks, flush, import_watch, ports, signals
-from rota.io.process.fork_safety import why_unsafe
-from rota.io.process.prctl import has_prctl
-from rota.io.process.supervisor import PORTS_OPTION, READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
+from rota.io.process import exit_hooks
+from rota.io.process.cleanup import exit_guard, flush
+from rota.io.process.forks import import_watch
+from rota.io.process.forks.fork_safety import why_unsafe
+from rota.io.process.supervision import ports
+from rota.io.process.supervision.supervisor import (
+    PORTS_OPTION,
+    READY_OPTION,
+    START_FAILED,
+    Command,
+    ProcessTree,
+    with_forks,
+)
+from rota.io.process.system import signals
+from rota.io.process.system.prctl import has_prctl
+from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
 from rota.queue.monitor.io.recorder import StatsRecorder
-from rota.queue.role import WEBHOOK_ROLE, roles_of
 from rota.settings import Settings
 from rota.webhooks.io.kind import is_configured
 from rota.worker import shutdown

@@ -14,8 +14,8 @@ from rota.cli.health import ServiceHealth
 from rota.io.health.database import DatabaseHealth
 from rota.io.health.state import DRAINING, READY, STARTING, Unready
 from rota.io.postgres import migrate
-from rota.io.process import ports
-from rota.io.process.supervisor import (
+from rota.io.process.supervision import ports
+from rota.io.process.supervision.supervisor import (
     PORT_IN_USE,
     PORTS_OPTION,
     READY_OPTION,

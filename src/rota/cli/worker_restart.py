@@ -9,7 +9,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NoReturn
 
-from rota.io.process import exit_hooks, signals
+from rota.io.process import exit_hooks
+from rota.io.process.system import signals
 
 PENDING_SIGNALS_S: Final = 0.05
 """Lets the event loop handle the signals that it has already received."""

@@ -1,6 +1,6 @@
 """Runs ffmpeg or ffprobe for the demo, and turns a failure into a readable `MediaError`.
 
-`rota.demo.inputs` and `rota.runners.media.io.tools` build the command lines, and `rota.io.process.command` starts and
+`rota.demo.inputs` and `rota.runners.media.io.tools` build the command lines, and `rota.io.process.subreapers.command` starts and
 stops the processes.
 """
 
@@ -15,8 +15,8 @@ from pathlib import Path
 from rota.errors import MediaError
 from rota.formats.text import HeadTailBuffer
 from rota.io.loop_local import LoopLocal
-from rota.io.process.command import start_command
-from rota.io.process.subreaper_pool import SubreaperDied, SubreaperPool
+from rota.io.process.subreapers.command import start_command
+from rota.io.process.subreapers.subreaper_pool import SubreaperDied, SubreaperPool
 from rota.runners.media.ffmpeg_output import ProgressReader
 from rota.runners.media.refused_format import refused_format
 from rota.runners.media.tool_faults import STDERR_BYTES, fault_of

@@ -13,7 +13,7 @@ from typing import Final
 from rich.console import Console, RenderableType
 from rich.live import Live
 
-from rota.io.process.supervisor import stop_signals
+from rota.io.process.supervision.supervisor import stop_signals
 
 QUIT_KEYS: Final = frozenset(b"qQ")
 

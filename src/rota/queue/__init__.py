@@ -1,6 +1,6 @@
-"""The job queue.
+"""The job queue. Start with `job`.
 
-The modules at this level are its pure model: start with `job` and `kind`. `io` is the PostgreSQL store, and `memory`
-the same store for tests. `client` is what applications use, `monitor` what operators use, and `payloads` converts
-payloads to and from JSON.
+`io` is the PostgreSQL store, and `memory` the same store for tests. `client` is what applications use, and `monitor`
+and `admin` what operators use. The rest is the pure model. A module that defines a public class stays at this level,
+because pickles and stored errors contain its name.
 """

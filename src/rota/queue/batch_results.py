@@ -7,9 +7,9 @@ from msgspec import Struct
 
 from rota.errors import EnqueueError
 from rota.model.ids import BatchId, JobId
+from rota.queue.arguments.validation import is_number
 from rota.queue.job import State
 from rota.queue.record import Record
-from rota.queue.validation import is_number
 
 PAGE_JOBS: Final = 500
 """The most results that one query returns. It bounds the time of the query and the memory of a reader."""

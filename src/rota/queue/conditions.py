@@ -12,9 +12,9 @@ from msgspec import Struct
 from rota.errors import EnqueueError
 from rota.formats.durations import to_seconds
 from rota.model.stored_options import KEY
+from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, checked_option, is_number
 from rota.queue.limits import FLEET_LIMIT_MAX, RATE_S_MAX, Rate
 from rota.queue.payloads.scalars import to_builtin
-from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, checked_option, is_number
 
 KEY_RATE_COUNT_MAX: Final = 100_000
 """A key can admit this many jobs at once, and an admission counts those that have not ended."""

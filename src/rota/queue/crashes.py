@@ -1,7 +1,7 @@
 """Decides when a job is to blame for the death of its worker. `sweep.sql` applies the same rules.
 
 A crash takes all jobs of a worker with it, and the database cannot see which one caused it. Each job counts the leases
-that it has lost. It becomes a *suspect*, which workers run apart (`rota.worker.suspects`), before it can fail.
+that it has lost. It becomes a *suspect*, which workers run apart (`rota.worker.recovery.suspects`), before it can fail.
 The exception is a job with `max_tries=1`, which any crash fails unless its kind has `at_most_once=False` written out.
 If a whole container is killed, its next worker can raise both counts (`mark_suspects.sql`).
 
@@ -14,9 +14,9 @@ its effects up to the limit on steps. That limit does bound the interruptions of
 from dataclasses import dataclass
 from typing import Final
 
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob
-from rota.queue.kind import Kind
 
 SOLO_CRASHES_MAX: Final = 3
 """A job is to blame once this many workers have died while it ran *solo*, as their only suspect."""

@@ -18,7 +18,7 @@ from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease
 from rota.queue.conditions import Conditions
 from rota.queue.failures import Failure, from_message
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.limits import NO_LIMITS, Limits, Override
 from rota.queue.record import Record
 
@@ -443,7 +443,7 @@ class Finish(Struct, frozen=True, gc=False):
         first_try_wait_s: Set if the try was interrupted. If it has finished a step, it counts as the job's first try,
             and is retried after this delay even if `outcome` is `FAILED`.
         queue: For `RETRY`, the queue to which the job moves.
-        payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`worker/reported.py`).
+        payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`worker/completions/reported.py`).
     """
 
     lease: Lease

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from rota.formats.durations import Duration, convert_fields
-from rota.queue.validation import is_number
+from rota.queue.arguments.validation import is_number
 
 FLEET_LIMIT_MAX: Final = 100_000
 """The highest fleet or tenant limit. It equals the highest limit of one process."""

@@ -16,16 +16,16 @@ from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.formats.durations import Duration, to_seconds
 from rota.model.ids import BatchId, JobId
 from rota.model.stored_options import LEFT_OUT, OPTIONS, refused_by
-from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
+from rota.queue.arguments.after import After, IfFailed, checked_after, runs_after_failure
+from rota.queue.arguments.metadata import with_metadata
+from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
-from rota.queue.metadata import with_metadata
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
-from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
 
 TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""

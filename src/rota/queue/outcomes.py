@@ -1,6 +1,6 @@
 """The values that a handler can return or raise to decide what happens to its job.
 
-Any other return value is the job's result, and any other exception is a failed try. `rota.worker.transitions` converts
+Any other return value is the job's result, and any other exception is a failed try. `rota.worker.completions.transitions` converts
 each of them into a database write.
 """
 
@@ -12,8 +12,8 @@ from msgspec import UNSET
 
 from rota.formats.durations import Duration, convert_fields
 from rota.formats.redaction import redact_whole
+from rota.queue.arguments.validation import checked_option
 from rota.queue.payloads.scalars import to_builtin
-from rota.queue.validation import checked_option
 
 _EXCEPTION_ATTRIBUTES: Final = frozenset(
     {"__traceback__", "__cause__", "__context__", "__suppress_context__", "__notes__"}

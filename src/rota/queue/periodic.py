@@ -18,9 +18,9 @@ from cronsim import CronSim, CronSimError
 from rota.errors import SettingsError
 from rota.formats.durations import to_seconds
 from rota.model.ids import JobId
-from rota.queue.cron import normalize
+from rota.queue.arguments.validation import is_number
+from rota.queue.declarations.cron import normalize
 from rota.queue.pass_run import PassRun as PassRun  # noqa: PLC0414 - pickles may name this module
-from rota.queue.validation import is_number
 
 INTERVAL_S_MIN: Final = 1.0
 """The shortest interval. Workers poll once a second."""

@@ -7,7 +7,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol, SupportsFloat
 
 from rota.formats.durations import Duration, convert_fields, to_seconds
-from rota.queue.validation import is_number
+from rota.queue.arguments.validation import is_number
 from rota.reflection.introspection import signature_of
 
 WAIT_S_MAX: Final = 100 * 365.25 * 24 * 3600.0

@@ -17,15 +17,15 @@ from rota.formats.durations import to_seconds
 from rota.model.ids import JobId
 from rota.model.stored_options import LEFT_OUT, refused_by, with_fields
 from rota.queue import periodic
+from rota.queue.arguments.metadata import metadata_json, metadata_of
+from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, as_options, given_fields
+from rota.queue.arguments.validation import is_number
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import Enqueued, NewJob, State, open_key
-from rota.queue.metadata import metadata_json, metadata_of
 from rota.queue.new_job import build_job, values_of
-from rota.queue.option_fields import SCHEDULE_FIELDS, as_options, given_fields
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.periodic import INTERVAL_S_MAX, INTERVAL_S_MIN, Cron, Every, next_due
-from rota.queue.validation import is_number
 
 PAYLOAD_BYTES_MAX: Final = 256 * 1024
 """The largest payload. Workers and lists read a hundred schedules at once."""

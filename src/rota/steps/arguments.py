@@ -8,12 +8,12 @@ from typing import Any
 from rota.errors import JobNotFound, PayloadError, StepError
 from rota.formats.durations import to_seconds
 from rota.model.ids import JobId
+from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, is_number
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.retry import policy_faults
 from rota.queue.steps import NAME_LENGTH_MAX
-from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, is_number
 
 
 def checked_name(name: Any) -> str:

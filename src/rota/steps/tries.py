@@ -9,9 +9,9 @@ from typing import Final
 from msgspec import Struct
 
 from rota.errors import StepFailed
-from rota.queue.error_rules import Ancestry, forbid_retry
+from rota.queue.declarations.error_rules import Ancestry, forbid_retry
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.failures import Failure
-from rota.queue.kind import Kind
 from rota.queue.outcomes import Cancelled
 from rota.queue.retry import WAIT_S_MAX, Fixed, RetryWaits, wait_after
 from rota.queue.steps import POSTPONED, Step

@@ -8,9 +8,9 @@ from typing import Any, Final, TypedDict
 
 from rota.formats.durations import Duration, to_seconds
 from rota.model.ids import JobId
+from rota.queue.declarations.registry import kind_of
 from rota.queue.job import State
 from rota.queue.payloads.codec import encode
-from rota.queue.registry import kind_of
 
 SHOWN_MAX: Final = 10
 """The most jobs that a failed assertion lists."""

@@ -18,7 +18,7 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
-from rota.queue.history import Try
+from rota.queue.history.tries import Try
 from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, Scope, State
 from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore

@@ -14,13 +14,13 @@ from rota.app.declarations import KindOrHandler
 from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId
+from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.client.io import adapters
+from rota.queue.declarations.registry import kind_of
 from rota.queue.io.statements import queue_sql, queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, State
 from rota.queue.pause import paused_of
-from rota.queue.registry import kind_of
-from rota.queue.validation import DELAY_S_MAX
 from rota.settings import WEBHOOK_KIND
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.clock import unfrozen_loop

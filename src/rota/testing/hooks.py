@@ -11,7 +11,7 @@ from typing import Any
 
 from rota.errors import SettingsError
 from rota.io.loop_local import in_event_loop
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.hooks.calls import HookCall, TaskCall, blocking_call
 from rota.worker.io.hooks.lifespan import Lifespan
 from rota.worker.io.hooks.middleware import call_with_middleware, with_middleware

@@ -25,14 +25,14 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Renewal
+from rota.queue.arguments.validation import checked_option
+from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import from_message
-from rota.queue.history import Try
+from rota.queue.history.tries import Try
 from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State
 from rota.queue.memory.store import MemoryStore
 from rota.queue.new_job import job_id_of, with_tenant
 from rota.queue.payloads.codec import encode
-from rota.queue.registry import kind_of
-from rota.queue.validation import checked_option
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
 from rota.testing.backend import MemoryBackend
@@ -42,8 +42,8 @@ from rota.testing.ran import Call, MemoryHost, Ran, describe_run, handler_for, r
 from rota.testing.steps import NoDatabase
 from rota.testing.turns import JobPicker, rows_of
 from rota.webhooks.records import Event
-from rota.worker import transitions
-from rota.worker.handler import Handler
+from rota.worker.completions import transitions
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.hooks.calls import run_without_loop
 
 RUNS_MAX: Final = 1000

@@ -1,6 +1,6 @@
 """Runs one handler in a test, and describes the outcome.
 
-`rota.worker.transitions` decides what happens to the job, as it does in a worker. The difference is that the handler
+`rota.worker.completions.transitions` decides what happens to the job, as it does in a worker. The difference is that the handler
 runs in the test's own thread, whatever its isolation.
 """
 
@@ -27,17 +27,20 @@ from rota.io.run_command import run_buffered
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.batch_results import BatchReader
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
-from rota.queue.kind import Kind
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.streams import Append, Appended, Emitted, why_full
 from rota.steps.suspension import Suspended
 from rota.testing.clock import unfrozen_loop
 from rota.testing.steps import NoDatabase, StepsOfRun
-from rota.worker import transitions
-from rota.worker.child_calls import call_from_message, request_message
-from rota.worker.handler import Handler
+from rota.worker.children.child_calls import call_from_message, request_message
+from rota.worker.completions import transitions
+from rota.worker.completions.progress import with_first_try_wait
+from rota.worker.completions.raised import postponement, raised_outcome
+from rota.worker.completions.time_limit import refuse_timeout, time_limit_of
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.context import (
     EMIT_AFTER_FINISH,
     NO_SESSIONS_IN_A_CHILD,
@@ -51,9 +54,6 @@ from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.try_timeout import TryTimeout
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
-from rota.worker.progress import with_first_try_wait
-from rota.worker.raised import postponement, raised_outcome
-from rota.worker.time_limit import refuse_timeout, time_limit_of
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
 """Runs the coroutine of an async handler."""

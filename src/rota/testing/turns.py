@@ -12,15 +12,15 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.model.ids import Holder, JobId
-from rota.queue.declared_kinds import declared_kinds
+from rota.queue.declarations.kind_settings import on_failure_kinds
+from rota.queue.fleet.declared_kinds import declared_kinds
 from rota.queue.job import ClaimedJob, JobRow
-from rota.queue.kind import on_failure_kinds
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
 from rota.queue.pause import paused_of
 from rota.queue.periodic import Declared, PutPass, reconcile
 from rota.worker.claiming.capacity import Slots
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 HOLDER: Final = Holder("rota.testing")
 ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))

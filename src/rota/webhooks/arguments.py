@@ -12,11 +12,11 @@ import msgspec
 
 from rota.errors import PayloadError, WebhookError
 from rota.formats import exact_json
+from rota.queue.arguments.validation import is_number
 from rota.queue.new_job import TENANT_MAX
 from rota.queue.payloads.codec import check_size, check_text, encode
 from rota.queue.payloads.round_trip import encode_output
 from rota.queue.payloads.scalars import to_builtin
-from rota.queue.validation import is_number
 from rota.settings import shortened
 from rota.settings.checks import stripped
 from rota.webhooks.addresses import AddressRule, is_literal, split_url

@@ -10,14 +10,14 @@ from rota.queue.admin.actions import Action, Actor
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.conditions import Conditions, Served
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, ClaimRequest, NewJob, Outcome, Scope, State
 from rota.queue.monitor.explain import explain
 from rota.queue.monitor.io.conditions import check_conditions
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import PauseScope
-from rota.queue.servers import Server
 from rota.queue.steps import Join
 from tests.conformance.promises.calls import KEY_LIMITS, KINDS, ORDER_KEYS, QUEUES, TENANTS, Callers
 from tests.conformance.promises.oracle import Oracle

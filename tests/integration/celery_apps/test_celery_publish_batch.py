@@ -12,7 +12,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from rota.contrib.celery import publish_batch
 from rota.contrib.celery.broker import broker_of, sent_once
-from rota.queue.metadata import metadata_of
+from rota.queue.arguments.metadata import metadata_of
 from tests.faults.proxy import Proxy
 from tests.integration.celery_apps.rig import Shop, outcome
 from tests.integration.celery_apps.test_celery_senders import calls_of

@@ -109,7 +109,7 @@ def test_a_wait_reads_earlier_tasks_together_and_raises_their_first_error(shop):
 @pytest.mark.ci
 def test_a_sender_does_not_import_the_modules_of_workers(shop):
     modules = fresh_python(shop, "from shop import *; echo.delay(1); print(*sys.modules)").split()
-    assert not {"rota.queue.io.store", "rota.queue.servers", "rota.interfaces.commands"} & set(modules)
+    assert not {"rota.queue.io.store", "rota.queue.fleet.servers", "rota.interfaces.commands"} & set(modules)
 
 
 USES = """

@@ -14,7 +14,7 @@ from rota.io import sync_bridge
 from rota.io.postgres import bursts
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
-from rota.queue.metadata import metadata_of
+from rota.queue.arguments.metadata import metadata_of
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import WAIT_S, until
 

@@ -5,7 +5,7 @@ import pytest
 from rota.cli.queue import history
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.history import LogEntry, OverlapReport, TryEnd
+from rota.queue.history.tries import LogEntry, OverlapReport, TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State, open_key
 from tests.conformance.queues import FIRST_ID, LAST_ID

@@ -16,9 +16,9 @@ from uuid import UUID
 import pytest
 
 from rota.model.ids import Holder, JobId
+from rota.queue.history.retention import Rule
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, open_key
-from rota.queue.retention import Rule
 from tests.integration.programs import (
     ROTA,
 )

@@ -12,12 +12,12 @@ import pytest
 
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder, JobId
+from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, forever_key, open_key, queued_key
 from rota.queue.monitor.explain import Explanation, explain
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import PauseScope
-from rota.queue.servers import Server
 from tests.integration.programs import ROTA, Done, run_rota, running
 
 FLEET = {"film": {"fleet": 2, "tenant": 1, "fair": True}}

@@ -5,9 +5,9 @@ from dataclasses import replace
 from rota.cli.queue.top import read_summary
 from rota.model.ids import Holder
 from rota.queue.admin.tenant_view import for_tenant
-from rota.queue.capacity_report import ServerFacts
+from rota.queue.fleet.capacity_report import ServerFacts
+from rota.queue.fleet.servers import Server
 from rota.queue.pause import PauseScope
-from rota.queue.servers import Server
 from tests.integration.cli import test_why
 from tests.unit.cli.queue.test_top import rendered
 

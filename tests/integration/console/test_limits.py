@@ -7,10 +7,10 @@ import threading
 import pytest
 
 import rota
+from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import examine_fleet
 from rota.queue.monitor.io.health import read_fleet
-from rota.queue.servers import Server
 from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually, text_of

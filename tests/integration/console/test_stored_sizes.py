@@ -4,8 +4,8 @@ import psycopg
 import pytest
 
 import rota
+from rota.queue.arguments.signals import encode_signal
 from rota.queue.payloads.codec import encode
-from rota.queue.signals import encode_signal
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ from rota.demo.ffmpeg_run import STDERR_KEPT_BYTES_MAX, STDOUT_KEPT_BYTES_MAX, r
 from rota.demo.files import remove_leftovers
 from rota.demo.samples import make_samples
 from rota.errors import MediaError
-from rota.io.process import command
+from rota.io.process.subreapers import command
 from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools
 
 TIMEOUT_S = 20.0  # a timeout for things that take milliseconds on an idle machine

@@ -6,7 +6,7 @@ import signal
 import sys
 
 from rota.io import timeouts
-from rota.io.process.supervisor import RETIRED_MAX, Command, ProcessTree
+from rota.io.process.supervision.supervisor import RETIRED_MAX, Command, ProcessTree
 from tests.integration.programs import WAIT_S
 
 CHILD = """

@@ -12,8 +12,8 @@ PROGRAM = """
 import asyncio, ctypes, importlib, json, logging, os, socket, sqlite3, subprocess, sys, tempfile, threading, time
 import gzip, mmap, random, secrets, uuid
 import numpy as np
-from rota.io.process.fork_safety import why_unsafe
-from rota.io.process.import_watch import watch
+from rota.io.process.forks.fork_safety import why_unsafe
+from rota.io.process.forks.import_watch import watch
 
 listener = socket.create_server(("127.0.0.1", 0))
 address, libc = listener.getsockname(), ctypes.CDLL(None)
@@ -92,7 +92,7 @@ def test_only_what_a_fork_would_lose_or_share_is_unsafe(tmp_path):
 
 GENERATORS = """
 import json, os, sys
-from rota.io.process import fork_safety, forking, import_watch
+from rota.io.process.forks import fork_safety, forking, import_watch
 
 import_watch.watch()
 import seeds

@@ -10,7 +10,7 @@ PROGRAM = """
 import sys, time
 from math import inf
 from rota.io.clock import lease_clock
-from rota.io.process.kill_timer import KillTimer
+from rota.io.process.system.kill_timer import KillTimer
 
 timer = KillTimer()
 timer.set(lease_clock() + 0.2)

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from rota.io.backoff import Backoff
-from rota.io.process import supervisor
-from rota.io.process.prctl import PR_SET_CHILD_SUBREAPER
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision import supervisor
+from rota.io.process.supervision.supervisor import Command, ProcessTree
+from rota.io.process.system.prctl import PR_SET_CHILD_SUBREAPER
 from tests.integration.programs import WAIT_S, lives, nothing_runs, running, until
 
 CHILD = """
@@ -59,7 +59,7 @@ while True:
 PARENT = """
 import asyncio
 import sys
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 
 command = Command("kept", [sys.executable, "child.py", "kept", sys.argv[1]])
 asyncio.run(ProcessTree([command], grace_s=30).run())

@@ -9,9 +9,9 @@ from typing import Any
 import psutil
 import pytest
 
-from rota.io.process import subreaper_pool
-from rota.io.process.subreaper import new_session_option
-from rota.io.process.subreaper_pool import SubreaperDied, SubreaperPool
+from rota.io.process.subreapers import subreaper_pool
+from rota.io.process.subreapers.subreaper import new_session_option
+from rota.io.process.subreapers.subreaper_pool import SubreaperDied, SubreaperPool
 
 
 async def test_cancelling_take_during_startup_leaks_no_subreaper() -> None:

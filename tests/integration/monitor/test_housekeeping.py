@@ -8,8 +8,8 @@ import pytest
 
 from rota.io.health import housekeeping
 from rota.io.postgres.database import Database, Target
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.io.store import Store
-from rota.queue.kind import Kind
 from rota.runners.gateway.io.main import Pace
 from rota.runners.monitor.io.doctor import run_checks
 from rota.settings import Settings

@@ -8,7 +8,7 @@ import pytest
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release
 from rota.queue.steps import Receive, Succeeded, Wait

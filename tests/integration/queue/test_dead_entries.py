@@ -9,7 +9,7 @@ import pytest
 
 from rota.io.postgres.database import Connection, Database, Target, statement
 from rota.model.ids import Holder
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Poll
 from rota.worker.claiming.io import claimer as claims_module
@@ -146,6 +146,6 @@ async def test_cursors_of_different_priorities_hide_no_jobs(store: Measured) -> 
 
 
 def test_statements_use_the_cursor_margin() -> None:
-    """The SQL must agree with `rota.queue.claim_cursor.MARGIN_S`."""
+    """The SQL must agree with `rota.queue.claims.claim_cursor.MARGIN_S`."""
     for name in ("claim.sql", "poll.sql"):
         assert "secs => 1 + coalesce(" in statement("rota.queue.io.sql", name, "rota")

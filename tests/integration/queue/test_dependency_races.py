@@ -15,10 +15,10 @@ import pytest
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.migrate import up
 from rota.model.ids import Holder
-from rota.queue.history import TryEnd
+from rota.queue.history.retention import Rule
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State
-from rota.queue.retention import Rule
 from rota.queue.steps import NEVER, Join, Spawn, StepState, Succeeded
 from tests.conformance.queues import empty
 

@@ -7,7 +7,7 @@ import asyncpg
 import pytest
 
 import rota
-from rota.queue.after import AFTER_MAX
+from rota.queue.arguments.after import AFTER_MAX
 from rota.queue.client.io.bulk import COPY_JOBS_MIN
 from tests.integration.queue.callers_libraries import CALLERS
 

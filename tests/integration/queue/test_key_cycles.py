@@ -8,7 +8,7 @@ import pytest
 
 import rota
 from rota.queue.conditions import Conditions
-from rota.queue.handler_waits import HandlerWait
+from rota.queue.fleet.handler_waits import HandlerWait
 from rota.queue.io.overrides import set_override
 from rota.queue.limits import Override
 from tests.integration.console.running_worker import working

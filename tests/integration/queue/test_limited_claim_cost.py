@@ -63,7 +63,7 @@ def request(free, **limits):
 @pytest.mark.parametrize("limits", [{"fleet": 500}, {"fair": True}, {"tenant": 200}], ids=str)
 async def test_a_claim_skips_what_an_old_snapshot_keeps(store, any_migrated_dsn, monkeypatch, limits):
     monkeypatch.setattr(claimer_module, "lease_clock", lambda: 1000.0)
-    monkeypatch.setattr("rota.queue.claim_cursor.FullScans.due", lambda scans, now: scans.next_at < now)
+    monkeypatch.setattr("rota.queue.claims.claim_cursor.FullScans.due", lambda scans, now: scans.next_at < now)
     claimer, snapshot = Claimer(store, holder=HOLDER), await asyncpg.connect(any_migrated_dsn)
     try:
         await snapshot.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM rota.open_jobs")

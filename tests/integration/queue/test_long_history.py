@@ -12,9 +12,9 @@ import pytest
 
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target, statement
+from rota.queue.declarations.kind_settings import Kind
+from rota.queue.history.retention import SCAN_ROWS
 from rota.queue.io.store import Store
-from rota.queue.kind import Kind
-from rota.queue.retention import SCAN_ROWS
 from rota.worker.io.pruner import Pruner
 from tests.old_schemas import archived_sql
 from tests.postgres_servers import Server

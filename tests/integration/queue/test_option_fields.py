@@ -11,7 +11,7 @@ import pytest
 
 import rota
 from rota.model.stored_options import COLUMNS, OPTIONS
-from rota.queue.option_fields import FIELDS, SCHEDULE_FIELDS
+from rota.queue.arguments.option_fields import FIELDS, SCHEDULE_FIELDS
 from tests.integration.console.sites import serving
 from tests.integration.rota_calls import Rota, refused
 

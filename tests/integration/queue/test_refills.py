@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 
 from rota.model.ids import Holder
+from rota.queue.claims.kind_groups import KindGroups
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimRequest, Conditions, Finish, Outcome, Release, State
-from rota.queue.kind import Kind
-from rota.queue.kind_groups import KindGroups
 from rota.queue.pause import PauseScope
 from rota.worker.claiming.events import Claim
 from rota.worker.claiming.io.claimer import Claimer

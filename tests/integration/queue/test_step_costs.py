@@ -2,7 +2,7 @@
 
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, Release
 from rota.queue.steps import Failed, Sleep, Succeeded, Wait

@@ -14,7 +14,7 @@ from rota.io.postgres.migrate import up
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Renewal
 from rota.queue.client.io.steps import end_sleeps_on, record_on, signal_on
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.steps import record_parameters
 from rota.queue.io.store import Store

@@ -9,7 +9,7 @@ import pytest
 import rota
 from rota.queue.admin.actions import Actor
 from rota.queue.admin.io.actions import JobActions
-from rota.queue.retry_plan import StepChoice
+from rota.queue.history.retry_plan import StepChoice
 from tests.integration.runners.local_apps import WAIT_S, local_app, runtime_settings
 from tests.workspace_image import environ_for
 

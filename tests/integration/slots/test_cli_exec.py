@@ -18,10 +18,10 @@ from rota.cli.slots.unclaimed import CACHE_S, UnclaimedCounter
 from rota.interfaces.commands import Call, ExecCapacity, KindShare
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
-from rota.queue.capacity_report import ServerFacts
+from rota.queue.fleet.capacity_report import ServerFacts
+from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import NewJob
-from rota.queue.servers import Server
 from rota.settings import Settings
 from rota.slots.messages import Receipt
 from tests.integration import loaded

@@ -8,7 +8,7 @@ from contextlib import aclosing, closing
 
 import pytest
 
-from rota.io.process.pipes import Reader
+from rota.io.process.subreapers.pipes import Reader
 from rota.slots.io import pipe_connection
 from rota.slots.io.pipe_connection import PipeConnection
 from rota.slots.pipe_http import Body

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 import rota
-from rota.queue.signals import UNREAD_MAX
+from rota.queue.arguments.signals import UNREAD_MAX
 from rota.queue.steps import NEVER
 from tests.integration.steps import steps_program as program
 from tests.integration.worker.test_worker import WAIT_S, bench, working

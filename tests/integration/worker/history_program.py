@@ -5,7 +5,7 @@ import time
 from dataclasses import dataclass
 
 import rota
-from rota.queue.history import LOG_LINES_MAX
+from rota.queue.history.tries import LOG_LINES_MAX
 
 
 @dataclass

@@ -16,10 +16,10 @@ import rota
 from rota.errors import EnqueueError, SettingsError
 from rota.model.ids import Holder
 from rota.model.lease import Lease
+from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, State
 from rota.queue.periodic import Declared, PassRow, key_of
-from rota.queue.servers import Server
 from rota.version import __version__
 from rota.worker.io import registration as registration_module
 from rota.worker.io.registration import Registration

@@ -15,7 +15,7 @@ import pytest
 import rota
 from rota.model.lease import LeaseTable
 from rota.queue.client.io.results import Results
-from rota.queue.history import DROPPED, FULL, LOG_LINES_MAX, StoredLogEntry, Try
+from rota.queue.history.tries import DROPPED, FULL, LOG_LINES_MAX, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, NewJob, State
 from rota.settings import Settings

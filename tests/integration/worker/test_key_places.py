@@ -6,7 +6,7 @@ import time
 import pytest
 
 import rota
-from rota.queue import claim_cursor
+from rota.queue.claims import claim_cursor
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.conditions import check_conditions
 from tests.integration.console.running_worker import working

@@ -14,7 +14,7 @@ import pytest
 from rota.io.clock import lease_clock
 from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob
-from rota.worker.child_messages import ForRun, Run, RunEnded, Stop, Waiting
+from rota.worker.children.child_messages import ForRun, Run, RunEnded, Stop, Waiting
 from rota.worker.io.children.child_run import handler_path
 from rota.worker.io.children.process_pool import ChildDied, ProcessPool
 from rota.worker.io.execution.job_run import FORKED_EXIT

@@ -13,11 +13,11 @@ from rota.contrib.celery.consumer.ending import UNSEEN, decide
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import ignored_by_celery_worker, queue_order
 from rota.model.lease import Lease
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob
-from rota.queue.kind import Kind
 from rota.settings import Settings
-from rota.worker.child_messages import RunEnded
-from rota.worker.transitions import report_of, settle_child
+from rota.worker.children.child_messages import RunEnded
+from rota.worker.completions.transitions import report_of, settle_child
 
 JOB = ClaimedJob(Lease(uuid4(), 1), "task", None, '{"args": [1]}', 0, 1, 3, 0.0, 0.0, None, None, None)
 RAISED = report_of(outcomes.of_state("FAILURE", ValueError(), []))

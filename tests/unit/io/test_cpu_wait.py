@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from rota.io.process import cpu_wait
+from rota.io.process.trees import cpu_wait
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 import rota
 from rota.errors import SettingsError
-from rota.queue.kind import Kind
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.limits import NO_LIMITS, Limits, Rate, last_turn
 
 

@@ -11,8 +11,8 @@ from structlog.testing import capture_logs
 
 import rota
 from rota.model.lease import Lease
-from rota.queue.history import LOG_LINES_MAX, JobLog, StoredLogEntry, without_repeated_warnings
-from rota.queue.mistakes import EVENTS, Mistake
+from rota.queue.arguments.mistakes import EVENTS, Mistake
+from rota.queue.history.tries import LOG_LINES_MAX, JobLog, StoredLogEntry, without_repeated_warnings
 from rota.testing import in_memory
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -18,7 +18,7 @@ import pytest
 
 import rota
 from rota.testing import in_memory
-from rota.worker.job_options import EnqueueOptions, KindOptions
+from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 
 NOON = datetime(2030, 1, 2, 12, tzinfo=UTC)
 

@@ -12,7 +12,7 @@ import pytest
 
 import rota
 from rota.testing import in_memory
-from rota.worker.handler import AROUND
+from rota.worker.handlers.handler import AROUND
 
 variable = ContextVar("variable", default=None)
 

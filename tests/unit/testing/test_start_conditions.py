@@ -6,7 +6,7 @@ from enum import StrEnum
 import pytest
 
 import rota
-from rota.queue.key_order import split_follow_ups
+from rota.queue.arguments.key_order import split_follow_ups
 from rota.testing import in_memory
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.io.process.supervisor import OUTLIVES_AT_EXIT_S
+from rota.io.process.supervision.supervisor import OUTLIVES_AT_EXIT_S
 from rota.settings import Settings
 from rota.worker import shutdown
 

@@ -9,8 +9,8 @@ import pytest
 
 from rota import settings
 from rota.settings.fields import is_set
-from rota.worker.handler import CANNOT_REPORT, IS_TASK
-from rota.worker.time_limit import default_quiet_s
+from rota.worker.completions.time_limit import default_quiet_s
+from rota.worker.handlers.handler import CANNOT_REPORT, IS_TASK
 
 DAY_S = 86_400
 

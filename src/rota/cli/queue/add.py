@@ -26,7 +26,7 @@ from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.queue.admin.manual import check_kind
-from rota.queue.after import checked_after
+from rota.queue.arguments.after import checked_after
 from rota.queue.client.io.results import Results
 from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.noted import json_values

@@ -24,9 +24,9 @@ from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import selection
 from rota.queue.admin.io.matching import MatchingJobs
+from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
-from rota.queue.retry_plan import NO_CHOICE, StepChoice
 from rota.settings import Settings
 
 INTERRUPTED: Final = 130

@@ -10,7 +10,7 @@ from rich.text import Text
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.io import terminal
-from rota.queue.history import StoredLogEntry, Try, TryEnd
+from rota.queue.history.tries import StoredLogEntry, Try, TryEnd
 from rota.queue.job import JobRow
 from rota.queue.payloads.codec import readable
 

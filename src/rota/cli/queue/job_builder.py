@@ -10,12 +10,12 @@ from rota.cli.queue.names import suggestion
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.model.stored_options import with_fields
 from rota.queue.admin.manual import check_kind
+from rota.queue.arguments.option_fields import JOB_FIELDS, as_options, given_fields
 from rota.queue.job import NewJob
 from rota.queue.new_job import build_job
-from rota.queue.option_fields import JOB_FIELDS, as_options, given_fields
 from rota.queue.payloads.codec import decoder
 from rota.settings import shortened
-from rota.worker.task_arguments import split_fields
+from rota.worker.handlers.task_arguments import split_fields
 
 
 @with_fields(JOB_FIELDS)

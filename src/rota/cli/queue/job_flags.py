@@ -11,7 +11,7 @@ from rota.cli.options import duration_option
 from rota.cli.queue.job_builder import JobFields
 from rota.cli.queue.limit import parse_rate
 from rota.errors import SettingsError
-from rota.queue.option_fields import FIELDS, DedupeScope
+from rota.queue.arguments.option_fields import FIELDS, DedupeScope
 
 SCOPES = ", ".join(get_args(DedupeScope))
 Priority = Annotated[int, typer.Option("--priority", help="Higher priorities run first.", metavar="N")]

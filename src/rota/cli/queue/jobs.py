@@ -22,9 +22,10 @@ from rota.model.stored_options import labelled
 from rota.queue.admin.actions import Action
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.inspector import JobInspector
+from rota.queue.arguments.metadata import metadata_json, metadata_of, trace_context_of
+from rota.queue.history.retry_plan import StepChoice
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
-from rota.queue.metadata import metadata_json, metadata_of, trace_context_of
 from rota.queue.monitor.conditions import limit_of
 from rota.queue.monitor.io.listing import list_page
 from rota.queue.monitor.io.waits import WaitQueries
@@ -32,7 +33,6 @@ from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import check_text, readable
-from rota.queue.retry_plan import StepChoice
 
 app = typer.Typer(
     help="Add, list, inspect, retry, cancel and delete jobs.",

@@ -17,9 +17,9 @@ from rota.formats.units import parse_duration
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.queue.admin.manual import check_limits
+from rota.queue.fleet.overrides import LimitOverride
 from rota.queue.io.overrides import read_overrides, reset_override, set_override
 from rota.queue.limits import Override, Rate
-from rota.queue.overrides import LimitOverride
 from rota.queue.payloads.codec import check_text
 
 

@@ -13,12 +13,12 @@ from rota.cli.queue.running import run_on_store
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, is_built_in
+from rota.queue.arguments.validation import checked_option
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
 from rota.queue.new_job import check_times
-from rota.queue.validation import checked_option
 
 
 def move(  # noqa: PLR0917 - the options of a command

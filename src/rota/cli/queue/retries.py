@@ -20,11 +20,11 @@ from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import cancelled_again, read_awaited, read_dependents, read_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.retry_order import awaited_first
+from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, listed
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
-from rota.queue.retry_plan import NO_CHOICE, RetryPlan, StepChoice, listed
 from rota.settings import shortened
 
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"

@@ -18,13 +18,13 @@ from rota.cli.queue.running import opened_app
 from rota.errors import PayloadError, SettingsError
 from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
+from rota.queue.arguments.signals import encode_message, encode_signal
+from rota.queue.arguments.validation import as_uuid
 from rota.queue.job import JobRow
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import WaitType, similar_name
 from rota.queue.payloads.codec import check_text, readable
-from rota.queue.signals import encode_message, encode_signal
 from rota.queue.steps import RESULT_BYTES_MAX
-from rota.queue.validation import as_uuid
 from rota.settings import shortened
 
 STANDARD_INPUT: Final = "-"

@@ -16,7 +16,7 @@ from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.server import require_websockets
-from rota.io.process.open_files import raise_limit
+from rota.io.process.system.open_files import raise_limit
 from rota.model.ids import new_holder
 from rota.objects.io.from_settings import routes_of
 from rota.runners.gateway.io.main import Replica, keys_of, names_of

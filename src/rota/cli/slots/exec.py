@@ -21,8 +21,8 @@ from rota.formats.text import visible
 from rota.interfaces.commands import Call, QueuePosition, Receipt, Run, Stdin
 from rota.io import terminal
 from rota.io.logs import log
-from rota.io.process import flush
-from rota.io.process.supervisor import stop_signals
+from rota.io.process.cleanup import flush
+from rota.io.process.supervision.supervisor import stop_signals
 from rota.settings import Settings
 from rota.slots.client.io.call import ExecRun
 from rota.slots.client.io.client import SlotClient

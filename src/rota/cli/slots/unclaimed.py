@@ -15,7 +15,7 @@ from rota.errors import RotaError
 from rota.interfaces.commands import Call
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
-from rota.queue.capacity_report import kinds_using_service
+from rota.queue.fleet.capacity_report import kinds_using_service
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.unclaimed import Unclaimed, read_unclaimed
 from rota.settings import Settings

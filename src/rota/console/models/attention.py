@@ -10,10 +10,10 @@ from rota.console.formats import path_with_query
 from rota.console.models.overview import KindCounts
 from rota.formats import vocabulary
 from rota.formats.durations import duration
+from rota.queue.fleet.servers import OrphanKind
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.queue.monitor.overview import Failure
 from rota.queue.monitor.webhook_health import TroubledTargets
-from rota.queue.servers import OrphanKind
 
 FINDINGS_SHOWN: Final = 3
 """The most findings of one sort. One more line counts the rest."""

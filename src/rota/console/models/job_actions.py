@@ -14,8 +14,8 @@ from rota.console.problems import Problem, invalid
 from rota.errors import EnqueueError
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
-from rota.queue.retry_plan import listed
-from rota.queue.validation import checked_option
+from rota.queue.arguments.validation import checked_option
+from rota.queue.history.retry_plan import listed
 
 LABELS: Final = {
     Action.RETRY: "Retry",

@@ -16,11 +16,11 @@ from rota.console.problems import Problem, invalid
 from rota.errors import SettingsError
 from rota.formats.units import parse_duration
 from rota.queue.admin.hidden_fields import HiddenFields
+from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.failures import parse_fingerprint
 from rota.queue.job import State
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, join_states, split_states
-from rota.queue.validation import DELAY_S_MAX
 
 StateName = Literal[
     "queued",

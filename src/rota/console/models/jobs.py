@@ -11,7 +11,7 @@ from rota.model.stored_options import LABELLED, with_fields
 from rota.queue.admin.actions import Action, Actor, Subject, is_built_in, is_periodic, outlasts_run_now, refusal
 from rota.queue.admin.details import BatchSummary, Relative, StoredJson, progress_of
 from rota.queue.admin.timeline import CurrentStep
-from rota.queue.history import StoredLogEntry, Try
+from rota.queue.history.tries import StoredLogEntry, Try
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.overview import ERROR_MAX, JobCount
 from rota.queue.monitor.substates import Substate

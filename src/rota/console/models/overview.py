@@ -7,10 +7,10 @@ from typing import Annotated, NotRequired, TypedDict
 
 from msgspec import Meta, Struct
 
+from rota.queue.fleet.servers import ServerRow
 from rota.queue.job import State
 from rota.queue.monitor.health import Check
 from rota.queue.monitor.overview import Failure, JobCount, counted_at
-from rota.queue.servers import ServerRow
 
 IsoTime = Annotated[str, Meta(extra_json_schema={"format": "date-time"})]
 

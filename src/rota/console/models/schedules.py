@@ -8,9 +8,9 @@ from msgspec import Struct
 
 from rota.errors import EnqueueError
 from rota.model.stored_options import with_fields
+from rota.queue.arguments.option_fields import SCHEDULE_FIELDS
 from rota.queue.job import State
 from rota.queue.monitor.passes import schedule_in_words
-from rota.queue.option_fields import SCHEDULE_FIELDS
 from rota.queue.schedules import LastRun, ScheduleRow, describe
 
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.contrib.celery.settings import default_queue
-from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, roles_of
+from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_ROLE, roles_of
 from rota.settings import Settings
 from rota.settings.loading import chart_variables
 

@@ -13,8 +13,8 @@ from rota.contrib.celery import bus, control
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.messages import JSON, Envelope, queue_name
 from rota.errors import SettingsError
-from rota.queue.role import WEBHOOK_ROLE
-from rota.queue.servers import SEEN_EVERY_S
+from rota.queue.declarations.queues import WEBHOOK_ROLE
+from rota.queue.fleet.servers import SEEN_EVERY_S
 
 ANSWERS_S: Final = 2 * SEEN_EVERY_S
 """How long after its last registration a `rota worker` still counts as answering."""

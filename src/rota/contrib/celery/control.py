@@ -12,8 +12,8 @@ from celery.utils.functional import maybe_list
 from rota.contrib.celery.broker import Broker
 from rota.errors import SettingsError
 from rota.io.postgres.statements import Statements
+from rota.queue.arguments.metadata import as_revoked
 from rota.queue.io.statements import queue_statements
-from rota.queue.metadata import as_revoked
 
 REVOKED_S: Final = 3 * 3600.0
 """How long an ID stays revoked, as in Celery. A queued task is cancelled at once, however late it is due."""

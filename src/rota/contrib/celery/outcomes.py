@@ -15,8 +15,8 @@ from rota.contrib.celery.settings import hard_limit
 from rota.queue.job import NewJob
 from rota.queue.new_job import payload_of
 from rota.queue.outcomes import Cancelled, Fail, Retry
-from rota.worker.reported import Reported
-from rota.worker.transitions import describe_error
+from rota.worker.completions.reported import Reported
+from rota.worker.completions.transitions import describe_error
 
 
 def of_state(state: str, error: Any, held: list[NewJob], requeued: str | None = None) -> Reported:

@@ -25,14 +25,14 @@ from rota.formats.dsn import DsnError
 from rota.io.host import cpu_count
 from rota.io.importing import import_app, program_errors
 from rota.io.logs.log import get_logger
-from rota.io.process.live_objects import instances_of
+from rota.io.process.forks.live_objects import instances_of
+from rota.queue.arguments.metadata import metadata_of
+from rota.queue.declarations.queues import ALL_ROLES, WEBHOOK_ROLE, roles_of
 from rota.queue.job import ClaimedJob
-from rota.queue.metadata import metadata_of
-from rota.queue.role import ALL_ROLES, WEBHOOK_ROLE, roles_of
 from rota.settings import Settings
 from rota.settings.loading import given_names
 from rota.worker.claiming.budget import concurrency_of
-from rota.worker.handler import CANCEL_SIGNAL, CANNOT_REPORT, IS_TASK, PREFORK
+from rota.worker.handlers.handler import CANCEL_SIGNAL, CANNOT_REPORT, IS_TASK, PREFORK
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.context import Context
 

@@ -21,9 +21,9 @@ from rota.contrib.celery import messages, outcomes
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.settings import soft_limit
 from rota.io.clock import lease_clock
-from rota.io.process.kill_timer import KillTimer
-from rota.io.process.signals import ignore_signal
-from rota.queue.metadata import REVOKED
+from rota.io.process.system.kill_timer import KillTimer
+from rota.io.process.system.signals import ignore_signal
+from rota.queue.arguments.metadata import REVOKED
 from rota.queue.new_job import payload_of
 from rota.worker.io.execution.context import Context
 

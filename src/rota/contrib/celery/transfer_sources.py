@@ -13,9 +13,9 @@ from rota.contrib.celery.messages import is_task, queue_name
 from rota.errors import PayloadError, RotaError
 from rota.io.postgres.statements import Statements
 from rota.model.lease import Lease
+from rota.queue.arguments.metadata import REVOKED, metadata_of
 from rota.queue.io.rows import finish_parameters
 from rota.queue.io.statements import queue_statements
-from rota.queue.metadata import REVOKED, metadata_of
 
 Send = Callable[[Any], None]
 _AGAIN: Final = "Stop them, and run this again."

@@ -9,8 +9,8 @@ from rota.contrib.django import conf
 from rota.contrib.django.models import Job
 from rota.queue.admin.io.retries import retry_sync
 from rota.queue.client.io import adapters
+from rota.queue.history.retry_plan import listed
 from rota.queue.io.statements import queue_sql
-from rota.queue.retry_plan import listed
 from rota.queue.steps import NEVER
 
 _NOT_RETRIED = {

@@ -13,7 +13,7 @@ def begin_if_worker() -> None:
 
 def begin(first: str) -> None:
     """Observes all further imports, and probes the earlier ones, starting with `first`. Safe to repeat."""
-    from rota.io.process import import_probe, import_watch  # noqa: PLC0415 - only for workers
+    from rota.io.process.forks import import_probe, import_watch  # noqa: PLC0415 - only for workers
 
     if not import_watch.watch.cache_info().currsize:
         earlier = import_probe.start(first, trusted=("django", "asgiref", "sqlparse"))

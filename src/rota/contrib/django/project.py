@@ -20,11 +20,11 @@ from rota.contrib.django.dsn import project_databases
 from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.importing import import_app
-from rota.queue.role import WEBHOOK_ROLE, roles_of
+from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.settings.loading import django_settings_module
-from rota.worker.handler import AROUND, Handler
+from rota.worker.handlers.handler import AROUND, Handler
 
 if TYPE_CHECKING:
     from rota.worker.io.worker import Worker

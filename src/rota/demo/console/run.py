@@ -33,7 +33,7 @@ from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.net.tls import trusted
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.model.ids import new_holder
 from rota.objects.io.from_settings import folder_of, routes_of
 from rota.runners.agent.io.capabilities import system

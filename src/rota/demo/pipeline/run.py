@@ -28,7 +28,7 @@ from rota.demo.view import fraction_of, rota_command
 from rota.errors import MediaError
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, JobFilter, State

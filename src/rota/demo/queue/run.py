@@ -29,7 +29,7 @@ from rota.formats.durations import measured
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.io.terminal import print_table, state
 from rota.model.ids import SHORT_ID, JobId
 from rota.queue.io.store import Store

@@ -17,7 +17,7 @@ from rota.io.logs import log
 from rota.io.net.loopback import free_port, is_listening, until
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.media.io.tools import Tools
 from rota.settings import Settings

@@ -41,7 +41,7 @@ from rota.formats.durations import measured
 from rota.io.net.loopback import free_port
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.process.supervisor import Command, ProcessTree
+from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import ENDED, JobFilter, JobRow, State

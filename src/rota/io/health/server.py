@@ -18,7 +18,7 @@ import h11
 
 from rota.errors import SettingsError
 from rota.io.health.state import LIVE_PATH, READY_PATH, Health
-from rota.io.process import ports
+from rota.io.process.supervision import ports
 
 REQUEST_S: Final = 10.0
 """The time limit of a connection. Without it, a silent client would hold a file descriptor."""

@@ -27,7 +27,8 @@ from rota.errors import SettingsError
 from rota.formats.textfiles import TextFileError
 from rota.io import private_api, timeouts
 from rota.io.net.pem import pem_file
-from rota.io.process import open_files, ports
+from rota.io.process.supervision import ports
+from rota.io.process.system import open_files
 
 BACKLOG: Final = 2048
 HEAD_S_MAX: Final = 10.0

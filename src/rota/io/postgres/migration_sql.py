@@ -62,7 +62,7 @@ END
 $grants$;
 """
 
-# The column program is missing before migration 51. The 60 seconds are LIVE_S of rota.queue.servers.
+# The column program is missing before migration 51. The 60 seconds are LIVE_S of rota.queue.fleet.servers.
 _REFUSE_OLD_WORKERS: Final = """DO $workers$
 DECLARE
     names text;

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Final, NoReturn
 
-from rota.io.process import buffered_files, exit_guard, flush, own_files
+from rota.io.process.cleanup import buffered_files, exit_guard, flush, own_files
 
 HOOKS_S: Final = 5.0
 """How long all hooks of a process may take before the running one is interrupted."""

@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 
 from rota.model.ids import BatchId, JobId
+from rota.queue.arguments.metadata import metadata_json
 from rota.queue.job import JobRow, State
-from rota.queue.metadata import metadata_json
 
 STORED_BYTES_MAX: Final = 64 * 1024
 """A payload or result that takes more bytes in the database is read only on request. Reading 32 MiB takes a second."""

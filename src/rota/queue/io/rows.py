@@ -13,9 +13,9 @@ from msgspec import structs
 
 from rota.model.ids import BatchId, Holder, JobId
 from rota.model.lease import Lease
+from rota.queue.arguments.metadata import as_revoked
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
-from rota.queue.metadata import as_revoked
 from rota.queue.new_job import values_of
 from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
 

@@ -15,6 +15,7 @@ from rota.errors import JobNotFound, SignalRefused
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
+from rota.queue.arguments.wakes import wake_result
 from rota.queue.io.dependencies import read_dependencies, read_joins, turn_columns, write_joins, write_spawns
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import (
@@ -40,7 +41,6 @@ from rota.queue.steps import (
     Uncommitted,
     Wait,
 )
-from rota.queue.wakes import wake_result
 
 WAIT_S_MAX: Final = 5000 * 365 * 86400.0
 """A longer sleep, timeout or backoff is cut to this, so that it ends at a time that Python can represent."""

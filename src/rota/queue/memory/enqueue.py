@@ -9,12 +9,12 @@ from msgspec import structs
 from rota.errors import EnqueueError
 from rota.model.ids import JobId
 from rota.model.stored_options import COLUMNS, TIMEOUT_S_MAX, TIMEOUT_S_MIN
+from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.duplicates import REPLACING, MemoryDuplicates, deadline, due_at
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.new_job import values_of
-from rota.queue.validation import DELAY_S_MAX
 
 
 class MemoryEnqueue:

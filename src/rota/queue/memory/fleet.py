@@ -8,14 +8,14 @@ from typing import Any
 
 from rota.model.ids import JobId
 from rota.queue.conditions import Conditions
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.declarations.queues import DEFAULT_ROLE
+from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.job import JobRow, NewJob, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import PassRow, PutPass, deadline, key_of, next_runs
-from rota.queue.role import DEFAULT_ROLE
 from rota.settings import WEBHOOK_KIND
 
 

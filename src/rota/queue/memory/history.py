@@ -10,7 +10,7 @@ from datetime import datetime
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.failures import Failure, fingerprint
-from rota.queue.history import (
+from rota.queue.history.tries import (
     TRIES_KEPT,
     Try,
     TryEnd,

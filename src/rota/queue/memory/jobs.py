@@ -6,7 +6,8 @@ from datetime import datetime
 
 from rota.errors import JobNotFound, StepError
 from rota.model.ids import JobId
-from rota.queue.history import Try
+from rota.queue.history.retry_plan import RetryFacts, StepChoice, plan_retry
+from rota.queue.history.tries import Try
 from rota.queue.job import ENDED, Answer, Dedupe, JobRow, Retried, Scope, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.compensation import CompensationRequest
@@ -17,7 +18,6 @@ from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.noted import noted
-from rota.queue.retry_plan import RetryFacts, StepChoice, plan_retry
 from rota.queue.steps import NEVER
 
 

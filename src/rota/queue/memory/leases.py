@@ -13,9 +13,9 @@ from msgspec import structs
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
-from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
+from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import (
     ClaimedJob,
     ClaimRequest,

@@ -5,9 +5,9 @@ from datetime import datetime
 
 from msgspec import structs
 
+from rota.queue.arguments.signals import unread_problem
 from rota.queue.memory.rows import after
 from rota.queue.payloads.noted import notes_of
-from rota.queue.signals import unread_problem
 from rota.queue.steps import Receive, Step, StepState
 
 

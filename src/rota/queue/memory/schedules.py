@@ -6,12 +6,12 @@ from datetime import datetime
 
 from msgspec import structs
 
+from rota.queue.arguments.option_fields import SCHEDULE_FIELDS
 from rota.queue.job import Enqueued, JobRow, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
-from rota.queue.option_fields import SCHEDULE_FIELDS
 from rota.queue.schedules import (
     DeleteSchedule,
     LastRun,

@@ -8,6 +8,9 @@ from msgspec import structs
 from rota.errors import EnqueueError, JobNotFound, SignalRefused
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue.arguments.signals import unread_problem
+from rota.queue.arguments.wakes import wake_result
+from rota.queue.history.retry_plan import last_steps, stopped_at
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 from rota.queue.memory.dependencies import MemoryDependencies
@@ -17,8 +20,6 @@ from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.streams import MemoryStreams
 from rota.queue.payloads.noted import noted, notes_of
-from rota.queue.retry_plan import last_steps, stopped_at
-from rota.queue.signals import unread_problem
 from rota.queue.steps import (
     LOST_WRITE,
     NAME_LENGTH_MAX,
@@ -46,7 +47,6 @@ from rota.queue.steps import (
     Uncommitted,
     Wait,
 )
-from rota.queue.wakes import wake_result
 
 _TYPES = {
     Succeeded: StepType.STEP,

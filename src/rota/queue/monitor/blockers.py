@@ -12,11 +12,11 @@ from typing import Final
 
 from rota.formats.durations import duration
 from rota.formats.vocabulary import label
+from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.job import MESSAGE_KIND, JobRow
 from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.facts import Facts, PauseFacts, TargetFacts, WorkerFacts, seconds_ago
 from rota.queue.monitor.waits import awaited_key, due_at
-from rota.queue.validation import PRIORITY_MAX
 from rota.settings import limit_variable
 
 ERROR_MAX: Final = 300

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from rota.interfaces.commands import KindShare, QueuedCall, QueuePosition
 from rota.model.ids import JobId
-from rota.queue.capacity_report import NO_FACTS, ServerFacts
+from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.limits import Override
 from rota.queue.monitor.cycles import Cycle

@@ -12,12 +12,12 @@ from typing import Final
 
 from rota.formats.durations import duration
 from rota.formats.vocabulary import label
-from rota.queue.capacity_report import FEWER_CONNECTIONS
+from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS
+from rota.queue.fleet.overrides import LimitOverride
+from rota.queue.fleet.servers import OrphanKind, ServerRow
 from rota.queue.monitor.advice import Advice
 from rota.queue.monitor.health import Check, Level
-from rota.queue.overrides import LimitOverride
 from rota.queue.pause import Pause
-from rota.queue.servers import OrphanKind, ServerRow
 
 WORKERS_NAMED: Final = 3
 """The most workers that a finding names for one version, or for one value of a setting."""

@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from rota.queue.capacity_report import NO_FACTS, ServerFacts
+from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount, counted_at
 from rota.queue.monitor.queues import QueueSummary

@@ -20,8 +20,8 @@ from msgspec import structs
 from rota.errors import LeaseLost, StepError
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
+from rota.queue.arguments.mistakes import Mistake, Warn
 from rota.queue.failures import Failure
-from rota.queue.mistakes import Mistake, Warn
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
 from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success

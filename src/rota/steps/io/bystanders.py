@@ -1,4 +1,4 @@
-"""Tracks the asyncio tasks of a handler that a step's failure has not reached, for `rota.queue.retry_plan`.
+"""Tracks the asyncio tasks of a handler that a step's failure has not reached, for `rota.queue.history.retry_plan`.
 
 A failure reaches the task that called the step, the tasks above it, and any that start afterwards. The others only
 carry on, like the next item behind a semaphore, until they handle an exception or are cancelled.

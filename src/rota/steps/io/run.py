@@ -18,8 +18,8 @@ from msgspec import structs
 from rota.errors import EnqueueError, PayloadError, StepError
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
+from rota.queue.arguments.mistakes import Mistake, Warn
 from rota.queue.job import Enqueued, NewJob
-from rota.queue.mistakes import Mistake, Warn
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import (

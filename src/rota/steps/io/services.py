@@ -6,7 +6,7 @@ from concurrent.futures import Future
 from random import Random
 from typing import Any, Protocol, TypeVar
 
-from rota.queue.error_rules import Ancestry
+from rota.queue.declarations.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
 from rota.steps.idle import Evict, Idle, Resume

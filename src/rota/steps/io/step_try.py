@@ -17,12 +17,12 @@ from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
 from rota.io import tracing
+from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.failures import Failure
 from rota.queue.job import Scope
-from rota.queue.mistakes import Mistake
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
 from rota.queue.retry import RetryWaits

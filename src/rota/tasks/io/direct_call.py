@@ -10,7 +10,7 @@ from rota.errors import RotaError
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, Finish
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host

@@ -7,12 +7,13 @@ from zoneinfo import ZoneInfo
 
 from rota.errors import EnqueueError
 from rota.formats.durations import Duration
+from rota.queue.arguments.validation import is_number
 from rota.queue.client.io.backend import Backend
 from rota.queue.conditions import KeyLimit
+from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.new_job import build_job, check_tenant, payload_of, with_tenant
 from rota.queue.payloads.codec import check_text, decoder
-from rota.queue.registry import Registry
 from rota.queue.schedules import (
     DeleteSchedule,
     GetSchedule,
@@ -25,12 +26,11 @@ from rota.queue.schedules import (
     define,
     describe,
 )
-from rota.queue.validation import is_number
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.job_options import check_names
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import enqueueing
 from rota.worker.io.hooks.registry import Hooks
-from rota.worker.job_options import check_names
 
 
 class RunOptions(TypedDict, total=False):

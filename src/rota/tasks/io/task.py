@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self
 import msgspec
 
 from rota.errors import EnqueueError, PayloadError, SettingsError
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import Enqueued, NewJob
-from rota.queue.kind import Kind
 from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
-from rota.worker.handler import PAYLOAD_TYPE, Handler
+from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
+from rota.worker.handlers.job_options import EnqueueOptions, KindOptions, check_names
+from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
-from rota.worker.job_options import EnqueueOptions, KindOptions, check_names
-from rota.worker.task_arguments import Arguments
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)

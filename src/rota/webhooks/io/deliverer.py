@@ -24,9 +24,9 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder
 from rota.model.lease import Lease
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.io.rows import claimed_jobs
 from rota.queue.job import ClaimedJob
-from rota.queue.kind import Kind
 from rota.queue.outcomes import Cancelled, HandlerOutcome, Retry, Yield
 from rota.queue.retry import Exponential
 from rota.settings import WEBHOOK_KIND, Settings
@@ -39,7 +39,7 @@ from rota.webhooks.io.try_log import Entry, TryLog
 from rota.webhooks.lanes import DEPTH_MAX, Lane, Lanes, Share
 from rota.webhooks.records import TEST_EVENT, DeliveryState
 from rota.webhooks.responses import INTERRUPTED, Response
-from rota.worker.handler import make_handler
+from rota.worker.handlers.handler import make_handler
 from rota.worker.io.execution.context import Context
 
 LIST_MAX: Final = 1000

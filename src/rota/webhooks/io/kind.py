@@ -11,12 +11,12 @@ from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder
+from rota.queue.declarations.queues import WEBHOOK_ROLE, delivers_webhooks, roles_of
 from rota.queue.job import ClaimedJob
-from rota.queue.role import WEBHOOK_ROLE, delivers_webhooks, roles_of
 from rota.settings import WEBHOOK_KIND, Settings, limit_of
 from rota.webhooks.io.client import SQL
 from rota.webhooks.io.housekeeping import Housekeeping
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 if TYPE_CHECKING:
     from rota.webhooks.io.deliverer import Deliverer

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec import structs
 
+from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
-from rota.queue.validation import PRIORITY_MAX
 from rota.worker.claiming.capacity import Slots, at_least
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Claim

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from rota.errors import SettingsError
-from rota.queue.kind import LIMIT, Kind
-from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, roles_of
+from rota.queue.declarations.kind_settings import LIMIT, Kind
+from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_ROLE, roles_of
 from rota.settings import Settings
-from rota.worker.handler import PREFORK, Handler
+from rota.worker.handlers.handler import PREFORK, Handler
 
 DEFAULT_CONCURRENCY: Final = 20
 """Each thread and child process may hold a database connection, and PostgreSQL allows 100 by default."""

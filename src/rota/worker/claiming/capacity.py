@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec import structs
 
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, ClaimRequest, FullKind
-from rota.queue.kind import Kind
 from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.worker.claiming.budget import NO_BUDGET, Budget
 

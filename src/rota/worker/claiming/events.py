@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct
 
 from rota.model.ids import JobId
+from rota.queue.claims.kind_groups import KindGroups
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
-from rota.queue.kind import Kind
-from rota.queue.kind_groups import KindGroups
 from rota.queue.pause import Paused
 from rota.worker.claiming.offers import Part
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from msgspec import structs
 
+from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.job import ClaimedJob, ClaimRequest
-from rota.queue.validation import PRIORITY_MAX
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import Claim
 

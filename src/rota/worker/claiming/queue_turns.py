@@ -11,9 +11,9 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.queue.claim_cursor import ClaimCursor, FullScans
+from rota.queue.claims.claim_cursor import ClaimCursor, FullScans
+from rota.queue.declarations.queues import WEBHOOK_ROLE
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
-from rota.queue.role import WEBHOOK_ROLE
 
 LOOKUP_S: Final = 0.05
 """The shortest time between two lookups. Slow ones follow the schedule of full scans."""

@@ -12,10 +12,10 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.queue.claim_cursor import SLOW_SCANS, FullScans
+from rota.queue.arguments.validation import PRIORITY_MIN
+from rota.queue.claims.claim_cursor import SLOW_SCANS, FullScans
+from rota.queue.claims.kind_groups import KindGroups
 from rota.queue.job import ClaimRequest, SharedClaim
-from rota.queue.kind_groups import KindGroups
-from rota.queue.validation import PRIORITY_MIN
 from rota.worker.claiming.capacity import Slots, may_be_cut_short
 from rota.worker.claiming.events import Claim
 

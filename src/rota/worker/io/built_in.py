@@ -11,7 +11,7 @@ from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
 from rota.model.ids import Holder
 from rota.queue.job import ClaimedJob
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 
 class BuiltIn(Protocol):

@@ -18,14 +18,14 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_data_error, is_outage
+from rota.queue.arguments.key_order import has_keys
 from rota.queue.failures import from_message
 from rota.queue.io.rows import has_outcome_already
 from rota.queue.io.store import Store
 from rota.queue.io.store.claims import fits_claim
 from rota.queue.io.store.completions import REQUEUE_OUTCOMES
 from rota.queue.job import Finish, Release, SharedClaim, State
-from rota.queue.key_order import has_keys
-from rota.worker.transitions import INVALID_RESULT, Write, failed
+from rota.worker.completions.transitions import INVALID_RESULT, Write, failed
 
 T = TypeVar("T")
 

@@ -7,19 +7,19 @@ from typing import Any, Literal, Protocol
 
 from rota.io.postgres.database import Database
 from rota.queue.conditions import Served
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged
 from rota.worker.claiming.io.driver import ClaimLoop
-from rota.worker.handler import Handler
+from rota.worker.completions.transitions import Write, give_back_unstarted
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.completer import Completer
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.overrides import LimitOverrides
 from rota.worker.io.pending_completions import PendingCompletions
 from rota.worker.io.registration import Registration
-from rota.worker.transitions import Write, give_back_unstarted
 
 
 class Consumer(Protocol):

@@ -6,8 +6,8 @@ from typing import Final
 
 from rota.io.backoff import Backoff
 from rota.model.ids import Holder
+from rota.queue.declarations.kind_settings import Kind, on_failure_kinds
 from rota.queue.io.store import Store
-from rota.queue.kind import Kind, on_failure_kinds
 
 EVERY_S: Final = 600.0
 """The interval between refreshes. Other workers delete a declaration that is a day old."""

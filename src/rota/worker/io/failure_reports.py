@@ -17,7 +17,7 @@ from rota.model.ids import JobId
 from rota.queue.failures import Failure, message_pattern
 from rota.queue.job import ClaimedJob
 from rota.queue.outcomes import HandlerOutcome
-from rota.worker.tracebacks import handler_frames
+from rota.worker.completions.tracebacks import handler_frames
 
 
 @dataclass(slots=True)

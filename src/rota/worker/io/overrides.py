@@ -7,7 +7,7 @@ from rota.io.logs.log import get_logger
 from rota.queue.limits import Override
 from rota.worker.claiming.events import KindChanged
 from rota.worker.claiming.io.driver import ClaimLoop
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.registration import Registration
 

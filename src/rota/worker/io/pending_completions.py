@@ -14,19 +14,19 @@ from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import ClaimedJob, Finish, Release, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.claiming import prefetch
 from rota.worker.claiming.events import Ended
 from rota.worker.claiming.io.driver import ClaimLoop
-from rota.worker.handler import Handler
+from rota.worker.completions.transitions import Write
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.completer import Completer
 from rota.worker.io.failure_reports import FailureReport, report_without_run
 from rota.worker.io.leases.heartbeat import FinalWrites
 from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.table import LockedLeaseTable
-from rota.worker.transitions import Write
 
 UNKNOWN: Final = ("", None)
 

@@ -15,24 +15,24 @@ from rota.io.clock import lease_clock
 from rota.io.health.database import DatabaseHealth
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
-from rota.queue.capacity_report import ServerFacts
 from rota.queue.crashes import is_strict
 from rota.queue.failures import Failure
+from rota.queue.fleet.capacity_report import ServerFacts
 from rota.queue.io.enqueue import BATCHES_MAX
 from rota.queue.job import State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.pause import paused_of
 from rota.settings import WEBHOOK_KIND
-from rota.worker import transitions
 from rota.worker.claiming.events import Polled
 from rota.worker.claiming.io.driver import ClaimLoop
-from rota.worker.handler import Handler
+from rota.worker.completions import transitions
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.failure_reports import report_without_run
 from rota.worker.io.overrides import LimitOverrides
 from rota.worker.io.registration import Registration
 from rota.worker.io.schedule_loop import ScheduleLoop
-from rota.worker.outage_grace import OutageGrace
+from rota.worker.recovery.outage_grace import OutageGrace
 
 BATCHES_EVERY_S: Final = 15.0
 """How often each worker checks for finished batches that are still open."""

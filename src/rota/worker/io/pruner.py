@@ -15,10 +15,10 @@ from typing import Final
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.health.housekeeping import HousekeepingFailures
+from rota.queue.declarations.kind_settings import Kind
+from rota.queue.history.retention import Keep, Rule, rules
 from rota.queue.io.store import Store
-from rota.queue.kind import Kind
 from rota.queue.monitor.io.statistics import Statistics
-from rota.queue.retention import Keep, Rule, rules
 
 EVERY_S: Final = 60.0
 """The average interval between two rounds. Jitter spreads the workers out."""

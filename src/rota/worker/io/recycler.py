@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import psutil
 
+from rota.worker.completions.transitions import Write
 from rota.worker.recycling import RecycleLimits
-from rota.worker.transitions import Write
 
 OnEnded = Callable[[str, Write | None], None]
 

@@ -13,12 +13,12 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.queue.capacity_report import NO_FACTS, ServerFacts, change_key
-from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.declarations.kind_settings import Kind
+from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, change_key
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import SEEN_EVERY_S, ClockReading, Server, set_back_between
 from rota.queue.io.store import Store
-from rota.queue.kind import Kind
 from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
-from rota.queue.servers import SEEN_EVERY_S, ClockReading, Server, set_back_between
 
 ORPHANS_EVERY: Final = 4
 """The number of refreshes between two checks for kinds that no worker runs: about once a minute."""

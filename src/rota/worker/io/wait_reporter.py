@@ -11,7 +11,7 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.model.ids import JobId
 from rota.model.lease import Lease
-from rota.queue.handler_waits import LASTING_S, HandlerWait, RunWaits
+from rota.queue.fleet.handler_waits import LASTING_S, HandlerWait, RunWaits
 
 REPEAT_S: Final = 15.0
 """An unchanged report is repeated, because the worker's row may have been replaced."""

@@ -5,7 +5,7 @@ executor runs the claimed jobs (`execution.executor`), and their completions go 
 `completer`, which writes them. One connection listens for notifications, and a thread renews leases
 (`leases.heartbeat`).
 
-This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.transitions` what happens to
+This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.completions.transitions` what happens to
 a job after its run, `rota.worker.lifecycle` the state of the worker, and `rota.model.lease` when a lease ends.
 See docs/ARCHITECTURE.md.
 """
@@ -39,26 +39,28 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import migrate, served
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.listener import Listener
-from rota.io.process import buffered_files, exit_hooks, flush, gc_tuning
-from rota.io.process.system_check import log_missing_features
+from rota.io.process import exit_hooks, gc_tuning
+from rota.io.process.cleanup import buffered_files, flush
+from rota.io.process.system.system_check import log_missing_features
 from rota.model.ids import Holder, JobId, new_holder
 from rota.model.lease import Lease
-from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.conditions import ALL_QUEUES, Served
-from rota.queue.declared_kinds import DeclaredKind
-from rota.queue.history import TryEnd
+from rota.queue.declarations.queues import ALL_ROLES
+from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import Server
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.machines import MachineStore
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.periodic import Declared
-from rota.queue.role import ALL_ROLES
-from rota.queue.servers import Server
 from rota.settings import WEBHOOK_KIND
 from rota.settings.fields import ForkMode
 from rota.version import __version__
 from rota.worker import lifecycle, shutdown
+from rota.worker.children.import_paths import CHILD_MAIN
 from rota.worker.claiming.budget import budget_of, threads_max
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged, Notified
@@ -67,8 +69,7 @@ from rota.worker.claiming.io.driver import ClaimLoop
 from rota.worker.claiming.io.muting_loop import MutingLoop
 from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.planner import Planner
-from rota.worker.handler import Handler
-from rota.worker.import_paths import CHILD_MAIN
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.built_in import BuiltIn
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer

@@ -5,12 +5,12 @@ from rota.queue.admin.details import StoredJson
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.admin.tenant_view import for_tenant
+from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import Outcome, State
 from rota.queue.monitor.explain import explain
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.waits import is_deferred
-from rota.queue.retry_plan import StepChoice
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
 
 # ruff: noqa: F811

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from rota.model.ids import Holder, JobId
+from rota.queue.history.retention import Rule
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
-from rota.queue.retention import Rule
 from tests.invariants import check_rows
 from tests.reference.store import ReferenceStore
 

@@ -9,7 +9,7 @@ import pytest
 
 from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.model.ids import JobId
-from rota.queue.capacity_report import ServerFacts
+from rota.queue.fleet.capacity_report import ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation, explain, plain

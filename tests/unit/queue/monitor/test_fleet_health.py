@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from rota.model.ids import Holder
+from rota.queue.fleet.servers import OrphanKind, ServerRow
 from rota.queue.monitor.fleet_health import FleetHealth, examine_fleet
 from rota.queue.monitor.health import Check, Level
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.servers import OrphanKind, ServerRow
 from rota.settings import Settings, digest
 from rota.settings.shared import shared_values
 

@@ -20,10 +20,10 @@ from pydantic import (
 )
 
 import rota
+from rota.queue.arguments.signals import encode_signal
 from rota.queue.payloads.note import Note, parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
 from rota.queue.payloads.round_trip import PayloadType, encode_job_result
-from rota.queue.signals import encode_signal
 from rota.steps.result_notes import notes_on
 from rota.steps.results import decoder_of, encode_result, signature_of
 from tests.unit.queue.payloads.test_notes import Cents

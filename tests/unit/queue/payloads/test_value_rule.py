@@ -18,13 +18,13 @@ from django.utils.functional import lazystr
 from django.utils.safestring import SafeString
 
 import rota
-from rota.queue.metadata import metadata_of, with_metadata
+from rota.queue.arguments.metadata import metadata_of, with_metadata
+from rota.queue.arguments.signals import encode_signal
 from rota.queue.new_job import payload_of
 from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.round_trip import encode_for_unknown_handler, encode_output
-from rota.queue.signals import encode_signal
 from rota.steps.results import decode_result, decoder_of, encode_result, signature_of
-from rota.worker.transitions import handler_outcome
+from rota.worker.completions.transitions import handler_outcome
 from tests.unit.queue.payloads.test_round_trip import Hidden, Loose, Private, Size, box, received, with_user
 
 

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, ClaimRequest, Release
-from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
 from rota.worker.claiming.capacity import CLAIM_MAX, Slots
-from rota.worker.transitions import give_back_unstarted, starts_too_late
+from rota.worker.completions.transitions import give_back_unstarted, starts_too_late
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 

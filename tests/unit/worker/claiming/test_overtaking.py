@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from rota.queue.kind import Kind
-from rota.queue.validation import PRIORITY_MAX
+from rota.queue.arguments.validation import PRIORITY_MAX
+from rota.queue.declarations.kind_settings import Kind
 from rota.worker.claiming.budget import NO_BUDGET, Budget
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.overtaking import ExecShare, claim, full_shares

@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import NewJob
-from rota.queue.kind import Kind
 from rota.worker.claiming import events
 from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.capacity import Slots

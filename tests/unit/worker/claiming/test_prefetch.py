@@ -6,8 +6,8 @@ from uuid import UUID
 import pytest
 
 from rota.model.lease import Lease
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob
-from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import paused_of
 from rota.worker.claiming.capacity import Slots

@@ -12,11 +12,11 @@ from rota.console.problems import Problem
 from rota.console.views import Page, Redirect
 from rota.errors import SettingsError
 from rota.queue.admin.manual import check_limits
+from rota.queue.fleet.overrides import LimitOverride, describe, limits_of, workers_of
 from rota.queue.io.overrides import read_overrides, reset_override, set_override
 from rota.queue.io.store import Store
 from rota.queue.limits import FLEET_LIMIT_MAX, RATE_COUNT_MAX, RATE_S_MAX, Override
 from rota.queue.monitor.io.queries import MonitorQueries
-from rota.queue.overrides import LimitOverride, describe, limits_of, workers_of
 
 section = Section("Limits")
 

@@ -33,13 +33,13 @@ from rota.console.parameters import ExactName, Name, Params
 from rota.console.views import LIVE_S, Page
 from rota.errors import DatabaseAway, DatabaseError, SettingsError
 from rota.io.logs.log import get_logger
+from rota.queue.fleet.servers import OrphanKind
 from rota.queue.io.store import Store
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.webhooks import troubled_targets
 from rota.queue.monitor.overview import FAILED_MAX, Overview
 from rota.queue.monitor.series import Series, Span
-from rota.queue.servers import OrphanKind
 from rota.runners.monitor.io.doctor import run_checks
 from rota.runners.monitor.io.status import PAGE_TIMEOUT_S
 

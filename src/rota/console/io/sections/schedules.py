@@ -17,8 +17,9 @@ from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
 from rota.model.stored_options import with_fields
+from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, given_fields
+from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
-from rota.queue.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.payloads.noted import noted
 from rota.queue.schedules import (
     DeleteSchedule,
@@ -29,7 +30,6 @@ from rota.queue.schedules import (
     ScheduleRequest,
     define,
 )
-from rota.queue.validation import PRIORITY_MAX
 
 PAGE_SIZE: Final = 50
 LIST_PATH: Final = "/periodic/schedules"

@@ -21,7 +21,7 @@ from rota.contrib.celery.consumer import in_pool, protocol
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout
-from rota.worker.transitions import report_of
+from rota.worker.completions.transitions import report_of
 
 START_WAIT_SHARE: Final = 0.1
 START_WAIT_S_MIN: Final = 0.25

@@ -10,9 +10,9 @@ from rota.contrib.celery.consumer.protocol import Ended
 from rota.queue.job import ClaimedJob
 from rota.queue.new_job import payload_of
 from rota.queue.outcomes import Retry
-from rota.worker.child_messages import RunEnded
-from rota.worker.reported import Reported
-from rota.worker.transitions import report_of
+from rota.worker.children.child_messages import RunEnded
+from rota.worker.completions.reported import Reported
+from rota.worker.completions.transitions import report_of
 
 Unfinished = Literal["unstarted", "stopped", "interrupted", "abandoned"]
 """An interrupted job is requeued without using a try, or fails without `acks_late`. A sweep judges an abandoned one."""

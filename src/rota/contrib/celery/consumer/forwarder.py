@@ -20,12 +20,12 @@ from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
 from rota.io.timeouts import is_set_within
 from rota.model.lease import Loss
-from rota.queue.metadata import REVOKED, metadata_of
-from rota.worker import transitions
+from rota.queue.arguments.metadata import REVOKED, metadata_of
+from rota.worker.completions import transitions
+from rota.worker.completions.transitions import Write
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.consumer import WorkerHandle, unstarted
 from rota.worker.io.execution.job_run import JobRun
-from rota.worker.transitions import Write
 
 SIGNAL_WAIT_S: Final = 1.0
 """How long the loss of a pool process may precede a shutdown, if both come from a signal to all processes."""

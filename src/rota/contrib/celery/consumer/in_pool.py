@@ -23,8 +23,8 @@ from rota.formats.framing import encode_frame
 from rota.io.logs.log import get_logger
 from rota.queue.job import NewJob
 from rota.queue.payloads.codec import encode
-from rota.worker.child_messages import RunEnded
-from rota.worker.transitions import report_of
+from rota.worker.children.child_messages import RunEnded
+from rota.worker.completions.transitions import report_of
 
 SOCKETS_MAX: Final = 64
 """How many threads or greenlets of a process wait for the sidecar at once. Each needs a file descriptor."""

@@ -18,7 +18,7 @@ from rota.contrib.celery.consumer import protocol
 from rota.formats.framing import encode_frame
 from rota.io.logs.log import get_logger
 from rota.settings import Settings
-from rota.worker.child_messages import READ_BYTES
+from rota.worker.children.child_messages import READ_BYTES
 from rota.worker.io.children import child_launcher
 
 EXIT_WAIT_S: Final = 30.0

@@ -6,7 +6,7 @@ from typing import Any, Final
 from msgspec import Struct, msgpack
 
 from rota.formats.framing import FrameDecoder
-from rota.worker.child_messages import RunEnded
+from rota.worker.children.child_messages import RunEnded
 
 ALLOWED: Final = b"y"
 REFUSED: Final = b"n"

@@ -24,16 +24,16 @@ from rota.io.clock import lease_clock
 from rota.io.health.state import STARTING
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
+from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.retry import Fixed
-from rota.queue.role import ALL_ROLES
 from rota.settings import Settings
 from rota.settings.fields import LIMIT_TABLES, unknown_limits
-from rota.worker.handler import PREFORK
+from rota.worker.handlers.handler import PREFORK
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.leases.watchdog_release import expire
 from rota.worker.io.worker import Worker
-from rota.worker.outage_grace import GRACE_S_MAX
+from rota.worker.recovery.outage_grace import GRACE_S_MAX
 
 NO_QUEUE: Final = "rota-none"
 """Stands in for an empty list of queues, which would mean all of them."""

@@ -31,7 +31,7 @@ from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
 from rota.reflection.introspection import signature_of
-from rota.worker.job_options import check_names
+from rota.worker.handlers.job_options import check_names
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from rota.queue.role import ALL_ROLES
+from rota.queue.declarations.queues import ALL_ROLES
 
 DEFAULT: Final = "default"
 """The name of Django's default backend, and of its default queue."""

@@ -7,7 +7,7 @@ from typing import Any, Final, TypeVar
 from rota.app.declarations import Declarations
 from rota.errors import SettingsError
 from rota.queue.new_job import JobOptions
-from rota.worker.job_options import RETRY_OPTIONS, KindOptions, check_names
+from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 

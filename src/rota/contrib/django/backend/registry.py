@@ -16,7 +16,7 @@ from rota.contrib.django.backend.interface import Task
 from rota.contrib.django.backend.kinds import DEFAULT, Route, role_of
 from rota.contrib.django.backend.running import handler_of
 from rota.contrib.django.project import manage_connections
-from rota.worker.handler import CANNOT_REPORT, IS_TASK
+from rota.worker.handlers.handler import CANNOT_REPORT, IS_TASK
 
 
 class Registry:

@@ -17,7 +17,7 @@ from rota.contrib.django.backend.interface import TaskError, TaskResult, TaskRes
 from rota.contrib.django.backend.kinds import Arguments, Route
 from rota.model.ids import JobId, time_of
 from rota.queue.client.io.adapters import fetch_on_sync
-from rota.queue.history import UNCOUNTED, Try, TryEnd
+from rota.queue.history.tries import UNCOUNTED, Try, TryEnd
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, JobRow, State

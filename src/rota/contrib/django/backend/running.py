@@ -14,12 +14,12 @@ from rota.app import App
 from rota.contrib.django.backend import results
 from rota.contrib.django.backend.interface import TaskContext, TaskResultStatus, normalize_json, signals
 from rota.contrib.django.backend.kinds import Arguments, Route
-from rota.queue.error_rules import as_tuple
+from rota.queue.declarations.error_rules import as_tuple
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import Finish, Outcome
-from rota.queue.kind import Kind
 from rota.queue.outcomes import Fail, HandlerOutcome, Retry
 from rota.steps.cancellation import instead_of_success
-from rota.worker import transitions
+from rota.worker.completions import transitions
 from rota.worker.io.execution.context import Context
 
 _RANDOM: Final = Random(0)  # noqa: S311 - only for retry delays, which are not used

@@ -14,8 +14,8 @@ from rota.contrib.django.isolation import DATABASES
 from rota.contrib.django.project import STARTUP_MODULE
 from rota.errors import RotaError
 from rota.io import preload
-from rota.io.process.fork_safety import has_threads
-from rota.io.process.import_watch import is_library, watch
+from rota.io.process.forks.fork_safety import has_threads
+from rota.io.process.forks.import_watch import is_library, watch
 
 
 def rota_command(args: Sequence[str]) -> tuple[list[str], dict[str, str]]:

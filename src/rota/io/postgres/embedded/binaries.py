@@ -19,7 +19,7 @@ from pathlib import Path
 from rota.errors import EmbeddedError
 from rota.io.install_hint import EMBEDDED_MAJOR, EMBEDDED_PACKAGE, install_command
 from rota.io.postgres.embedded import launcher
-from rota.io.process.prctl import has_prctl
+from rota.io.process.system.prctl import has_prctl
 
 MAJOR_MIN = 14  # the oldest version that Rota's SQL is written for
 SYSTEM_FOLDER = Path("/usr/lib/postgresql")  # Debian and its derivatives have one folder per major version here

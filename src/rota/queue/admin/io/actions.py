@@ -29,6 +29,7 @@ from rota.queue.admin.actions import (
 )
 from rota.queue.admin.io.retries import cancelled_again, read_plans
 from rota.queue.admin.io.statements import admin_statements
+from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 from rota.queue.io.enqueue import close_batches
 from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
@@ -36,7 +37,6 @@ from rota.queue.job import State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import cut_text
-from rota.queue.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
 """The pause before each attempt to lock the jobs. Workers hold a row for milliseconds.

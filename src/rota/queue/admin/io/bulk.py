@@ -15,13 +15,13 @@ from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
 from rota.queue.admin.io.actions import CHUNK_MAX
 from rota.queue.admin.io.retries import read_dependents, read_plans
 from rota.queue.admin.io.statements import admin_statements
+from rota.queue.history.retry_plan import RetryPlan
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.payloads.codec import cut_text
-from rota.queue.retry_plan import RetryPlan
 
 COUNT_S: Final = 2.0
 """How long jobs are counted while a user waits. After that, the count is a lower bound."""

@@ -24,7 +24,8 @@ from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.io.steps import related_from_rows, timeline_from_rows
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
 from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, CurrentStep, Timeline
-from rota.queue.history import StoredLogEntry, Try
+from rota.queue.declarations.queues import DEFAULT_ROLE
+from rota.queue.history.tries import StoredLogEntry, Try
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
@@ -32,7 +33,6 @@ from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting
-from rota.queue.role import DEFAULT_ROLE
 from rota.queue.steps import RESULT_BYTES_MAX, StepState
 from rota.queue.streams import StreamTail
 

@@ -13,9 +13,9 @@ from rota.io.postgres.database import Connection, Database
 from rota.model.ids import JobId
 from rota.queue.admin.io.statements import admin_sql, admin_statements
 from rota.queue.admin.retry_order import awaited_first
+from rota.queue.history.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
 from rota.queue.io.statements import queue_sql, queue_statements
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
 
 
 async def read_plans(

@@ -18,6 +18,7 @@ from rota.io.loop_local import LoopLocal, in_event_loop
 from rota.io.postgres.bursts import Bursts, may_run_directly
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import BatchId, JobId
+from rota.queue.arguments.metadata import as_revoked
 from rota.queue.batch_results import BatchReader
 from rota.queue.client.io import adapters, batches, bulk, steps
 from rota.queue.client.io.results import Decode, Results, as_json
@@ -26,7 +27,6 @@ from rota.queue.client.io.streams import NextItems, StreamReaders
 from rota.queue.io.rows import enqueue_statement, many_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
-from rota.queue.metadata import as_revoked
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem, StreamPage
 from rota.reflection.lazy_types import lazy_type

@@ -2,11 +2,11 @@
 
 from typing import Any
 
+from rota.queue.arguments.metadata import as_revoked
 from rota.queue.client.io.bulk import COPY_PAYLOAD_CHARS_MAX
 from rota.queue.conditions import Conditions
 from rota.queue.io.rows import enqueue_statement
 from rota.queue.job import NewJob
-from rota.queue.metadata import as_revoked
 
 
 def statement_for(job: NewJob) -> tuple[str, tuple[Any, ...]]:

@@ -5,13 +5,13 @@ from typing import Any
 
 from rota.errors import EnqueueError
 from rota.model.ids import Holder, JobId
+from rota.queue.arguments.wakes import wake_result
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.steps import LEASE_LOST, record_parameters, recorded_step, signal_from_row
 from rota.queue.job import Dedupe
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import Rejected, Step, Succeeded
-from rota.queue.wakes import wake_result
 
 
 async def record_on(conn: Any, write: Succeeded, *, holder: Holder | None, schema: str) -> Step | Rejected:

@@ -11,8 +11,10 @@ import msgspec
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.capacity_report import UNCLAIMED_MAX
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.arguments.validation import PRIORITY_MIN
+from rota.queue.claims.claim_cursor import ClaimCursor
+from rota.queue.claims.kind_groups import KindGroups
+from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 from rota.queue.io.rows import (
     claimed_jobs,
     finish_parameters,
@@ -28,10 +30,8 @@ from rota.queue.job import (
     Release,
     SharedClaim,
 )
-from rota.queue.kind_groups import KindGroups
 from rota.queue.limits import NO_LIMITS
 from rota.queue.payloads.noted import NotedJson
-from rota.queue.validation import PRIORITY_MIN
 
 RESULT_LENGTH_MAX: Final = 10_000
 """A longer result would delay the claim that writes it."""

@@ -24,8 +24,9 @@ from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
 from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease
 from rota.queue import periodic
+from rota.queue.arguments.key_order import has_keys, split_follow_ups
 from rota.queue.failures import Failure
-from rota.queue.history import TRIES_KEPT, TryEnd
+from rota.queue.history.tries import TRIES_KEPT, TryEnd
 from rota.queue.io.rows import (
     STATES,
     are_bare_successes,
@@ -52,7 +53,6 @@ from rota.queue.job import (
     as_first_try,
     failure_to_store,
 )
-from rota.queue.key_order import has_keys, split_follow_ups
 from rota.queue.payloads.noted import NotedJson
 
 SWEEP_MAX: Final = 1000

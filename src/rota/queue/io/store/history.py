@@ -6,7 +6,8 @@ from datetime import datetime
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.history import (
+from rota.queue.history.retention import SCAN_ROWS, Keep, Pruned, Rule
+from rota.queue.history.tries import (
     LOG_LINES_KEPT,
     LOG_LINES_MAX,
     LOG_RUNS_KEPT,
@@ -17,7 +18,6 @@ from rota.queue.history import (
     TryEnd,
 )
 from rota.queue.io.store.part import StorePart
-from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
 
 
 class History(StorePart):

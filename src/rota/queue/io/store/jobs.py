@@ -8,10 +8,10 @@ import msgspec
 from rota.errors import JobNotFound, StepError
 from rota.io.postgres.database import Connection
 from rota.model.ids import JobId
+from rota.queue.history.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State
-from rota.queue.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
 
 _REFUSED = ("needs_choice", "leased")
 """The statements decide the other outcomes under a lock. A running job may fail before they start."""

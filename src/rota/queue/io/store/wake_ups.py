@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 
 from rota.model.ids import Holder, JobId
-from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.io.store.claims import cursor_columns
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import CANCEL_GRACE_S, FullKind, Poll

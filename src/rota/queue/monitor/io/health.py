@@ -10,6 +10,7 @@ from rota.errors import DatabaseError
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.overrides import read_overrides
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
@@ -22,7 +23,6 @@ from rota.queue.monitor.overview import counted_at
 from rota.queue.monitor.schedule_health import LATE_S, TroubledSchedules
 from rota.queue.monitor.storage_health import IndexHealth, SequenceHealth, examine_indexes, examine_sequences
 from rota.queue.monitor.wait_health import examine_waits, missing_grant
-from rota.queue.servers import LIVE_S
 
 WAITS_EXAMINED_MAX: Final = 500_000
 """The most suspended jobs whose steps `rota doctor` reads, which keeps it within the statement timeout."""

@@ -12,7 +12,8 @@ from typing import Any
 from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
+from rota.queue.fleet.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
@@ -46,7 +47,6 @@ from rota.queue.monitor.overview import (
 )
 from rota.queue.monitor.queues import QueueList
 from rota.queue.monitor.series import Series, Span
-from rota.queue.servers import LIVE_S
 
 
 class MonitorQueries:

@@ -13,11 +13,11 @@ from rota.io.health.housekeeping import HousekeepingFailures
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import State
 from rota.queue.monitor.overview import JobCount, Viewer, counted_at
 from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
 from rota.queue.monitor.series import STEPS, Point, Series, Span
-from rota.queue.servers import LIVE_S
 
 QUEUED_LIVE_MAX: Final = 25_000
 """The most open jobs that each reader counts for itself, which takes about 10 ms. Longer queues share a count."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 
 from rota.io.postgres.database import Database
-from rota.queue.capacity_report import count_unclaimed
+from rota.queue.fleet.capacity_report import count_unclaimed
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.queries import MonitorQueries

@@ -10,6 +10,8 @@ import msgspec
 
 from rota.io.postgres.database import Connection, Database
 from rota.model.ids import JobId
+from rota.queue.arguments.signals import UNREAD_MAX
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.cycles import Cycle, Waiter, cycle_of, cycles_among
 from rota.queue.monitor.facts import AwaitedJob, WaitFacts
@@ -18,8 +20,6 @@ from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.wait_blockers import WAITS_SHOWN
 from rota.queue.monitor.wait_health import EndlessWaits, StraySignals, UnservedJobs, WaitHealth
 from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, due_at, is_deferred
-from rota.queue.servers import LIVE_S
-from rota.queue.signals import UNREAD_MAX
 
 AWAITED_SHOWN: Final = 5
 """The most jobs of one join that an explanation names."""

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from rota.errors import MediaError
-from rota.io.process.system_check import log_missing_features
+from rota.io.process.system.system_check import log_missing_features
 from rota.model.runner_labels import parse_labels
 from rota.runners.agent.io.inventory import find_fontset, find_templates
 from rota.runners.agent.io.sessions.disk import MIB

@@ -17,7 +17,7 @@ from rota.io.host import memory_bytes
 from rota.io.logs.log import get_logger
 from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
-from rota.io.process.supervisor import stop_signals
+from rota.io.process.supervision.supervisor import stop_signals
 from rota.io.scratch import Scratch
 from rota.runners.agent.address import GatewayAddress, parse_gateway
 from rota.runners.agent.events import Notify

@@ -21,7 +21,7 @@ from rota.io.health.state import DRAINING, Unready, readiness
 from rota.io.logs.log import get_logger
 from rota.io.net.send_queue import SendQueue
 from rota.io.net.server import ACTIVITY_WEBSOCKET, HttpServer, ListenAddress, idle_connections_max
-from rota.io.process.open_files import limit
+from rota.io.process.system.open_files import limit
 from rota.runners.frames import PAYLOAD_BYTES_MAX, READ_BYTES_MAX, SUBPROTOCOL, from_runner
 from rota.runners.gateway.io.driver import GatewayDriver
 from rota.runners.gateway.io.internal_api import InternalApi

@@ -21,7 +21,7 @@ from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.cancellation import run_shielded
 from rota.io.logs.log import get_logger
-from rota.io.process.usage import UsageSample
+from rota.io.process.trees.usage import UsageSample
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.media.io.supervision import (

@@ -1,6 +1,6 @@
 """Runs ffmpeg and ffprobe for a session, in the sandbox and within limits on time, memory and disk space.
 
-The tools run on a subreaper (`rota.io.process.command`), so none of their processes survives a run, even if the runner
+The tools run on a subreaper (`rota.io.process.subreapers.command`), so none of their processes survives a run, even if the runner
 is killed. Their output is parsed by `rota.runners.media.ffmpeg_output`.
 """
 
@@ -17,10 +17,10 @@ from typing import Final
 from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.host import memory_bytes
-from rota.io.process import low_priority
-from rota.io.process.command import RunningCommand, start_command
-from rota.io.process.subreaper_pool import SubreaperDied, SubreaperPool
-from rota.io.process.usage import sample_usage
+from rota.io.process.subreapers import low_priority
+from rota.io.process.subreapers.command import RunningCommand, start_command
+from rota.io.process.subreapers.subreaper_pool import SubreaperDied, SubreaperPool
+from rota.io.process.trees.usage import sample_usage
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.media.io.supervision import (

@@ -12,8 +12,8 @@ from typing import Any, Final, Literal, Protocol
 
 from rota.io import timeouts
 from rota.io.host import cpu_count
-from rota.io.process.messages import FRAME_BYTES_MAX
-from rota.io.process.usage import UsageSample
+from rota.io.process.subreapers.messages import FRAME_BYTES_MAX
+from rota.io.process.trees.usage import UsageSample
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 

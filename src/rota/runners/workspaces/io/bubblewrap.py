@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Self
 
-from rota.io.process import low_priority
-from rota.io.process.tree import children_of
+from rota.io.process.subreapers import low_priority
+from rota.io.process.trees.tree import children_of
 from rota.runners.workspaces import bubblewrap
 from rota.runners.workspaces.io import bubblewrap_launcher, cgroups
 from rota.runners.workspaces.io.container import SupervisedContainer

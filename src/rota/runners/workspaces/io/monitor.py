@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Final
 
-from rota.io.process.tree import children_of
+from rota.io.process.trees.tree import children_of
 from rota.runners.workspaces.cgroups import Counters
 from rota.runners.workspaces.io.supervisor import Supervisor
 from rota.runners.workspaces.runtime import ContainerLimits

@@ -3,7 +3,7 @@
 The receipt reports whichever cause ended the command first.
 
 A command that has no pipes and finishes within its first moments costs one message to its subreaper and one back (see
-`rota.io.process.messages`). No descriptor, timer or task is created for it. A longer command gets those when its
+`rota.io.process.subreapers.messages`). No descriptor, timer or task is created for it. A longer command gets those when its
 subreaper hands over its output descriptors.
 """
 
@@ -15,9 +15,9 @@ from typing import Final
 
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
-from rota.io.process.messages import CommandExited, Outputs, RunCommand
-from rota.io.process.subreaper_pool import Subreaper, SubreaperDied
-from rota.io.process.usage import SAMPLE_INTERVAL_S, UsageSample
+from rota.io.process.subreapers.messages import CommandExited, Outputs, RunCommand
+from rota.io.process.subreapers.subreaper_pool import Subreaper, SubreaperDied
+from rota.io.process.trees.usage import SAMPLE_INTERVAL_S, UsageSample
 from rota.model.stall import StallDetector
 from rota.slots.messages import EndedBy, Receipt
 from rota.slots.server.files import Routes

@@ -17,8 +17,8 @@ from msgspec import Struct
 
 from rota.errors import ArgumentsError, SettingsError
 from rota.io.logs.log import get_logger
-from rota.io.process.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
-from rota.io.process.usage import NO_USAGE, SAMPLE_INTERVAL_S, proportional_memory_bytes, sample_usage
+from rota.io.process.subreapers.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
+from rota.io.process.trees.usage import NO_USAGE, SAMPLE_INTERVAL_S, proportional_memory_bytes, sample_usage
 from rota.io.scratch import Scratch
 from rota.slots.messages import EndedBy, Receipt, Work
 from rota.slots.server.io.command_run import CommandRun, cannot_start

@@ -16,8 +16,8 @@ from typing import Any, Final
 from rota.errors import SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.process import gc_tuning
-from rota.io.process.system_check import log_missing_features
-from rota.io.process.usage import SAMPLE_INTERVAL_S
+from rota.io.process.system.system_check import log_missing_features
+from rota.io.process.trees.usage import SAMPLE_INTERVAL_S
 from rota.model.ids import new_holder
 from rota.settings import path_of
 from rota.slots.runtimes import RunTimes

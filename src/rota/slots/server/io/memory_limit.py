@@ -1,7 +1,7 @@
 """Probes whether the kernel enforces a memory limit on each process.
 
 Independently of that, the total memory of a command's processes is sampled four times a second (see
-`rota.io.process.usage`).
+`rota.io.process.trees.usage`).
 """
 
 import subprocess

@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol
 
 from rota.errors import PipeError
 from rota.io import timeouts
-from rota.io.process.pipes import Drain, Reader, Writer
+from rota.io.process.subreapers.pipes import Drain, Reader, Writer
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
 from rota.slots.server.files import Routes
 from rota.slots.server.io.pipe_client import PipeClient, Unfinished

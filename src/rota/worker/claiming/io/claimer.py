@@ -1,6 +1,6 @@
 """Runs a worker's claim and poll statements, and keeps their state: the claim cursors, and the last tenant served.
 
-The rules are in `rota.queue.claim_cursor`, `rota.queue.turn_cursor` and `rota.queue.limits`.
+The rules are in `rota.queue.claims.claim_cursor`, `rota.queue.claims.turn_cursor` and `rota.queue.limits`.
 """
 
 import secrets
@@ -16,13 +16,13 @@ from msgspec import structs
 from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.model.ids import Holder, JobId
-from rota.queue.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
+from rota.queue.arguments.validation import DELAY_S_MAX, PRIORITY_MAX
+from rota.queue.claims.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
+from rota.queue.claims.kind_groups import KindGroups
+from rota.queue.claims.turn_cursor import TurnCursors
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, FullKind, Poll, SharedClaim
-from rota.queue.kind_groups import KindGroups
 from rota.queue.limits import last_turn
-from rota.queue.turn_cursor import TurnCursors
-from rota.queue.validation import DELAY_S_MAX, PRIORITY_MAX
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import at_least, may_be_cut_short
 from rota.worker.claiming.events import Claim

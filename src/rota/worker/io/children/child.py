@@ -19,19 +19,23 @@ from msgspec import structs
 from rota.errors import PayloadError
 from rota.io import sentry, tracing, waiting
 from rota.io.logs.records import enter_job
-from rota.io.process import buffered_files, exit_hooks, flush, own_files, ports, signals
-from rota.io.process.prctl import set_name
+from rota.io.process import exit_hooks
+from rota.io.process.cleanup import buffered_files, flush, own_files
+from rota.io.process.supervision import ports
+from rota.io.process.system import signals
+from rota.io.process.system.prctl import set_name
 from rota.queue.failures import from_message
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.noted import notes_of
-from rota.worker import transitions
-from rota.worker.child_messages import (
+from rota.worker.children.child_messages import (
     Ready,
     Run,
     RunEnded,
     Started,
     outcome_message,
 )
+from rota.worker.completions import transitions
+from rota.worker.completions.tracebacks import class_name, failure_of
 from rota.worker.io.children.child_deadline import DeadlineGuard
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.children.child_inbox import Inbox
@@ -43,7 +47,6 @@ from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.job_run import FORKED_EXIT
 from rota.worker.io.execution.try_timeout import TryTimeout
 from rota.worker.io.failure_reports import FailureReport, report_for
-from rota.worker.tracebacks import class_name, failure_of
 
 NAME: Final = "rota-child"
 

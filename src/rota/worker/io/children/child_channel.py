@@ -5,8 +5,8 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from rota.worker.child_calls import ExecReply, ExecRequest
-from rota.worker.child_steps import StepReply, StepRequest
+from rota.worker.children.child_calls import ExecReply, ExecRequest
+from rota.worker.children.child_steps import StepReply, StepRequest
 
 
 class Channel:

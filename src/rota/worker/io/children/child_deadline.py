@@ -10,8 +10,8 @@ from math import inf
 from typing import Final
 
 from rota.io.clock import lease_clock
-from rota.io.process.kill_timer import SuspensionTimer
-from rota.io.process.tree import kill_own_tree
+from rota.io.process.system.kill_timer import SuspensionTimer
+from rota.io.process.trees.tree import kill_own_tree
 from rota.worker.io.children.child_times import ChildTimes
 
 STEP_S: Final = 0.25

@@ -21,14 +21,14 @@ from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
-from rota.io.process.signals import ignore_signal
+from rota.io.process.system.signals import ignore_signal
 from rota.model.ids import Holder, JobId
-from rota.queue.history import JobLog, LogEntry
+from rota.queue.history.tries import JobLog, LogEntry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
-from rota.worker.child_calls import ExecReply, request_message, result_from_reply
-from rota.worker.child_messages import (
+from rota.worker.children.child_calls import ExecReply, request_message, result_from_reply
+from rota.worker.children.child_messages import (
     Closing,
     JobDatabase,
     LogWritten,
@@ -43,7 +43,7 @@ from rota.worker.child_messages import (
     frame,
     last_frame,
 )
-from rota.worker.child_steps import AwaitItems, StepReply, StepRequest
+from rota.worker.children.child_steps import AwaitItems, StepReply, StepRequest
 from rota.worker.io.children.child_channel import Channel
 from rota.worker.io.children.child_coroutines import ChildCoroutines
 from rota.worker.io.children.child_deadline import DeadlineGuard

@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from rota.io.postgres import served
-from rota.io.process import ports
-from rota.io.process.tree import kill_own_tree
-from rota.worker.child_messages import (
+from rota.io.process.supervision import ports
+from rota.io.process.trees.tree import kill_own_tree
+from rota.worker.children.child_messages import (
     READ_BYTES,
     Begin,
     Exit,

@@ -19,20 +19,29 @@ from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
-from rota.io.process import buffered_files, exit_guard, flush, ports
-from rota.queue.kind import Kind
+from rota.io.process.cleanup import buffered_files, exit_guard, flush
+from rota.io.process.supervision import ports
+from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.registry import registry_of
 from rota.queue.outcomes import GiveBack
-from rota.queue.registry import registry_of
-from rota.worker import transitions
-from rota.worker.child_forks import Program
-from rota.worker.child_messages import MOVES_S, START_S_MAX, HandlerPath, Loaded, Run, RunEnded, outcome_message
-from rota.worker.handler import PAYLOAD_TYPE, Handler, make_handler
-from rota.worker.import_paths import CHILD_MAIN, ModulePath
+from rota.worker.children.child_forks import Program
+from rota.worker.children.child_messages import (
+    MOVES_S,
+    START_S_MAX,
+    HandlerPath,
+    Loaded,
+    Run,
+    RunEnded,
+    outcome_message,
+)
+from rota.worker.children.import_paths import CHILD_MAIN, ModulePath
+from rota.worker.completions import transitions
+from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler, make_handler
+from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.task_handler import find_handler
 from rota.worker.io.hooks.middleware import BROKEN_HOOK_WAIT_S
 from rota.worker.io.hooks.registry import find_hook
-from rota.worker.task_arguments import Arguments
 
 _handlers: dict[tuple[HandlerPath, str, int], Handler] = {}
 _sources: set[HandlerPath] = set()

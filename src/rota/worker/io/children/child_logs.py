@@ -30,7 +30,7 @@ from rota.io.logs.records import (
 )
 from rota.io.logs.remote_errors import RemoteError
 from rota.queue.job import ClaimedJob
-from rota.worker.child_messages import Logged, LogSetup
+from rota.worker.children.child_messages import Logged, LogSetup
 
 MESSAGE_CHARS_MAX: Final = 1 << 20
 """A longer message is cut, so that its record fits into a frame."""

@@ -12,18 +12,18 @@ from rota.errors import SettingsError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.tracing import Span
+from rota.queue.arguments.metadata import with_trace_context
 from rota.queue.crashes import may_repeat
-from rota.queue.error_rules import error_rules
+from rota.queue.declarations.error_rules import error_rules
 from rota.queue.job import ClaimedJob
-from rota.queue.metadata import with_trace_context
 from rota.queue.outcomes import GiveBack
-from rota.worker.child_messages import HandlerPath, Run, RunEnded, outcome_message
-from rota.worker.import_paths import ModulePath
+from rota.worker.children.child_messages import HandlerPath, Run, RunEnded, outcome_message
+from rota.worker.children.import_paths import ModulePath
+from rota.worker.completions.transitions import unstarted_outcome
 from rota.worker.io.children.process_pool import ChildDied, ChildLost, ChildProcess, ProcessPool
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.timeout_timers import ChildTimeout
 from rota.worker.io.hooks.registry import module_path
-from rota.worker.transitions import unstarted_outcome
 
 NO_CHILD_WAIT_S: Final = 2.0
 """How long a job that got no child process stays in the queue, so that a machine out of memory can recover."""

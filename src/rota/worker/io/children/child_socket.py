@@ -8,7 +8,7 @@ from collections import deque
 from msgspec import Struct
 
 from rota.formats.framing import encode_frame
-from rota.worker.child_messages import READ_BYTES
+from rota.worker.children.child_messages import READ_BYTES
 
 
 class ChildSocket:

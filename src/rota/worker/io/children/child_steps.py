@@ -7,12 +7,12 @@ from typing import Final
 from msgspec import structs
 
 from rota.errors import DatabaseError
-from rota.queue.error_rules import Ancestry
+from rota.queue.declarations.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Uncommitted
 from rota.steps.idle import Evict, Idle, Resume
-from rota.worker.child_messages import Run
-from rota.worker.child_steps import (
+from rota.worker.children.child_messages import Run
+from rota.worker.children.child_steps import (
     CancelReason,
     CheckTransactions,
     GiveUpKey,

@@ -9,7 +9,7 @@ import signal
 from math import inf
 from typing import Final
 
-from rota.io.process import shared_memory
+from rota.io.process.system import shared_memory
 
 _FIRST_DEADLINE, _RENEWED_UNTIL, _CPU_WAIT_S, _CANCEL_SIGNAL = range(4)
 _BYTES: Final = 4 * 8

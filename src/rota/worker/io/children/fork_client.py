@@ -20,12 +20,21 @@ from msgspec import structs
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
 from rota.io.process import exit_hooks
-from rota.io.process.fork_safety import TURNED_OFF
-from rota.io.process.marks import kill_marked, new_mark
-from rota.io.process.tree import KILL_RETRY_S, kill_tree, signal_group
+from rota.io.process.forks.fork_safety import TURNED_OFF
+from rota.io.process.trees.marks import kill_marked, new_mark
+from rota.io.process.trees.tree import KILL_RETRY_S, kill_tree, signal_group
 from rota.settings.fields import ForkMode
-from rota.worker.child_forks import CLEANUP_S, MARK_BYTES, Exited, Forked, ForkMessage, Program, Serving, fork_frames
-from rota.worker.child_messages import START_S_MAX
+from rota.worker.children.child_forks import (
+    CLEANUP_S,
+    MARK_BYTES,
+    Exited,
+    Forked,
+    ForkMessage,
+    Program,
+    Serving,
+    fork_frames,
+)
+from rota.worker.children.child_messages import START_S_MAX
 from rota.worker.io.children import child_launcher
 from rota.worker.io.children.child_socket import ChildSocket
 

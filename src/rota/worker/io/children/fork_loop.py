@@ -1,7 +1,7 @@
 """The work of the fork server: it forks children, and kills what each of them leaves behind.
 
 A child that crashes cannot clean up. The server is a subreaper, so it adopts the orphans of all children, and it tells
-them apart by their marks (`rota.io.process.marks`). It reports a child's exit only when no process of that child is
+them apart by their marks (`rota.io.process.trees.marks`). It reports a child's exit only when no process of that child is
 left. Without prctl, it reaches only the orphans that are still in the child's process group.
 """
 
@@ -17,12 +17,13 @@ from typing import Final
 
 from rota.formats.framing import encode_frame
 from rota.io.clock import lease_clock
-from rota.io.process import fd_passing, forking, signals
-from rota.io.process.marks import marks_of, set_mark
-from rota.io.process.prctl import become_subreaper, set_name, set_parent_death_signal
-from rota.io.process.tree import KILL_RETRY_S, children_of, kill_and_reap_descendants, kill_tree, signal_group
-from rota.worker.child_forks import CLEANUP_S, MARK_BYTES, Exited, Forked
-from rota.worker.child_messages import READ_BYTES
+from rota.io.process.forks import forking
+from rota.io.process.system import fd_passing, signals
+from rota.io.process.system.prctl import become_subreaper, set_name, set_parent_death_signal
+from rota.io.process.trees.marks import marks_of, set_mark
+from rota.io.process.trees.tree import KILL_RETRY_S, children_of, kill_and_reap_descendants, kill_tree, signal_group
+from rota.worker.children.child_forks import CLEANUP_S, MARK_BYTES, Exited, Forked
+from rota.worker.children.child_messages import READ_BYTES
 from rota.worker.io.children import child, child_launcher
 from rota.worker.io.children.child_deadline import KILL_LEAD_S, STEP_S
 from rota.worker.io.children.child_times import ChildTimes

@@ -12,14 +12,17 @@ from collections.abc import Iterable
 from functools import partial
 
 from rota.formats.framing import encode_frame
-from rota.io.process import exit_hooks, flush, forking, import_watch, signals
-from rota.io.process.fork_safety import why_never, why_unsafe
-from rota.io.process.prctl import become_subreaper, set_parent_death_signal
-from rota.io.process.tree import kill_tree
+from rota.io.process import exit_hooks
+from rota.io.process.cleanup import flush
+from rota.io.process.forks import forking, import_watch
+from rota.io.process.forks.fork_safety import why_never, why_unsafe
+from rota.io.process.system import signals
+from rota.io.process.system.prctl import become_subreaper, set_parent_death_signal
+from rota.io.process.trees.tree import kill_tree
 from rota.settings.fields import ForkMode
-from rota.worker import transitions
-from rota.worker.child_forks import ForkMessage, Program, Serving, fork_frames
-from rota.worker.child_messages import READ_BYTES
+from rota.worker.children.child_forks import ForkMessage, Program, Serving, fork_frames
+from rota.worker.children.child_messages import READ_BYTES
+from rota.worker.completions import transitions
 from rota.worker.io.children import child_loader
 from rota.worker.io.children.fork_client import Prepared, ServerProcess
 from rota.worker.io.children.fork_loop import ForkLoop, then_exit

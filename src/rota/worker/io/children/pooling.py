@@ -9,7 +9,7 @@ from dataclasses import replace
 from types import ModuleType
 
 from rota.errors import SettingsError
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 
 def in_children(handlers: Mapping[str, Handler], *, app: object) -> dict[str, Handler]:

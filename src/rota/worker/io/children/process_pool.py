@@ -19,12 +19,13 @@ from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
-from rota.io.process import exit_hooks, ports
-from rota.io.process.tree import signal_group
+from rota.io.process import exit_hooks
+from rota.io.process.supervision import ports
+from rota.io.process.trees.tree import signal_group
 from rota.model.lease import HeldLease
 from rota.settings.fields import ForkMode
-from rota.worker.child_forks import Program
-from rota.worker.child_messages import (
+from rota.worker.children.child_forks import Program
+from rota.worker.children.child_messages import (
     MOVES_S,
     START_S_MAX,
     Begin,
@@ -42,8 +43,8 @@ from rota.worker.child_messages import (
     RunUpdate,
     Stop,
 )
-from rota.worker.handler import PREFORK, Handler
-from rota.worker.import_paths import ModulePath
+from rota.worker.children.import_paths import ModulePath
+from rota.worker.handlers.handler import PREFORK, Handler
 from rota.worker.io.children import child_logs, child_times
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.children.fork_client import Fork, ForkClient

@@ -11,16 +11,16 @@ from rota.errors import RotaError, SettingsError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, may_repeat
-from rota.queue.error_rules import forbid_retry
+from rota.queue.declarations.error_rules import forbid_retry
 from rota.queue.io.store import Store
 from rota.queue.job import Release
-from rota.worker import transitions
-from rota.worker.child_messages import RunEnded
-from rota.worker.handler import Handler
+from rota.worker.children.child_messages import RunEnded
+from rota.worker.completions import transitions
+from rota.worker.completions.transitions import Write
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.task_handler import find_handler
-from rota.worker.suspects import SETTLE_S, Placement, Suspects, must_run_solo
-from rota.worker.transitions import Write
+from rota.worker.recovery.suspects import SETTLE_S, Placement, Suspects, must_run_solo
 
 UNRECORDED_WAIT_S: Final = 1.0
 """How long a job waits in the queue after its start could not be recorded."""

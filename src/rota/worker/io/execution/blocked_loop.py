@@ -16,7 +16,7 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
-from rota.io.process.kill_timer import KillTimer
+from rota.io.process.system.kill_timer import KillTimer
 from rota.worker.io.execution.try_timeout import TryTimeout
 
 SIGNAL: Final = signal.SIGURG

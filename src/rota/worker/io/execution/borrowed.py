@@ -21,7 +21,7 @@ from rota.io.postgres.blocking import BlockingConnection
 from rota.io.postgres.database import Connection
 from rota.io.postgres.job_pool import RELEASE_S, JobPool
 from rota.model.ids import JobId
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 
 T = TypeVar("T")
 

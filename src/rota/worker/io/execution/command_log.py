@@ -4,7 +4,7 @@ from typing import Final
 
 from rota.interfaces.sessions import CommandProgress
 from rota.io.logs.log import redacted
-from rota.queue.history import LOG_BYTES_MAX, LOG_LINES_MAX
+from rota.queue.history.tries import LOG_BYTES_MAX, LOG_LINES_MAX
 from rota.worker.io.execution.job_logger import Keep
 
 FULL: Final = "further output of commands is not stored"

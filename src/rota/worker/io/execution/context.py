@@ -19,12 +19,12 @@ from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceO
 from rota.io import tracing
 from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import JobId
-from rota.queue.after import After, IfFailed
+from rota.queue.arguments.after import After, IfFailed
+from rota.queue.arguments.metadata import metadata_of
+from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.conditions import KeyLimit
 from rota.queue.job import ClaimedJob, Dedupe, NewJob
-from rota.queue.metadata import metadata_of
-from rota.queue.mistakes import Mistake
 from rota.queue.new_job import (
     JobOptions,
     build_job,
@@ -37,7 +37,7 @@ from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.round_trip import PayloadType
 from rota.steps.io.command_owners import RunOwners
 from rota.steps.io.step_try import step_should_stop
-from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.batch_results import BatchResults
 from rota.worker.io.execution.borrowed import BorrowedConnection
 from rota.worker.io.execution.command_log import CommandLog

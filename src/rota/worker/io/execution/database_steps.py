@@ -19,7 +19,7 @@ from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, St
 from rota.steps.idle import Evict, Idle, Reply, Resume
 from rota.steps.io.threads import AT_ONCE
 from rota.steps.io.writer import OnWritten, StepWriter
-from rota.worker.child_steps import (
+from rota.worker.children.child_steps import (
     AwaitItems,
     CancelReason,
     CheckTransactions,

@@ -33,7 +33,7 @@ from rota.io.postgres.job_pool import JobPool
 from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.failures import Failure
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, Release, State
 from rota.queue.monitor.io.recorder import StatsRecorder
@@ -41,9 +41,15 @@ from rota.queue.outcomes import Fail, HandlerOutcome, Retry, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
 from rota.steps.io.writer import StepWriter
 from rota.steps.suspension import Suspended
-from rota.worker import eviction, transitions
-from rota.worker.child_messages import JobDatabase, RunEnded
-from rota.worker.handler import Handler
+from rota.worker import eviction
+from rota.worker.children.child_messages import JobDatabase, RunEnded
+from rota.worker.completions import transitions
+from rota.worker.completions.progress import with_first_try_wait
+from rota.worker.completions.raised import postponement, raised_outcome
+from rota.worker.completions.time_limit import KILLED, quiet_time_of, refuse_timeout, time_limit_of
+from rota.worker.completions.tracebacks import class_name, format_traceback, handler_frames
+from rota.worker.completions.transitions import RENEW_SHARE, Write
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
@@ -67,11 +73,6 @@ from rota.worker.io.failure_reports import FailureReport, report_for
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, FinalWrites
 from rota.worker.io.leases.table import LockedLeaseTable
-from rota.worker.progress import with_first_try_wait
-from rota.worker.raised import postponement, raised_outcome
-from rota.worker.time_limit import KILLED, quiet_time_of, refuse_timeout, time_limit_of
-from rota.worker.tracebacks import class_name, format_traceback, handler_frames
-from rota.worker.transitions import RENEW_SHARE, Write
 
 TIME_SLICE_S: Final = 0.005
 """How long jobs that never suspend may occupy the event loop before other tasks get to run."""

@@ -19,14 +19,14 @@ from uuid import UUID
 from rota.errors import LeaseLost, StepError
 from rota.model.ids import BatchId, Holder
 from rota.model.lease import Lease
+from rota.queue.arguments.key_order import has_keys, split_follow_ups
 from rota.queue.client.io.adapters import Row, fetch_on, fetch_on_sync
 from rota.queue.client.io.early_commits import without_retry_if_ended
 from rota.queue.client.io.transactions import atomic, atomic_sync
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.io.rows import has_outcome_already, many_jobs, one_finish
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
-from rota.queue.key_order import has_keys, split_follow_ups
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.payloads.round_trip import encode_job_result
 from rota.worker.io.hooks.calls import run_without_loop

@@ -23,11 +23,11 @@ from rota.io.logs.log import get_logger, redacted
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
 from rota.model.ids import BatchId, Holder, JobId
+from rota.queue.arguments.mistakes import STORED_MAX, Mistake
 from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, Finish, NewJob
-from rota.queue.mistakes import STORED_MAX, Mistake
 from rota.queue.new_job import payload_of
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson
@@ -38,7 +38,7 @@ from rota.steps.io.run import StepRun
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import step_should_stop, without_loop
 from rota.steps.io.task_activity import Origin
-from rota.worker.handler import Handler
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.borrowed import BorrowedConnection
 from rota.worker.io.execution.emitter import Emitter
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -176,7 +176,7 @@ class Host(ABC):
         self.follow_ups.append(job)
 
     def warn(self, job: ClaimedJob, mistake: Mistake, reason: str, step: str | None) -> None:
-        """Reports a likely mistake once; see `rota.queue.mistakes`."""
+        """Reports a likely mistake once; see `rota.queue.arguments.mistakes`."""
         if self.warned is None:
             self.warned = set()
         if (job.id, mistake, reason) in self.warned:

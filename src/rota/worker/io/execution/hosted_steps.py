@@ -12,15 +12,15 @@ from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.client.io.steps import record_on, record_on_sync
-from rota.queue.error_rules import Ancestry
+from rota.queue.declarations.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
 from rota.steps.idle import BRIEF_HOLD_S, HOLD_S, Evict, Idle, Resume
 from rota.steps.io.task_activity import Origin
 from rota.steps.tries import FailedTry, backoff_of_kind
-from rota.worker.handler import AROUND
-from rota.worker.step_failures import failed_try_of
-from rota.worker.tracebacks import handler_frames
+from rota.worker.completions.step_failures import failed_try_of
+from rota.worker.completions.tracebacks import handler_frames
+from rota.worker.handlers.handler import AROUND
 
 if TYPE_CHECKING:
     from rota.worker.io.execution.host import Host

@@ -15,9 +15,9 @@ from rota.queue.job import ClaimedJob
 from rota.queue.outcomes import Fail, Retry
 from rota.queue.payloads.codec import cut_text
 from rota.steps.io.run import StepRun
-from rota.worker.raised import raised_outcome
-from rota.worker.tracebacks import handler_frames
-from rota.worker.transitions import describe_error
+from rota.worker.completions.raised import raised_outcome
+from rota.worker.completions.tracebacks import handler_frames
+from rota.worker.completions.transitions import describe_error
 
 TRACEBACK_BYTES_MAX: Final = 6000
 """How much of the end of a traceback is stored. This leaves room for the record's other fields."""

@@ -36,12 +36,12 @@ from rota.io.run_command import run_buffered
 from rota.io.tracing import Span
 from rota.model.ids import Holder
 from rota.model.lease import HeldLease, Loss
-from rota.queue.history import LogEntry
+from rota.queue.history.tries import LogEntry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
-from rota.worker.child_calls import ExecReply, ExecRequest, call_from_message, error_message, reply_message
-from rota.worker.child_messages import (
+from rota.worker.children.child_calls import ExecReply, ExecRequest, call_from_message, error_message, reply_message
+from rota.worker.children.child_messages import (
     Closing,
     Logged,
     LogWritten,
@@ -50,8 +50,8 @@ from rota.worker.child_messages import (
     Waiting,
     WaitReported,
 )
-from rota.worker.child_steps import StepReply, StepRequest
-from rota.worker.handler import CANCEL_SIGNAL, Handler
+from rota.worker.children.child_steps import StepReply, StepRequest
+from rota.worker.handlers.handler import CANCEL_SIGNAL, Handler
 from rota.worker.io.children import child_logs
 from rota.worker.io.children.process_pool import ChildProcess
 from rota.worker.io.execution.blocked_loop import GUARDS

@@ -20,8 +20,8 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_outage
 from rota.model.lease import Lease
-from rota.queue import mistakes
-from rota.queue.history import JobLog, LogEntry, without_repeated_warnings
+from rota.queue.arguments import mistakes
+from rota.queue.history.tries import JobLog, LogEntry, without_repeated_warnings
 from rota.queue.io.store import Store
 
 COLLECT_S: Final = 0.25

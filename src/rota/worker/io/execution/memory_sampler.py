@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from rota.formats.units import MIB
-from rota.io.process.tree import descendants
+from rota.io.process.trees.tree import descendants
 from rota.model.ids import JobId
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.recycler import resident_bytes

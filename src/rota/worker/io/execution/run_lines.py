@@ -6,11 +6,11 @@ from rota.formats.durations import measured
 from rota.io.logs import log
 from rota.io.logs.records import has_level, has_program_handler
 from rota.io.logs.short_lines import job_label
-from rota.queue.history import TryEnd
+from rota.queue.history.tries import TryEnd
 from rota.queue.job import Finish, Outcome
-from rota.worker.handler import PREFORK
+from rota.worker.completions.transitions import Write
+from rota.worker.handlers.handler import PREFORK
 from rota.worker.io.execution.job_run import JobRun
-from rota.worker.transitions import Write
 
 
 def show_end(run: JobRun, write: Write | None, *, took_s: float) -> None:

@@ -1,9 +1,9 @@
 """Describes a run and its completion in the span of its try."""
 
 from rota.io.tracing import Span, Tracer
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.job import ClaimedJob, Finish, Outcome
-from rota.queue.kind import Kind
-from rota.worker.transitions import Write
+from rota.worker.completions.transitions import Write
 
 
 def begin_span(tracer: Tracer, job: ClaimedJob, kind: Kind) -> Span:

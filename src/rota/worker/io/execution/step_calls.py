@@ -18,7 +18,7 @@ from rota.steps.arguments import not_a_function, unknown_option
 from rota.steps.io.first import check_branches, race
 from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, StepCall, run_on_new_loop
-from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.host import Host
 from rota.worker.io.hooks.calls import run_without_loop
 

@@ -25,8 +25,8 @@ from rota.queue.failures import from_message
 from rota.queue.job import Finish, Outcome
 from rota.queue.steps import Rejected
 from rota.queue.streams import Append, Appended, Emitted, why_full
-from rota.worker import transitions
-from rota.worker.transitions import Write
+from rota.worker.completions import transitions
+from rota.worker.completions.transitions import Write
 
 BATCH_MAX: Final = 5000
 """The most items in one statement."""

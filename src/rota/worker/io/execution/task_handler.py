@@ -9,10 +9,10 @@ from typing import Any, Final
 from rota.queue.failures import JobFailure
 from rota.queue.pass_run import PassRun
 from rota.reflection.introspection import signature_of
-from rota.worker.decorated_arguments import DecoratedArguments
-from rota.worker.handler import IS_TASK, PAYLOAD_TYPE
+from rota.worker.handlers.decorated_arguments import DecoratedArguments
+from rota.worker.handlers.handler import IS_TASK, PAYLOAD_TYPE
+from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.wrappers import shape_of
-from rota.worker.task_arguments import Arguments
 
 HANDLER: Final = "__rota_handler__"
 """The attribute of a task and of its function that holds the generated handler."""

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from typing import Final
 
 from rota.io.clock import lease_clock
-from rota.io.process.cpu_wait import CpuWait
-from rota.worker.child_messages import Message, RunEnded, Started
+from rota.io.process.trees.cpu_wait import CpuWait
+from rota.worker.children.child_messages import Message, RunEnded, Started
 from rota.worker.io.children.process_pool import ChildProcess
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.try_timeout import TryTimeout

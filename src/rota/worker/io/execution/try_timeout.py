@@ -19,8 +19,8 @@ from rota.errors import LeaseLost
 from rota.io.clock import lease_clock
 from rota.io.logs.records import traceback_of
 from rota.queue.outcomes import Fail, Retry
-from rota.worker.time_limit import ABANDONED, NOT_INTERRUPTED, TimeLimit
-from rota.worker.tracebacks import application_frames
+from rota.worker.completions.time_limit import ABANDONED, NOT_INTERRUPTED, TimeLimit
+from rota.worker.completions.tracebacks import application_frames
 
 ALARM_S_MIN: Final = 1e-6
 """The shortest delay of a timer signal. Zero would turn the timer off."""

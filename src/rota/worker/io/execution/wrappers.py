@@ -16,8 +16,8 @@ from types import CodeType, FunctionType
 from typing import Any, ForwardRef
 
 from rota.reflection.introspection import signature_of
-from rota.worker.decorated_arguments import CallShape
-from rota.worker.task_arguments import POSITIONAL, VARIADIC
+from rota.worker.handlers.decorated_arguments import CallShape
+from rota.worker.handlers.task_arguments import POSITIONAL, VARIADIC
 
 _Call = tuple[list[str], dict[str, str]]
 """The positional and the keyword arguments of a call, as source text."""

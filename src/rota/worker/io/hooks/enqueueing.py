@@ -12,14 +12,14 @@ from msgspec import structs
 from rota.errors import EnqueueError
 from rota.formats.durations import Duration
 from rota.model.stored_options import OPTIONS
-from rota.queue import metadata as job_metadata
-from rota.queue.after import After, IfFailed
+from rota.queue.arguments import metadata as job_metadata
+from rota.queue.arguments.after import After, IfFailed
 from rota.queue.conditions import KeyLimit
+from rota.queue.declarations.registry import Registry
 from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.limits import Rate
 from rota.queue.new_job import KindRules, build_job, values_of, with_merge_rules, with_payload, with_tenant
 from rota.queue.payloads.noted import noted
-from rota.queue.registry import Registry
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
 

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from rota.worker.child_messages import HookSetup
-from rota.worker.handler import Handler
-from rota.worker.import_paths import ModulePath
+from rota.worker.children.child_messages import HookSetup
+from rota.worker.children.import_paths import ModulePath
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.hooks.calls import blocking_call, run_without_loop
 from rota.worker.io.hooks.lifespan import Lifespan
 from rota.worker.io.hooks.middleware import with_middleware

@@ -7,10 +7,10 @@ from collections.abc import Coroutine
 from typing import Any, Final
 
 from rota.io.cancellation import cancel_and_wait
-from rota.io.process import flush
-from rota.io.process.supervisor import START_FAILED
-from rota.worker.child_messages import HookSetup
-from rota.worker.handler import Handler
+from rota.io.process.cleanup import flush
+from rota.io.process.supervision.supervisor import START_FAILED
+from rota.worker.children.child_messages import HookSetup
+from rota.worker.handlers.handler import Handler
 from rota.worker.io.hooks.calls import HookCall, TaskCall, ThreadCall
 from rota.worker.io.hooks.lifespan import Lifespan, LifespanError
 from rota.worker.io.hooks.middleware import with_middleware

@@ -6,12 +6,12 @@ from typing import Any
 
 from rota.errors import SettingsError
 from rota.io.logs.log import get_logger
-from rota.io.process import ports
+from rota.io.process.supervision import ports
+from rota.worker.completions.tracebacks import handler_frames
+from rota.worker.completions.transitions import describe_error
 from rota.worker.io.hooks.calls import HookCall, Step, TaskCall
 from rota.worker.io.hooks.registry import Hook
 from rota.worker.io.hooks.state import State
-from rota.worker.tracebacks import handler_frames
-from rota.worker.transitions import describe_error
 
 log = get_logger("rota.worker")
 

@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar, cast, overload
 
 from rota.errors import SettingsError
 from rota.reflection.introspection import signature_of
-from rota.worker.import_paths import CHILD_MAIN, HookPath, HookType, ModulePath
+from rota.worker.children.import_paths import CHILD_MAIN, HookPath, HookType, ModulePath
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 

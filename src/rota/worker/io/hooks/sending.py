@@ -6,12 +6,12 @@ from contextlib import contextmanager, nullcontext
 from msgspec import structs
 
 from rota.io import tracing
+from rota.queue.arguments.metadata import trace_context_of, with_trace_context
+from rota.queue.declarations.registry import Registry
 from rota.queue.job import NewJob
-from rota.queue.metadata import trace_context_of, with_trace_context
-from rota.queue.registry import Registry
+from rota.worker.completions.tracebacks import class_name
 from rota.worker.io.hooks.enqueueing import Enqueueing, enqueueing
 from rota.worker.io.hooks.registry import Hook
-from rota.worker.tracebacks import class_name
 
 
 @contextmanager

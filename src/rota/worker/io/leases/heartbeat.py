@@ -26,7 +26,7 @@ from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Target
-from rota.io.process.kill_timer import KillTimer
+from rota.io.process.system.kill_timer import KillTimer
 from rota.io.timeouts import is_set_within
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Loss, Renewal

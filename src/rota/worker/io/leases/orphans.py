@@ -14,8 +14,8 @@ from typing import Final, Self
 import psutil
 
 from rota.io.clock import lease_clock
-from rota.io.process.prctl import has_prctl
-from rota.io.process.tree import children_of, kill_tree, signal_group
+from rota.io.process.system.prctl import has_prctl
+from rota.io.process.trees.tree import children_of, kill_tree, signal_group
 from rota.worker.io.leases import watchdog_process
 from rota.worker.io.leases.watchdog_process import ORPHANS_WAIT_S, SHORT_STEP_S, STEP_S
 

@@ -15,7 +15,7 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.model.ids import Holder
 from rota.model.lease import Lease
-from rota.queue.history import OverlapReport
+from rota.queue.history.tries import OverlapReport
 from rota.queue.io.store import Store
 
 PENDING_MAX: Final = 1000

@@ -15,7 +15,7 @@ from rota.io.postgres.database import Database
 from rota.queue.io.statements import queue_statements
 from rota.worker.io.leases.lock_file import dead_workers
 from rota.worker.io.leases.watchdog_release import expire
-from rota.worker.suspects import largest_jobs
+from rota.worker.recovery.suspects import largest_jobs
 
 log = get_logger("rota.worker")
 

@@ -14,7 +14,7 @@ import threading
 import weakref
 from typing import Final
 
-from rota.io.process import shared_memory
+from rota.io.process.system import shared_memory
 from rota.model.ids import JobId
 from rota.worker.io.leases.watchdog_process import ENTRIES_MAX, ENTRY, ID_BYTES, OVERFLOW, OVERFLOW_AT, STATE_BYTES
 

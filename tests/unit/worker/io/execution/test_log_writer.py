@@ -12,7 +12,7 @@ import pytest
 from rota.errors import DatabaseAway
 from rota.model.ids import JobId
 from rota.model.lease import Lease
-from rota.queue.history import LOG_LINES_MAX, LogEntry
+from rota.queue.history.tries import LOG_LINES_MAX, LogEntry
 from rota.worker.io.execution import log_writer
 from rota.worker.io.execution.log_writer import LogWriter
 

@@ -15,11 +15,11 @@ from rota.io.clock import lease_clock
 from rota.io.postgres.database import Target
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue.declarations.kind_settings import Kind
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, Finish, Outcome, State
-from rota.queue.kind import Kind
-from rota.worker import transitions
-from rota.worker.handler import make_handler
+from rota.worker.completions import transitions
+from rota.worker.handlers.handler import make_handler
 from rota.worker.io.leases.heartbeat import FinalWrites
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.worker import Worker

@@ -18,7 +18,7 @@ from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import read_dependents
-from rota.queue.retry_plan import StepChoice
+from rota.queue.history.retry_plan import StepChoice
 
 IDS_MAX: Final = 500
 """The most jobs in one request. They are changed in one transaction."""

@@ -20,11 +20,11 @@ from rota.model.stored_options import COLUMNS, with_fields
 from rota.queue.admin.actions import is_built_in
 from rota.queue.admin.details import JobDetails
 from rota.queue.admin.manual import check_kind
+from rota.queue.arguments.option_fields import JOB_FIELDS, given_fields
+from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
-from rota.queue.option_fields import JOB_FIELDS, given_fields
 from rota.queue.payloads.noted import noted
-from rota.queue.validation import PRIORITY_MAX
 
 AFTER_MAX: Final = 100
 """Each job of `after` is looked up with the rights of the user."""

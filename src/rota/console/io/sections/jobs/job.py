@@ -35,9 +35,10 @@ from rota.queue.admin.details import JobDetails, Relative
 from rota.queue.admin.io.retries import read_dependents, read_plans
 from rota.queue.admin.manual import is_ordinary
 from rota.queue.admin.tenant_view import for_tenant
-from rota.queue.history import LOG_LINES_KEPT
+from rota.queue.arguments.metadata import trace_context_of
+from rota.queue.history.retry_plan import StepChoice, listed
+from rota.queue.history.tries import LOG_LINES_KEPT
 from rota.queue.job import ENDED, JobRow, State
-from rota.queue.metadata import trace_context_of
 from rota.queue.monitor.conditions import limit_of
 from rota.queue.monitor.explain import Explanation, explain
 from rota.queue.monitor.facts import Facts
@@ -45,7 +46,6 @@ from rota.queue.monitor.io.conditions import end_facts
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.search import SearchFilter
-from rota.queue.retry_plan import StepChoice, listed
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.executions import ExecutionJob, with_workspaces
 from rota.runners.monitor.explain import explain_runner

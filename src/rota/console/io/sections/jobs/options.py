@@ -11,9 +11,9 @@ from rota.console.problems import Problem
 from rota.errors import EnqueueError, PayloadError
 from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
+from rota.queue.arguments.option_fields import FIELDS, Field, as_options
 from rota.queue.job import NewJob
 from rota.queue.new_job import build_job, with_merge_rules, with_payload
-from rota.queue.option_fields import FIELDS, Field, as_options
 from rota.queue.payloads.codec import readable
 from rota.queue.payloads.dict_order import note_on_json
 from rota.queue.payloads.noted import noted, notes_of

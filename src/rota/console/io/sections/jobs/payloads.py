@@ -11,8 +11,8 @@ from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.admin.manual import payload_text
 from rota.queue.job import JobRow
 from rota.queue.payloads.codec import SEALED
+from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.wrappers import shape_of
-from rota.worker.task_arguments import Arguments
 
 
 def payload_types(call: Call) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 -- Claims the next due jobs of each kind: sets the state, holder and lease, and increments the epoch and the tries.
 -- Within a kind, the order is highest priority, earliest run_after, oldest id. The scan steps from one priority to the
 -- next and reads only due rows in each, so future jobs cost nothing. In a priority that has a claim cursor (a "mark";
--- see queue/claim_cursor.py) it starts at the cursor, which skips the dead index entries before it. Jobs of paused
+-- see queue/claims/claim_cursor.py) it starts at the cursor, which skips the dead index entries before it. Jobs of paused
 -- tenants are skipped. The claim stops once its payloads add up to 32 MiB. The parts are in claim_fragments.sql.
 -- Parameters, per kind: $1 kinds text[]; $2 free slots integer[], $3 lease_s float8[] and $4 the kind's max_tries
 --   integer[] (each may be one value for all kinds); $5 lowest priority integer[] (null: any). $6 jsonb has the

@@ -6,7 +6,7 @@
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
--- A failed try with a new payload is a redelivery (worker/reported.py): it adds a try, and allows another start.
+-- A failed try with a new payload is a redelivery (worker/completions/reported.py): it adds a try, and allows another start.
 -- A run that has finished a step resets the tries and the crashes (queue/crashes.py), unless its handler has failed.
 -- A job that was asked to compensate during this lease is due at once, because the run may have missed the request.
 -- So is one that runs again for the first time since the request.

@@ -1,6 +1,6 @@
 -- Reads the facts that decide a manual retry. It also runs on an application's connection, with any driver.
 -- Parameters: $1 ids text[] (uuids), $2 the name of the chosen step text or null.
--- Rows: for each job that exists, facts text: rota.queue.retry_plan.RetryFacts as JSON. Results of steps are emptied.
+-- Rows: for each job that exists, facts text: rota.queue.history.retry_plan.RetryFacts as JSON. Results of steps are emptied.
 -- Locks: none.
 -- Index: the primary keys and the unique keys, one lookup per id regardless of statistics.
 SELECT CAST(json_strip_nulls(json_build_object(

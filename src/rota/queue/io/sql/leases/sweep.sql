@@ -11,7 +11,7 @@
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $3.
--- With $7, an expired lease first gets a grace period, unless it has had one: see worker/outage_grace.py.
+-- With $7, an expired lease first gets a grace period, unless it has had one: see worker/recovery/outage_grace.py.
 -- Parameters: $1 limit integer, $2 cancel grace_s float8, $3 sweep only this job uuid or null, $4 now timestamptz or
 --   null, $5 the kinds that this worker runs text[] (null: all), $6 the strict ones among them text[], $7 the seconds
 --   of that grace period float8 (0: none), $8 boolean: a unique violation has shown that a duplicate of job $3 was

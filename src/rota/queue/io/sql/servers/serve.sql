@@ -3,7 +3,7 @@
 -- Parameters: $1 holder text, $2 host text, $3 pid integer, $4 version text, $5 role text, $6 settings digest text,
 --   $7 kinds with their limits jsonb, $8 running jsonb, $9 passes jsonb, $10 draining boolean, $11 fleet-wide limits by
 --   kind jsonb, $12 stale_s float8 (how long a row is kept without a refresh), $13 capacity report jsonb (see
---   rota.queue.capacity_report), $14 all kinds of its program jsonb (a trigger copies them to declared_kinds), $15 now
+--   rota.queue.fleet.capacity_report), $14 all kinds of its program jsonb (a trigger copies them to declared_kinds), $15 now
 --   timestamptz or null, $16 shared settings jsonb or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
 -- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED; if $14 is new, its rows of declared_kinds.

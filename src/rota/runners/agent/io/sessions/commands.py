@@ -13,7 +13,7 @@ from typing import Final, Literal, Protocol
 
 from rota.errors import ArgvNotAllowed
 from rota.formats.text import HeadTailBuffer
-from rota.io.process.usage import UsageSample, read_bytes
+from rota.io.process.trees.usage import UsageSample, read_bytes
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import is_full
 from rota.runners.agent.io.sessions.files import NewFile, canonical_path

@@ -1,0 +1,231 @@
+"""Observes the import of a program, for values that differ in each interpreter and that forks would share.
+
+It records where such a value comes from, so it does not matter how the call is spelt or what keeps the result. Files
+are seen through audit events. The other sources have none, so they are wrapped while the import lasts.
+"""
+
+import contextlib
+import functools
+import logging
+import os
+import random
+import re
+import socket
+import ssl
+import sys
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from types import CodeType, FrameType, ModuleType
+from typing import Any, Final
+
+from rota.io.process.cleanup import audit, buffered_files, own_files
+from rota.io.process.forks import clock_values, generators
+from rota.io.process.forks.live_objects import instances_of
+
+PID: Final = "read the process ID"
+RANDOM: Final = "made a random value"
+TEMPORARY: Final = "made a temporary path"
+SOCKETS: Final = "opened a pair of sockets"
+HARMLESS: Final = {
+    PID: (
+        "logging", "tempfile", "threading", "asyncio", "redis", "sentry_sdk", "opentelemetry", "prometheus_client",
+        "structlog", "loguru", "psutil._pslinux", "joblib", "bson", "pymongo", "billiard",
+    ),
+    RANDOM: (
+        "tempfile", "rich", "sentry_sdk", "opentelemetry", "redis.connection", "redis.asyncio.connection", "bson",
+        "billiard", "openai.lib", "scipy.stats._distribution_infrastructure",
+    ),
+    SOCKETS: ("asyncio", "uvloop"),
+    TEMPORARY: ("ctypes",),
+}  # fmt: skip
+"""The modules that do not keep such a value, or that notice a fork, or whose value may be shared."""
+_MAKES_NAMES: Final = re.compile(r"\b(mk[ds]?temp|uuidgen|u?random|rand|getpid)\b")
+"""Programs and C functions whose result differs each time."""
+_RANDOM_FILES: Final = ("/dev/urandom", "/dev/random", "/proc/sys/kernel/random/uuid")
+_ROTA: Final = os.path.join(Path(__file__).parents[3], "")
+_LIBRARIES: Final = tuple(
+    os.path.join(root, lib, "") for root in (sys.prefix, sys.base_prefix) for lib in ("lib", sys.platlibdir)
+)
+
+
+def is_library(path: str) -> bool:
+    """Returns whether a file or folder belongs to Python or to an installed package."""
+    return (path + os.sep).startswith(_LIBRARIES)
+
+
+class ImportWatch:
+    """The observation of this process. It begins when the object is created.
+
+    Attributes:
+        earlier: Returns the doubt about the modules that were imported before that (`import_probe`).
+        objects: After `end`, the random generators and log handlers, which a fork must reset.
+    """
+
+    def __init__(self) -> None:
+        own_files.track()
+        self.generators = generators.Generators()
+        self.earlier: Callable[[], str | None] = lambda: None
+        self.objects: list[Any] = []
+        self._began_at = time.time()
+        self._doubts: list[str] = []
+        self._created: dict[str, str] = {}
+        self._code: list[CodeType] = []
+        self._undo = own_files.on_creation(self._on_creation)
+        for event in ("tempfile.mkstemp", "tempfile.mkdtemp"):
+            self._undo.append(audit.listen(event, lambda _: self._note(TEMPORARY)))
+        for event in ("subprocess.Popen", "ctypes.dlsym"):
+            self._undo.append(audit.listen(event, self._on_foreign_call))
+        self._undo += [audit.listen("open", self._on_open), audit.listen("exec", self._on_exec)]
+        self._wrap(os, "getpid", lambda _: self._note(PID))
+        self._wrap(socket, "socketpair", lambda _: self._note(SOCKETS))
+        self._wrap(tempfile, "mktemp", lambda _: self._note(TEMPORARY))
+        for module, name in ((os, "urandom"), (os, "getrandom"), (uuid, "uuid1"), (ssl, "RAND_bytes")):
+            self._wrap(module, name, lambda _: self._note(RANDOM))
+        self._wrap(random, "_urandom", self._on_entropy)
+        for name in set(random.__all__) - {"seed", "getstate", "Random", "SystemRandom"}:
+            self._wrap(random, name, self._on_draw)
+        self._wrap_seed()
+
+    def end(self) -> str | None:
+        """Ends the observation, and describes what forks must not share. Later calls return the same."""
+        if self._undo:
+            while self._undo:
+                self._undo.pop()()
+            try:
+                self._doubts += filter(None, self._inspect())
+            except Exception as error:
+                self._doubts.append(f"left objects that cannot be inspected ({error!r})")
+            self._code.clear()
+        return next(iter(self._doubts), None)
+
+    def _inspect(self) -> Iterator[str | None]:
+        yield self.earlier()
+        kept = (*generators.classes(), logging.Handler)
+        found = instances_of(*kept, *buffered_files.classes())
+        self.objects = [one for one in found if isinstance(one, kept)]
+        buffered_files.remember(found)
+        yield next((doubt for path, doubt in self._created.items() if os.path.lexists(path)), None)
+        yield "opened an archive or a compressed file for writing" if buffered_files.has_unfinished() else None
+        yield self.generators.doubt(self.objects, _constants(self._code))
+        files = {code.co_filename for code in self._code}
+        modules = [m for m in list(sys.modules.values()) if type(m) is ModuleType and vars(m).get("__file__") in files]
+        if variable := clock_values.find(modules, since=self._began_at):
+            yield f"made a name from the time, in {variable}"
+
+    def _note(self, action: str) -> None:
+        if doubt := _doubt(action):
+            self._doubts.append(doubt)
+
+    def _on_draw(self, _value: object) -> None:
+        if not self._doubts and generators.GLOBAL not in self.generators.seeded:
+            self._note(RANDOM)
+            self.generators.excuse_draws()
+
+    def _on_entropy(self, value: bytes) -> None:
+        if len(value) == generators.ENTROPY_BYTES:
+            self.generators.entropy[int.from_bytes(value)] = _doubt(RANDOM)
+        else:
+            self._note(RANDOM)
+
+    def _on_creation(self, path: str, exclusive: bool) -> None:
+        # Every process would use a log file or an output folder with a plain name. A number may be a counter or a time.
+        exclusive = exclusive and not any(frame.f_locals.get("exist_ok") for frame in _frames() if _is_python(frame))
+        if (exclusive or re.search(r"\d", os.path.basename(path))) and (doubt := _doubt(f"created {path}")):
+            self._created[path] = doubt
+
+    def _on_open(self, path: object, *_: object) -> None:
+        if str(path) in _RANDOM_FILES:
+            self._note(RANDOM)
+
+    def _on_foreign_call(self, _owner: object, called: object, *_: object) -> None:
+        if found := _MAKES_NAMES.search(str(called)):
+            self._note(f"called {found[0]}")
+
+    def _on_exec(self, code: object) -> None:
+        if isinstance(code, CodeType) and not code.co_filename.startswith(("<", _ROTA, *_LIBRARIES)):
+            self._code.append(code)
+
+    def _wrap(self, module: ModuleType, name: str, report: Callable[[Any], None]) -> None:
+        def observed(*args: Any, **kwargs: Any) -> Any:
+            report(result := original(*args, **kwargs))
+            return result
+
+        if hasattr(module, name):
+            original = getattr(module, name)
+            # `from os import getpid` keeps the wrapper for good. A partial can be pointed back at the original.
+            wrapper: Any = functools.update_wrapper(functools.partial(observed), original)
+            self._undo.append(lambda: wrapper.__setstate__((original, (), {}, vars(wrapper))))
+            self._replace(module, name, wrapper)
+
+    def _wrap_seed(self) -> None:
+        original = random.Random.seed
+
+        @functools.wraps(original)
+        def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
+            apply = functools.partial(original, generator, a, version)
+            if self._undo and (a is not None or generator is generators.GLOBAL or _doubt(RANDOM)):
+                self.generators.seed(generator, a, apply)
+                self._code += [frame.f_code for frame in _frames() if a is not None and not _is_python(frame)]
+            else:
+                apply()
+
+        self._replace(random.Random, "seed", seed)
+        self._replace(random, "seed", generators.GLOBAL.seed)
+
+    def _replace(self, owner: object, name: str, wrapper: object) -> None:
+        original = getattr(owner, name)
+        setattr(owner, name, wrapper)
+        # The program may have patched it in turn.
+        self._undo.append(lambda: setattr(owner, name, original) if getattr(owner, name) is wrapper else None)
+
+
+@functools.cache
+def watch() -> ImportWatch:
+    """Returns the observation of this process. The first call begins it, and must precede the import."""
+    return ImportWatch()
+
+
+def _doubt(action: str) -> str | None:
+    """Describes the current call with its place in the program, or returns None if it is harmless."""
+    harmless = tuple(f"{name}." for name in ("rota", *HARMLESS.get(action, ())))
+    # Many Django settings compute this as a default, and all processes are meant to have the same key.
+    if any(frame.f_code.co_name == "get_random_secret_key" for frame in _frames()):
+        return None
+    for frame in _frames():
+        if f"{frame.f_globals.get('__name__')}.".startswith(harmless):
+            return None
+        if not _is_python(frame):
+            return f"{action} ({frame.f_code.co_filename}:{frame.f_lineno})"
+    return None
+
+
+def _frames() -> Iterator[FrameType]:
+    """Yields the callers of the observed function, up to the module that is being imported."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and frame.f_globals.get("__name__") in (__name__, audit.__name__, own_files.__name__):
+        frame = frame.f_back
+    while frame is not None and not frame.f_code.co_filename.startswith("<frozen importlib"):
+        yield frame
+        frame = frame.f_back
+
+
+def _is_python(frame: FrameType) -> bool:
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    return package in sys.stdlib_module_names and frame.f_code.co_filename.startswith(("<", *_LIBRARIES))
+
+
+def _constants(code: list[CodeType]) -> set[object]:
+    found: set[object] = set()
+    pending: list[object] = [*code, *os.environ.values()]
+    while pending:
+        if isinstance(one := pending.pop(), CodeType | tuple):
+            pending += one if isinstance(one, tuple) else one.co_consts
+        elif isinstance(one, str | bytes | int | float):
+            found.add(one)
+            if isinstance(one, str) and one.isdecimal():
+                with contextlib.suppress(ValueError):
+                    found.add(int(one))
+    return found

@@ -1,0 +1,1 @@
+"""Restarts the long-running children of a program. Start with `supervisor`."""

@@ -1,0 +1,1 @@
+"""Finds, measures, signals and reaps the descendants of a process."""

@@ -1,0 +1,26 @@
+"""The kinds of a refill, in a form that is built once and sent with every statement."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from itertools import accumulate
+
+from rota.queue.declarations.kind_settings import Kind
+
+
+class KindGroups:
+    """Kinds without fleet-wide limits, grouped by the options that a claim needs.
+
+    Attributes:
+        parameters: $3 to $7 of refill.sql.
+    """
+
+    def __init__(self, kinds: Iterable[Kind]) -> None:
+        self.by_name = {kind.name: kind for kind in kinds}
+        self.names = frozenset(self.by_name)
+        groups = defaultdict[tuple[float, int, bool], list[str]](list)
+        for name, kind in self.by_name.items():
+            escaped = name.replace("\\", "\\\\").replace('"', '\\"')
+            groups[kind.lease_s, kind.max_tries, kind.at_most_once].append(f'"{escaped}"')
+        literal = "{" + ",".join(name for names in groups.values() for name in names) + "}"
+        positions = list(accumulate(map(len, groups.values()), initial=1))
+        self.parameters = (literal, positions, *([options[n] for options in groups] for n in range(3)))

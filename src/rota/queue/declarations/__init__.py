@@ -1,0 +1,1 @@
+"""What a program declares for its tasks: their settings, queues and error rules."""

@@ -1,0 +1,91 @@
+"""The registrations of worker processes in the table `servers`, and the kinds that none of them runs.
+
+Recovery does not depend on this table: the sweep looks only at leases. It is used for monitoring, for finding which
+passes are still declared, and for warning about jobs that no worker will run.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Final
+
+from rota.model.ids import Holder
+from rota.queue.fleet.capacity_report import ServerFacts
+from rota.queue.periodic import Declared
+
+SEEN_EVERY_S: Final = 15.0
+"""How often a worker refreshes its row. It refreshes its idle registration at the same interval."""
+LIVE_S: Final = 60.0
+"""A worker that has not refreshed its row for this long has missed three updates, and does not count as live."""
+STALE_S: Final = 600.0
+"""Its row is deleted after this time. Until then, operators can see when it was last alive."""
+CLOCK_AHEAD_S: Final = 5.0
+"""A stored time that is further than this in the future shows that the database's clock was set back.
+
+Concurrent statements differ by less, and a clock that is slewed never jumps.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class ClockReading:
+    """A reading of the database's clock, with the lease-clock times at which it was requested and received."""
+
+    asked_at: float
+    database_time: datetime
+    answered_at: float
+
+
+def set_back_between(before: ClockReading, after: ClockReading) -> bool:
+    """Returns whether the database's clock was set back by more than `CLOCK_AHEAD_S` between two readings."""
+    at_least_s = after.asked_at - before.answered_at
+    return (after.database_time - before.database_time).total_seconds() < at_least_s - CLOCK_AHEAD_S
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """The data that a worker process registers when it starts.
+
+    Attributes:
+        holder: The unique name of this start of the process.
+        version: The version of Rota.
+        role: The configured roles, such as `all` or `api, builds`.
+        settings_digest: A hash that is equal for workers with equal settings.
+        kinds: The kinds that it runs, each with its concurrency limit.
+        passes: All passes of its application, including those of other roles.
+        limits: The fleet-wide limits of its kinds: `fleet`, `tenant`, `fair`, `rate_count` and `rate_s`.
+        settings: The settings behind `settings_digest` that are not at their default. None before Rota 0.3.0.
+    """
+
+    holder: Holder
+    host: str
+    pid: int
+    version: str
+    role: str
+    settings_digest: str
+    kinds: Mapping[str, int]
+    passes: Mapping[str, Declared]
+    limits: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, kw_only=True)
+    settings: Mapping[str, str] | None = field(default=None, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ServerRow(Server):
+    """A worker's row. `live` is whether it was seen in the last `LIVE_S` seconds, and `facts` is its capacity
+    report.
+    """
+
+    running: Mapping[str, int]
+    draining: bool
+    started_at: datetime
+    seen_at: datetime
+    live: bool
+    facts: ServerFacts = field(default_factory=ServerFacts, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
+class OrphanKind:
+    """A kind with waiting jobs that no live worker runs. `due_at` is the earliest due time among those jobs."""
+
+    kind: str
+    due_at: datetime
+    is_pass: bool

@@ -1,0 +1,1 @@
+"""Turns the end of a run into the completion that is stored. Start with `transitions`."""

@@ -1,0 +1,1 @@
+"""Turns a task's function into a `Handler`, and its payload into the function's arguments."""

@@ -1,0 +1,173 @@
+"""What is stored about an exception, and which exceptions count as having the same cause."""
+
+import asyncio
+import json
+import runpy
+
+import pytest
+
+from rota.queue.failures import fingerprint, from_message, parse_fingerprint
+from rota.worker.completions.tracebacks import TRACEBACK_BYTES_MAX, failure_of
+from rota.worker.completions.transitions import describe_error
+
+
+def caught(function, *args):
+    try:
+        function(*args)
+    except BaseException as error:
+        return error
+    raise AssertionError("it did not raise")
+
+
+def group_of(function, *args, kind="work"):
+    return fingerprint(kind, failure_of(caught(function, *args)))
+
+
+def fail(error):
+    raise error
+
+
+def refuse(name, *, known=True):
+    if known:
+        raise ValueError(f"The user {name} is blocked")
+    raise ValueError(f"The user {name} is unknown")
+
+
+def wrap(error):
+    try:
+        fail(error)
+    except Exception as cause:
+        raise RuntimeError("The import failed") from cause
+
+
+def parse(order, customer):
+    json.loads(order)
+    json.loads(customer)
+
+
+def recurse(depth):
+    return recurse_too(depth - 1) if depth else {}["key"]
+
+
+def recurse_too(depth):
+    return recurse(depth)
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("order 17 is late by 3.5 s", "order 90210 is late by 12 s"),
+        ("no job 0192f0c1-7b5e-7c3a-9d41-3f6a2b8c5e70", "no job 11111111-2222-4333-8444-555555555555"),
+        ("commit deadbeef is missing", "commit 3f6a2b8c is missing"),
+        ("can't open 'a b.txt': it's locked", "can't open 'c.mp4': it's locked"),
+        ("GET https://a.example/x failed", "GET https://b.example/y?z failed"),
+        ("bounced: ann@example.com", "bounced: bob@example.org"),
+        ("missing: 1, 2, 3", "missing: 4"),
+        ("注文17が見つかりません", "注文4711が見つかりません"),
+    ],
+)
+def test_variable_parts_of_a_message_do_not_change_the_group(one, other):
+    assert group_of(fail, ValueError(one)) == group_of(fail, ValueError(other))
+    assert from_message("rota.Fail", one) == from_message("rota.Fail", other)
+
+
+def test_different_causes_classes_places_and_kinds_are_different_groups():
+    groups = [
+        group_of(fail, ValueError("disk full")),
+        group_of(fail, ValueError("disk full"), kind="other"),
+        group_of(fail, ValueError("permission denied")),
+        group_of(fail, ValueError("注文17が見つかりません")),
+        group_of(fail, ValueError("顧客17が無効です")),
+        group_of(fail, OSError("disk full")),
+        group_of(refuse, "ann"),
+        group_of(lambda: refuse("ann", known=False)),
+        group_of(wrap, OSError("disk full")),
+        group_of(wrap, KeyError("a")),
+        group_of(parse, "", "1"),
+        group_of(parse, "1", ""),
+    ]
+    assert len(set(groups)) == len(groups)
+
+
+def test_words_that_fill_a_template_and_the_depth_of_a_recursion_do_not_change_the_group():
+    assert group_of(refuse, "ann") == group_of(refuse, "Bob Smith")
+    assert group_of(recurse, 2) == group_of(recurse, 30)
+
+
+def test_moving_code_to_other_lines_and_folders_keeps_the_group(tmp_path):
+    def group(folder, before, key):
+        path = tmp_path / folder / "shop.py"
+        path.parent.mkdir()
+        path.write_text(f"{before}def price(item):\n{before}    return item['{key}']\n")
+        return group_of(runpy.run_path(str(path))["price"], {})
+
+    assert group("v1", "", "net") == group("v2", "# A comment\n\n", "net") != group("v3", "", "gross")
+
+
+def test_the_number_and_order_of_equal_members_of_an_exception_group_do_not_matter():
+    def together(*errors):
+        raise ExceptionGroup("tasks failed", [caught(fail, error) for error in errors])
+
+    assert group_of(together, KeyError(1), OSError()) == group_of(together, OSError(), KeyError(2), KeyError(3))
+    assert group_of(together, KeyError(1)) != group_of(together, OSError())
+    text = failure_of(caught(together, KeyError(1), OSError("full"))).traceback
+    assert "| KeyError: 1" in text and "| OSError: full" in text
+
+
+def test_a_timeout_has_one_group_wherever_it_interrupts():
+    async def first():
+        await asyncio.sleep(9)
+
+    async def second():
+        await asyncio.Event().wait()
+
+    async def limited(step):
+        async with asyncio.timeout(0):
+            await step()
+
+    def run(step):
+        asyncio.run(limited(step))
+
+    assert group_of(run, first) == group_of(run, second)
+
+
+def test_the_class_has_its_module_and_the_traceback_has_the_chain():
+    failure = failure_of(caught(wrap, asyncio.InvalidStateError("odd")))
+    assert failure.error_class == "RuntimeError"
+    assert "InvalidStateError: odd\n\nThe above exception was the direct cause" in failure.traceback
+    assert failure.traceback.endswith("RuntimeError: The import failed")
+    assert failure_of(asyncio.InvalidStateError()).error_class == "asyncio.exceptions.InvalidStateError"
+
+
+def test_secrets_are_removed_and_unstorable_characters_are_escaped():
+    error = caught(fail, OSError("postgres://ann:hun" + "ter2@db/x?sig=abc password=" + "xyzzy \0 \ud800"))
+    text = failure_of(error).traceback
+    assert text.endswith("OSError: postgres://ann:…@db/x?… password=… \\x00 \\ud800")
+    assert "hunter2" not in describe_error(error) and "xyzzy" not in describe_error(error)
+
+
+def test_a_long_traceback_keeps_both_ends():
+    deep = failure_of(caught(recurse, 200)).traceback
+    assert len(deep.encode()) <= TRACEBACK_BYTES_MAX and "bytes omitted" in deep
+    assert deep.startswith("Traceback (most recent call last)") and deep.endswith("KeyError: 'key'")
+
+    wordy = failure_of(caught(wrap, ValueError("start " + "é " * 500_000 + "end"))).traceback
+    assert len(wordy.encode()) <= TRACEBACK_BYTES_MAX
+    assert all(part in wordy for part in ("in fail\n", "ValueError: start", "é end", "in wrap\n", "The import failed"))
+
+
+def test_an_exception_whose_methods_raise_or_whose_chain_loops_is_described():
+    class Broken(Exception):
+        def __str__(self):
+            raise SystemExit
+
+    assert failure_of(caught(fail, Broken())).error_class.endswith(".Broken")
+    looped = ValueError("again")
+    looped.__cause__ = looped
+    assert failure_of(looped).traceback == "ValueError: again"
+
+
+def test_a_fingerprint_is_read_as_people_paste_it():
+    assert parse_fingerprint(" 0123456789ABCDEF\r\n") == "0123456789abcdef"
+    with pytest.raises(ValueError, match="16 hex digits"):
+        parse_fingerprint("0123")

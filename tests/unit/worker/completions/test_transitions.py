@@ -1,0 +1,445 @@
+"""A worker's decisions: what it claims, and the completion that it writes for each way a run can end."""
+
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from random import Random
+from typing import Any
+from uuid import UUID
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from rota.errors import ExecRefused, NoSlot, PayloadError
+from rota.model.ids import JobId
+from rota.model.lease import Lease, Loss
+from rota.queue.declarations.kind_settings import Kind
+from rota.queue.failures import Failure
+from rota.queue.history.tries import TryEnd
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope
+from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
+from rota.queue.pause import Paused
+from rota.queue.payloads.codec import TEXT_BYTES_MAX
+from rota.queue.retry import Exponential, Fixed
+from rota.worker.claiming.capacity import CLAIM_MAX, Slots
+from rota.worker.completions.tracebacks import failure_of
+from rota.worker.completions.transitions import (
+    NOT_COMMITTED,
+    STALLED,
+    UNWRITTEN,
+    WAIT_S_MAX,
+    Stop,
+    completed,
+    describe_error,
+    failed_try,
+    fenced_try,
+    give_back,
+    invalid_payload,
+    not_committed,
+    settle,
+    stopped,
+    with_follow_ups,
+    with_next_pass_run,
+    yielding,
+)
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+KIND = Kind("work", retry=Fixed(30.0))
+LEASE = Lease(JobId(UUID(int=1)), 4)
+ASKED = "The task asked for a retry"
+RELEASED_GROUP = Failure("rota.Retry", "The handler asked for a retry")
+BUSY = Failure("rota.Retry", "busy")
+NAN, INF = float("nan"), float("inf")
+
+
+def claimed(
+    *, tries: int = 1, max_tries: int = 3, scope: Scope | None = None, kind: str = "work", number: int = 1,
+    priority: int = 0,
+) -> ClaimedJob:  # fmt: skip
+    return ClaimedJob(
+        lease=LEASE if number == 1 else Lease(JobId(UUID(int=number)), 4),
+        kind=kind,
+        tenant=None,
+        payload="{}",
+        priority=priority,
+        tries=tries,
+        max_tries=max_tries,
+        run_after_unix=START.timestamp(),
+        created_at_unix=START.timestamp(),
+        dedupe_scope=scope,
+        progress=None,
+        trace=None,
+    )
+
+
+def settled(returned: Any, *, kind: Kind = KIND, **job: Any) -> Finish | Release:
+    return settle(claimed(**job), kind=kind, returned=returned, random=Random(1))
+
+
+# Slots
+
+
+def kinds(**limits: int) -> dict[str, Kind]:
+    return {name: Kind(name, limit=limit, max_tries=2, lease_s=60.0) for name, limit in limits.items()}
+
+
+def free(slots: Slots) -> dict[str, int]:
+    return {request.kind: request.free for request in slots.divide(slots.requests(slots.kinds))}
+
+
+def test_claim_requests_match_the_free_slots() -> None:
+    slots = Slots(kinds(a=2, b=5, off=0))
+    assert slots.divide(slots.requests(slots.kinds)) == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
+    assert slots.free_kinds() == ["a", "b"]
+    slots.occupy([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
+    assert (free(slots), slots.free_kinds(), sum(slots.running.values())) == ({"b": 4}, ["b"], 3)
+    slots.left("a")
+    assert (free(slots), sum(slots.running.values())) == ({"a": 1, "b": 4}, 2)
+
+
+def test_paused_kinds_are_not_claimed() -> None:
+    slots = Slots(kinds(a=2, b=5), paused=Paused(kinds=frozenset({"a", "z"})))
+    assert (free(slots), slots.free_kinds(), slots.paused_kinds()) == ({"b": 5}, ["b"], ["a"])
+    assert not slots.has_room_for_batch("a") and slots.has_room_for_batch("b")
+    slots.paused = Paused(all=True)
+    assert (slots.divide(slots.requests(slots.kinds)), slots.paused_kinds()) == ([], ["a", "b"])
+    slots.paused = Paused(tenants=frozenset({"a"}))
+    assert free(slots) == {"a": 2, "b": 5}
+
+
+def test_nothing_is_claimed_while_pauses_are_unknown() -> None:
+    slots = Slots(kinds(a=2), paused=None)
+    assert (slots.divide(slots.requests(slots.kinds)), slots.free_kinds(), slots.paused_kinds()) == ([], [], [])
+
+
+def test_a_stopping_worker_claims_nothing() -> None:
+    slots = Slots(kinds(a=2))
+    slots.open = False
+    assert (slots.divide(slots.requests(slots.kinds)), slots.free_kinds()) == ([], [])
+
+
+def test_a_slot_is_freed_once() -> None:
+    slots = Slots(kinds(a=2))
+    slots.occupy([claimed(kind="a")])
+    slots.left("a")
+    with pytest.raises(AssertionError, match="freeing a slot of a that was not taken"):
+        slots.left("a")
+
+
+def test_a_kind_with_many_slots_does_not_crowd_out_others() -> None:
+    asked = free(Slots(kinds(huge=100_000, big=5000, small=10, one=1)))
+    assert (asked["one"], asked["small"]) == (1, 10)
+    assert asked["huge"] >= 400
+    assert asked["big"] >= 400
+    assert sum(asked.values()) <= CLAIM_MAX
+
+
+@given(st.lists(st.integers(0, 3000), max_size=40))
+def test_every_kind_with_free_slots_gets_a_fair_share(limits: list[int]) -> None:
+    slots = Slots(kinds(**{f"k{number}": limit for number, limit in enumerate(limits)}))
+    asked = free(slots)
+    assert set(asked) == set(slots.free_kinds()) == {f"k{number}" for number, limit in enumerate(limits) if limit}
+    assert all(0 < count <= slots.kinds[name].limit for name, count in asked.items())
+    assert sum(asked.values()) == min(CLAIM_MAX, sum(limits))
+    shares = sorted(asked.values())
+    cut = [count for name, count in asked.items() if count < slots.kinds[name].limit]
+    assert all(count >= shares[-1] - 1 for count in cut), "one that wants more has less than another"
+
+
+def test_each_kind_gets_one_job_if_there_are_more_kinds_than_a_claim_holds() -> None:
+    assert set(free(Slots(kinds(**{f"k{number}": 5 for number in range(1500)}))).values()) == {1}
+
+
+# Handlers that returned
+
+
+@dataclass
+class Report:
+    rows: int
+
+
+@pytest.mark.parametrize(
+    ("returned", "write"),
+    [
+        (None, Finish(LEASE, Outcome.DONE)),
+        ({"rows": 3}, Finish(LEASE, Outcome.DONE, result='{"rows":3}')),
+        (Report(3), Finish(LEASE, Outcome.DONE, result='{"rows":3}')),
+        (0, Finish(LEASE, Outcome.DONE, result="0")),
+        ("", Finish(LEASE, Outcome.DONE, result='""')),
+        (
+            Fail("no licence"),
+            Finish(LEASE, Outcome.FAILED, error="no licence", failure=Failure("rota.Fail", "no licence")),
+        ),
+        (Cancelled("not wanted"), Finish(LEASE, Outcome.CANCELLED, error="not wanted")),
+        (Cancelled(), Finish(LEASE, Outcome.CANCELLED)),
+        (Retry(), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=30.0, failure=RELEASED_GROUP)),
+        (Retry(5.0, "busy"), Finish(LEASE, Outcome.RETRY, error="busy", wait_s=5.0, failure=BUSY)),
+        (Retry(0), Finish(LEASE, Outcome.RETRY, error=ASKED, wait_s=0.0, failure=RELEASED_GROUP)),
+        (Snooze(60.0), Release(LEASE, wait_s=60.0, how=TryEnd.SNOOZED)),
+        (Snooze(60.0, "later"), Release(LEASE, wait_s=60.0, reason="later", how=TryEnd.SNOOZED)),
+        (Yield(), Release(LEASE, how=TryEnd.YIELDED)),
+        (GiveBack(), Release(LEASE, wait_s=1.0)),
+        (GiveBack("no GPU", 9.0), Release(LEASE, wait_s=9.0, reason="no GPU")),
+    ],
+)
+def test_each_return_value_maps_to_its_completion(returned: Any, write: Finish | Release) -> None:
+    assert settled(returned) == write
+
+
+@pytest.mark.parametrize(
+    ("after_s", "wait_s"), [(-1.0, 0.0), (NAN, 0.0), (INF, WAIT_S_MAX), (1e300, WAIT_S_MAX), (-INF, 0.0)]
+)
+@pytest.mark.parametrize("outcome", [Retry, Snooze, lambda after_s: GiveBack(after_s=after_s)])
+def test_delays_are_clamped_to_the_storable_range(
+    outcome: Callable[[float], Any], after_s: float, wait_s: float
+) -> None:
+    write = settled(outcome(after_s))
+    assert write.wait_s == wait_s
+    assert settled(None, kind=Kind("work", retry=Fixed(after_s))) == Finish(LEASE, Outcome.DONE)
+    assert failed_try(claimed(), kind=Kind("work", retry=Fixed(after_s)), error="", random=Random(1)).wait_s == wait_s
+
+
+@pytest.mark.parametrize("returned", [Retry(), Snooze(1.0), Yield(), GiveBack()])
+def test_requeueing_a_job_with_a_queued_scope_key_is_a_keyed_write(returned: Any) -> None:
+    assert settled(returned, scope=Scope.QUEUED).keyed
+    assert not settled(returned, scope=Scope.OPEN).keyed
+    assert not settled(returned).keyed
+
+
+@pytest.mark.parametrize("returned", [None, 1, Fail("x"), Cancelled()])
+def test_a_final_outcome_is_not_a_keyed_write(returned: Any) -> None:
+    assert not settled(returned, scope=Scope.QUEUED).keyed
+
+
+def test_retry_on_the_last_try_fails_the_job_but_snooze_does_not() -> None:
+    assert settled(Retry(5.0, "busy"), tries=3) == Finish(LEASE, Outcome.FAILED, error="busy", failure=BUSY)
+    assert settled(Retry(), tries=1, max_tries=1).outcome is Outcome.FAILED  # type: ignore[union-attr]
+    assert settled(Snooze(5.0), tries=3) == Release(LEASE, wait_s=5.0, how=TryEnd.SNOOZED)
+
+
+def test_the_retry_delay_grows_with_the_try() -> None:
+    kind = Kind("work", max_tries=12, retry=Exponential(jitter=0.0))
+    waits = [settled(Retry(), kind=kind, tries=tries, max_tries=12) for tries in (1, 2, 5)]
+    assert [write.wait_s for write in waits] == [30.0, 60.0, 480.0]
+
+
+@pytest.mark.parametrize("returned", [math.nan, {"a": ["\0"]}, object(), {(1, 2): 3}])
+def test_a_result_that_cannot_be_stored_fails_the_job(returned: Any) -> None:
+    write = settled(returned)
+    assert isinstance(write, Finish)
+    assert (write.outcome, write.result) == (Outcome.FAILED, None)
+    assert (write.error or "").startswith("The result cannot be stored: $")
+
+
+@pytest.mark.parametrize(
+    "returned", [Fail("a\0\ud800" + "😀" * 5000), Retry(1.0, "a\0\ud800" + "😀" * 5000)], ids=["fail", "retry"]
+)
+def test_reasons_are_made_storable(returned: Any) -> None:
+    error = settled(returned).error  # type: ignore[union-attr]
+    assert error is not None
+    assert error.startswith("a�?😀")
+    assert len(error.encode()) <= 8192
+
+
+# Other ways for a run to end
+
+
+def test_a_failed_try_is_retried_until_the_last() -> None:
+    random = Random(1)
+    assert failed_try(claimed(tries=2), kind=KIND, error="why", random=random) == Finish(
+        LEASE, Outcome.RETRY, error="why", wait_s=30.0
+    )
+    assert failed_try(claimed(tries=3), kind=KIND, error="why", random=random) == Finish(
+        LEASE, Outcome.FAILED, error="why"
+    )
+    assert failed_try(claimed(scope=Scope.QUEUED), kind=KIND, error="", random=random).keyed
+
+
+def test_an_invalid_payload_is_not_retried() -> None:
+    assert invalid_payload(claimed(), PayloadError("It does not fit.", path="$.a")) == Finish(
+        LEASE, Outcome.FAILED, error="It does not fit.", failure=Failure("InvalidPayload", "It does not fit.")
+    )
+
+
+def again(error: str, how: TryEnd | None = TryEnd.STOPPED) -> Finish:
+    classes = {STALLED.format(lease_s=300): "Stalled", UNWRITTEN: "HeartbeatFailed"}
+    failure = Failure(classes.get(error, "asyncio.exceptions.CancelledError"))
+    return Finish(LEASE, Outcome.RETRY, error=error, wait_s=30.0, how=how, failure=failure)
+
+
+@pytest.mark.parametrize(
+    ("why", "write"),
+    [
+        (Stop(loss=Loss.TAKEN), None),
+        (Stop(loss=Loss.TAKEN, cancel_asked=True, given_back=True, over=True, started=False), None),
+        (Stop(loss=Loss.STALLED), again(STALLED.format(lease_s=300))),
+        (Stop(loss=Loss.UNWRITTEN), again(UNWRITTEN)),
+        (Stop(over=True), again(UNWRITTEN)),
+        (Stop(cancel_asked=True), Finish(LEASE, Outcome.CANCELLED, how=TryEnd.STOPPED)),
+        (Stop(cancel_asked=True, killed=True), Finish(LEASE, Outcome.CANCELLED, how=TryEnd.KILLED)),
+        (Stop(loss=Loss.STALLED, killed=True), again(STALLED.format(lease_s=300), TryEnd.KILLED)),
+        (Stop(over=True, killed=True), again(UNWRITTEN, TryEnd.KILLED)),
+        (
+            Stop(cancel_asked=True, loss=Loss.STALLED, given_back=True),
+            Finish(LEASE, Outcome.CANCELLED, how=TryEnd.STOPPED),
+        ),
+        (Stop(given_back=True), Release(LEASE)),
+        (Stop(given_back=True, loss=Loss.STALLED), again(STALLED.format(lease_s=300))),
+        (Stop(given_back=True, started=False), Release(LEASE)),
+        (Stop(given_back=True, started=False, loss=Loss.STALLED), Release(LEASE)),
+        (Stop(), again("The task was cancelled by its own code", None)),
+    ],
+)
+def test_each_reason_to_stop_maps_to_its_completion(why: Stop, write: Finish | Release | None) -> None:
+    assert stopped(claimed(), kind=KIND, why=why, random=Random(1)) == write
+
+
+def test_the_stall_message_is_stable() -> None:
+    """Operators search last_error for 'made no progress'."""
+    assert STALLED.format(lease_s=300.0) == (
+        "The job made no progress for the lease time (300 s); its worker stopped it"
+    )
+
+
+def test_an_unstoppable_job_counts_as_a_fenced_failed_try() -> None:
+    write = fenced_try(claimed(tries=3), kind=KIND, random=Random(1))
+    assert write.outcome is Outcome.FAILED
+    assert (write.error or "").endswith("its worker stopped it by ending the process")
+    assert write.how is TryEnd.FENCED
+    again = fenced_try(claimed(), kind=KIND, random=Random(1))
+    assert (again.outcome, again.how, again.wait_s) == (Outcome.RETRY, TryEnd.FENCED, 30.0)
+
+
+def test_an_unstoppable_job_is_not_retried_before_its_process_is_gone() -> None:
+    at_once = Kind("work", retry=Fixed(0.0))
+    write = fenced_try(claimed(), kind=at_once, random=Random(1), gone_in_s=2.0)
+    assert (write.outcome, write.wait_s) == (Outcome.RETRY, 2.0)
+
+
+def test_giving_back_releases_the_job() -> None:
+    assert give_back(claimed()) == Release(LEASE)
+    assert give_back(claimed(scope=Scope.QUEUED), wait_s=2.0) == Release(LEASE, wait_s=2.0, keyed=True)
+
+
+# Describing exceptions
+
+
+def _raised(error: Exception) -> Exception:
+    try:
+        raise error
+    except Exception as caught:
+        return caught
+
+
+def test_an_error_is_described_in_one_line() -> None:
+    here = "test_transitions.py:"
+    assert describe_error(_raised(ValueError("no frame"))).startswith(f"ValueError: no frame ({here}")
+    assert describe_error(_raised(KeyError("a"))).startswith(f"KeyError: 'a' ({here}")
+    assert describe_error(_raised(RuntimeError())).startswith(f"RuntimeError ({here}")
+    assert describe_error(_raised(ValueError(" two\n  lines\t"))).startswith(f"ValueError: two lines ({here}")
+
+
+class _Leaves(Exception):
+    def __str__(self) -> str:
+        raise SystemExit(3)
+
+
+class _Hidden(Exception):
+    @property
+    def __traceback__(self) -> None:
+        raise KeyboardInterrupt
+
+
+def test_an_exception_whose_methods_raise_is_still_described() -> None:
+    assert describe_error(_Leaves()) == "_Leaves: its message cannot be read, because that raises SystemExit"
+    assert describe_error(_Hidden("h")) == "_Hidden: h"
+
+
+def test_a_long_message_is_cut() -> None:
+    description = describe_error(ValueError("frame\n" * 2_000_000))
+    assert description.startswith("ValueError: frame frame") and len(description.encode()) <= TEXT_BYTES_MAX
+
+
+def test_an_error_that_was_never_raised_has_no_location() -> None:
+    assert describe_error(TimeoutError("slow")) == "TimeoutError: slow"
+
+
+def test_an_uncaught_no_slot_requeues_the_job_without_a_try() -> None:
+    write = settle(claimed(), kind=KIND, error=NoSlot("No slot came.", after_s=60.0), random=Random(1))
+    assert write == Release(LEASE, wait_s=60.0, reason="No slot came.", keyed=False)
+
+
+def test_an_uncaught_exec_refused_fails_the_job() -> None:
+    write = settle(claimed(), kind=KIND, error=ExecRefused("no such argument"), random=Random(1))
+    assert isinstance(write, Finish)
+    assert (write.outcome, write.error) == (Outcome.FAILED, "ExecRefused: no such argument")
+
+
+def test_any_other_error_is_a_failed_try() -> None:
+    error = ValueError("odd")
+    assert settle(claimed(), kind=KIND, error=error, random=Random(1)) == failed_try(
+        claimed(), kind=KIND, error="ValueError: odd", failure=failure_of(error), random=Random(1)
+    )
+
+
+# Follow-ups, yielding and passes
+
+
+def test_again_reschedules_the_job() -> None:
+    job = claimed()
+    write = settle(job, kind=KIND, returned=Again(after_s=5), random=Random(1))
+    assert write == Finish(job.lease, Outcome.AGAIN, wait_s=5.0)
+
+
+def test_follow_ups_are_enqueued_only_on_success() -> None:
+    lease = claimed().lease
+    more = (NewJob("next"),)
+    for outcome in Outcome:
+        write = with_follow_ups(Finish(lease, outcome), more)
+        assert isinstance(write, Finish)
+        assert write.follow_ups == (more if outcome in (Outcome.DONE, Outcome.AGAIN) else ())
+    assert with_follow_ups(Release(lease), more) == Release(lease)
+
+
+def test_an_uncommitted_finish_with_is_a_failed_try() -> None:
+    job, random = claimed(tries=3, max_tries=3), Random(1)
+    for write in (None, Finish(job.lease, Outcome.DONE), Finish(job.lease, Outcome.AGAIN)):
+        completion = not_committed(job, kind=KIND, write=write, random=random)
+        assert completion == Finish(job.lease, Outcome.FAILED, error=NOT_COMMITTED, failure=Failure("NotCommitted"))
+    kept = Finish(job.lease, Outcome.CANCELLED)
+    assert not_committed(job, kind=KIND, write=kept, random=random) is kept
+
+
+def test_the_least_urgent_and_newest_jobs_yield_first() -> None:
+    jobs = [claimed(number=number, priority=priority) for number, priority in enumerate((1, 0, 0, 7), 1)]
+    one, old, new, _ = (job.id for job in jobs)
+    assert yielding([], jobs) == set()
+    assert yielding([0], jobs) == set()
+    assert yielding([1], jobs) == {new}, "of two with equal priority, the newer yields"
+    assert yielding([9, 1], jobs) == {new, old}
+    assert yielding([9, 9, 9, 9, 9], jobs) == {new, old, one, jobs[3].id}
+    assert yielding([2, 2, 2, 2], jobs) == {new, old, one}
+
+
+def test_every_final_outcome_of_a_pass_schedules_the_next_run() -> None:
+    runs = Kind("nightly", runs_pass=True)
+    for outcome in (Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED):
+        end = Finish(LEASE, outcome)
+        assert with_next_pass_run(end, runs) == Finish(LEASE, outcome, keyed=True, follows="nightly")
+        assert with_next_pass_run(end, KIND) == end
+    for requeued in (Finish(LEASE, Outcome.RETRY), Finish(LEASE, Outcome.AGAIN), Release(LEASE)):
+        assert with_next_pass_run(requeued, runs) == requeued
+
+
+def test_a_completion_carries_progress_follow_ups_and_kind_settings() -> None:
+    end, more = Finish(LEASE, Outcome.DONE), (NewJob("next"),)
+    assert completed(end, kind=KIND, progress=None, follow_ups=()) is end
+    assert completed(end, kind=KIND, progress=0.5, follow_ups=()) == Finish(LEASE, Outcome.DONE, progress="0.5")
+    assert completed(end, kind=KIND, progress=None, follow_ups=[*more]) == Finish(LEASE, Outcome.DONE, follow_ups=more)
+    assert completed(end, kind=Kind("pay", ends_alone=True), progress=None, follow_ups=()).alone
+    whole = completed(end, kind=Kind("nightly", runs_pass=True, ends_alone=True), progress=1, follow_ups=[*more])
+    assert whole == Finish(
+        LEASE, Outcome.DONE, progress="1", follow_ups=more, keyed=True, follows="nightly", alone=True
+    )
