@@ -7,7 +7,7 @@ import pytest
 from rota.model.lease import Lease
 from rota.queue.job import Finish, JobRow, NewJob, Outcome, State
 from rota.queue.pause import PauseScope
-from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, key_of
+from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic, key_of
 from tests.conformance.queues import HOLDER, LEASE_S, Queue, claim_request, plain
 
 NAME = "hourly"
@@ -16,14 +16,14 @@ HOURLY = Declared("every 3600 s", 10)
 TWO_HOURLY = Declared("every 7200 s", 20)
 
 
-async def the_pass(queue: Queue, name: str = NAME) -> PassRow:
+async def the_pass(queue: Queue, name: str = NAME) -> PeriodicRow:
     (row,) = await queue.call("passes", name, now=queue.now)
-    assert isinstance(row, PassRow)
+    assert isinstance(row, PeriodicRow)
     return row
 
 
-async def put(queue: Queue, due_at: datetime, declared: Declared = HOURLY, *, seen: PassRow | None = None) -> bool:
-    done: bool = await queue.call("put_pass", PutPass(NAME, declared, due_at, seen), now=queue.now)
+async def put(queue: Queue, due_at: datetime, declared: Declared = HOURLY, *, seen: PeriodicRow | None = None) -> bool:
+    done: bool = await queue.call("put_pass", PutPeriodic(NAME, declared, due_at, seen), now=queue.now)
     return done
 
 
@@ -131,7 +131,7 @@ async def test_finish_with_an_old_epoch_schedules_nothing(queue: Queue) -> None:
 async def test_removed_pass_gets_no_next_run(queue: Queue) -> None:
     await put(queue, queue.at(0))
     lease = await take(queue)
-    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=True, removed=True), now=queue.now)
     assert await end(queue, lease) is State.DONE
     assert await runs(queue) == []
     assert (await the_pass(queue)).removed_at == queue.now
@@ -235,20 +235,20 @@ async def test_a_periodic_task_without_an_open_run_gets_one(queue: Queue) -> Non
 async def test_mark_pass_records_missing_and_removed(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     since = queue.now
-    await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=True), now=queue.now)
     queue.advance(60)
-    await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=True), now=queue.now)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (since, None)
-    await queue.call("mark_pass", MarkPass(NAME, missing=False), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=False), now=queue.now)
     assert (await the_pass(queue)).missing_since is None
-    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=True, removed=True), now=queue.now)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (queue.now, queue.now)
     assert await put(queue, queue.at(HOUR), seen=row)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (None, None)
-    await queue.call("mark_pass", MarkPass("unknown", missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic("unknown", missing=True), now=queue.now)
 
 
 # Manual runs
@@ -296,7 +296,7 @@ async def test_manual_run_is_added_if_none_is_open(queue: Queue) -> None:
 async def test_manual_run_of_an_unknown_or_removed_pass_returns_none(queue: Queue) -> None:
     assert await queue.call("run_pass", NAME, now=queue.now) is None
     await put(queue, queue.at(HOUR))
-    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPeriodic(NAME, missing=True, removed=True), now=queue.now)
     assert await queue.call("run_pass", NAME, now=queue.now) is None
 
 

@@ -14,7 +14,7 @@ from rota.io.postgres.database import Database, Target
 from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome
-from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, latest, reconcile
+from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic, latest, reconcile
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, empty, plain
 from tests.reference.store import ReferenceStore
 
@@ -81,15 +81,15 @@ class Subject:
         """Reconciles the passes with these declarations, as `rota.worker.io.registration` does."""
         todo = reconcile(self.passes(now), declared=latest([(now, "h", code)]), now=now, gone_s=gone_s)
         for step in todo:
-            if isinstance(step, PutPass):
+            if isinstance(step, PutPeriodic):
                 assert self.call("put_pass", step, now=now)
             else:
                 self.call("mark_pass", step, now=now)
                 self.call("cancel", [step.cancels] if step.cancels else [], reason="gone", now=now)
-        return [replace(step, cancels=None) if isinstance(step, MarkPass) else step.due_at for step in todo]
+        return [replace(step, cancels=None) if isinstance(step, MarkPeriodic) else step.due_at for step in todo]
 
-    def passes(self, now: datetime) -> list[PassRow]:
-        found: list[PassRow] = self.call("passes", now=now)
+    def passes(self, now: datetime) -> list[PeriodicRow]:
+        found: list[PeriodicRow] = self.call("passes", now=now)
         return found
 
     def snapshot(self, now: datetime) -> Any:

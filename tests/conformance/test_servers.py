@@ -6,7 +6,7 @@ from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueueP
 from rota.model.ids import Holder
 from rota.queue.fleet.capacity_report import ServerFacts
 from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
-from rota.queue.periodic import Declared, PutPass
+from rota.queue.periodic import Declared, PutPeriodic
 from tests.conformance.queues import HOLDER, OTHER, Queue
 
 HERE = Server(
@@ -132,7 +132,7 @@ async def test_running_job_does_not_make_its_kind_an_orphan(queue: Queue) -> Non
 
 async def test_pass_without_a_live_worker_is_an_orphan_before_it_is_due(queue: Queue) -> None:
     due_at = queue.at(3600)
-    await queue.call("put_pass", PutPass("nightly", Declared("cron 0 3 * * * UTC"), due_at, None), now=queue.now)
+    await queue.call("put_pass", PutPeriodic("nightly", Declared("cron 0 3 * * * UTC"), due_at, None), now=queue.now)
     await serve(queue, HERE)
     assert await orphans(queue) == [OrphanKind("nightly", due_at, is_pass=True)]
     await serve(queue, replace(HERE, holder=OTHER, kinds={"nightly": 1}))

@@ -14,7 +14,7 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.fleet import MemoryFleet, pass_payload
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
-from rota.queue.periodic import MarkPass
+from rota.queue.periodic import MarkPeriodic
 
 
 class ReferenceFleet(MemoryFleet):
@@ -77,7 +77,7 @@ class ReferenceFleet(MemoryFleet):
                 oldest[kind] = min(due_at, oldest.get(kind, due_at))
         return [OrphanKind(kind, due_at, kind in passes) for kind, due_at in sorted(oldest.items())]
 
-    def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
+    def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:
         """Records whether any live worker still declares a pass."""
         at, row = self._rows.time(now), self._passes.get(mark.name)
         if row is not None:

@@ -19,7 +19,7 @@ from msgspec import structs
 
 from rota.model.ids import Holder
 from rota.queue.conditions import Conditions
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import Finish, NewJob, Outcome, SharedClaim
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import NOTHING_PAUSED, Paused
@@ -232,7 +232,7 @@ class Fleet:
         self.world = World(random, Network(loss, loss, repeated=0, slow=0, fast_s=0.001, timeout_s=0.01))
         options = random.choice((OPTIONS, OPTIONS, [{}, *random.sample(OPTIONS[-6:], 2)]))
         self.kinds = {
-            name: Kind(name, limit=random.randint(1, 6), **random.choice(options))
+            name: KindSettings(name, limit=random.randint(1, 6), **random.choice(options))
             for name in "abcdefg"[: random.randint(2, 7)]
         }
         durations_s = random.choice(((0.0005,), (0.03,), (0.0005, 0.03, 0.03, 0.7)))
@@ -244,7 +244,7 @@ class Fleet:
             self.budget = Budget(random.randint(1, 3), sharing, in_order=celery)
         self.lends = random.random() < 0.2
         if window:
-            self.kinds, self.lends = {name: Kind(name, limit=100) for name in self.kinds}, False
+            self.kinds, self.lends = {name: KindSettings(name, limit=100) for name in self.kinds}, False
             names, slots = frozenset(self.kinds), self.budget.size
             self.budget = Budget(4 * slots, names, in_order=names, spare=3 * slots)
         self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2, 3, 5)))]

@@ -11,7 +11,7 @@ from msgspec import structs
 
 import rota
 from rota.model.ids import BatchId
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.limits import Limits
 from rota.queue.pause import PauseScope
@@ -31,11 +31,11 @@ BATCHES, FAMILIES, BOUNDED_JOBS = 2, 3, 8
 KINDS: Final = {
     kind.name: kind
     for kind in (
-        Kind("bounded", limit=3, lease_s=8, heartbeat_s=2, retry=Fixed(1), limits=Limits(fleet=FLEET_LIMIT)),
-        Kind("part", limit=4, lease_s=10, heartbeat_s=2, retry=Fixed(1)),
-        Kind("parent", limit=3, lease_s=10, heartbeat_s=2, retry=Fixed(1), max_tries=4),
-        Kind("after", limit=2, lease_s=10, heartbeat_s=2, retry=Fixed(1), max_tries=20),
-        Kind("tick", limit=1, lease_s=6, heartbeat_s=2, retry=Fixed(1), runs_pass=True),
+        KindSettings("bounded", limit=3, lease_s=8, heartbeat_s=2, retry=Fixed(1), limits=Limits(fleet=FLEET_LIMIT)),
+        KindSettings("part", limit=4, lease_s=10, heartbeat_s=2, retry=Fixed(1)),
+        KindSettings("parent", limit=3, lease_s=10, heartbeat_s=2, retry=Fixed(1), max_tries=4),
+        KindSettings("after", limit=2, lease_s=10, heartbeat_s=2, retry=Fixed(1), max_tries=20),
+        KindSettings("tick", limit=1, lease_s=6, heartbeat_s=2, retry=Fixed(1), is_periodic=True),
     )
 }
 

@@ -12,7 +12,7 @@ from collections import Counter
 from functools import partial
 from random import Random
 
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.pause import NOTHING_PAUSED
 from rota.worker.claiming import events
@@ -24,7 +24,7 @@ from tests.simulation.claim_driver import ClaimDriver
 from tests.simulation.history import Summary
 from tests.simulation.world import RELIABLE, World
 
-KIND = Kind("encode", limit=4, has_default_limit=True)
+KIND = KindSettings("encode", limit=4, has_default_limit=True)
 TICK_S = 0.25
 IDLE_S = 2.0
 """Covers a few searches and claims."""

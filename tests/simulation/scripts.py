@@ -6,7 +6,7 @@ from random import Random
 from typing import Final, Literal
 
 import rota
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.periodic import Declared
 from rota.queue.retry import Fixed
@@ -20,10 +20,10 @@ at all.
 KINDS: Final = {
     kind.name: kind
     for kind in (
-        Kind("quick", limit=4, lease_s=10, heartbeat_s=2, retry=Fixed(1)),
-        Kind("long", limit=3, lease_s=20, heartbeat_s=5, retry=Fixed(3)),
-        Kind("thread", limit=2, lease_s=12, heartbeat_s=3, retry=Fixed(1), max_tries=5),
-        Kind("short", limit=2, lease_s=2, heartbeat_s=0.5, retry=Fixed(0.5), max_tries=6),
+        KindSettings("quick", limit=4, lease_s=10, heartbeat_s=2, retry=Fixed(1)),
+        KindSettings("long", limit=3, lease_s=20, heartbeat_s=5, retry=Fixed(3)),
+        KindSettings("thread", limit=2, lease_s=12, heartbeat_s=3, retry=Fixed(1), max_tries=5),
+        KindSettings("short", limit=2, lease_s=2, heartbeat_s=0.5, retry=Fixed(0.5), max_tries=6),
     )
 }
 
@@ -63,7 +63,7 @@ class Program:
         handlers: Real handlers, for a worker that runs them instead of scripts.
     """
 
-    kinds: Mapping[str, Kind]
+    kinds: Mapping[str, KindSettings]
     script_of: Callable[[ClaimedJob], Script]
     passes: Mapping[str, Declared] = field(default_factory=dict)
     handlers: Mapping[str, Handler] = field(default_factory=dict)

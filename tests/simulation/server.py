@@ -17,7 +17,7 @@ from rota.model.ids import Holder, JobId
 from rota.model.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
-from rota.queue.periodic import PutPass, reconcile
+from rota.queue.periodic import PutPeriodic, reconcile
 from rota.worker.claiming import events, prefetch
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.planner import Planner
@@ -222,7 +222,7 @@ class Server(ClaimDriver):
             return
         now = rows[0].now if rows else self.world.clock()
         for step in reconcile(rows, declared=self._program.passes, now=now):
-            if isinstance(step, PutPass):
+            if isinstance(step, PutPeriodic):
                 self.world.call("put_pass", step, answer=lambda _: None)
 
     # Running

@@ -121,9 +121,9 @@ def test_commands_exist():
         (
             "Workers",
             [
-                "queue/[cim]*/**/*.py", "worker/**/*.py", "io/process/supervision/supervisor.py", "io/postgres/listener.py",
-                "io/postgres/parameters.py", "contrib/django/discovery.py", "contrib/django/pool.py", "steps/**/*.py",
-                "app/worker_setup.py",
+                "queue/[cim]*/**/*.py", "worker/**/*.py", "io/process/supervision/supervisor.py",
+                "io/postgres/listener.py", "io/postgres/parameters.py", "contrib/django/discovery.py",
+                "contrib/django/pool.py", "steps/**/*.py", "app/worker_setup.py",
             ],
         ),
         ("Health probes", ["io/health/*.py", "cli/health.py"]),

@@ -24,7 +24,7 @@ from rota.queue.arguments.after import After, IfFailed
 from rota.queue.arguments.validation import PRIORITY_MAX, is_number
 from rota.queue.conditions import KeyLimit, Served
 from rota.queue.declarations.error_rules import ErrorClasses, as_tuple
-from rota.queue.declarations.kind_settings import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, Kind
+from rota.queue.declarations.kind_settings import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, KindSettings
 from rota.queue.declarations.queues import kinds_of, served_by
 from rota.queue.declarations.registry import Registry
 from rota.queue.failures import JobFailure
@@ -229,7 +229,7 @@ class Declarations(HookDecorators):
                 "retry_on": as_tuple(retry_on), "fail_on": as_tuple(fail_on),
                 "limits": Limits(fleet_limit, tenant_limit, fair, rate), "urgent_priority": urgent_priority,
                 "exec": (exec,) if isinstance(exec, str) else tuple(exec) if isinstance(exec, Iterable) else exec,
-                "role": role if queue is None else queue, "on_failure": self._on_failure_kind(kind, on_failure),
+                "queue": role if queue is None else queue, "on_failure": self._on_failure_kind(kind, on_failure),
                 "timeout_s": to_seconds(timeout_s), "at_most_once": at_most_once, "compensate": compensate,
                 "step_threads": step_threads,
             }  # fmt: skip
@@ -467,9 +467,9 @@ class Declarations(HookDecorators):
                 overrides |= {"limit": cpu_count(), "cpu_bound": True}
             if fleet is not None:
                 overrides["limits"] = replace(overrides["limits"], fleet=fleet)
-            kind = Kind(
+            kind = KindSettings(
                 name=name,
-                runs_pass=name in self._passes,
+                is_periodic=name in self._passes,
                 repeats_only_try=not overrides.get("at_most_once", True),
                 timeout_grace_s=0.0 if hasattr(function, PREFORK) else settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
@@ -505,17 +505,17 @@ class Declarations(HookDecorators):
         """
         from rota.worker.claiming.budget import check_roles
 
-        roles = {name: handler.kind.role for name, handler in self.handlers.items()}
-        check_roles(self.settings, roles.values())
-        taken = kinds_of(self.settings.role, kinds=roles, table=self.settings.roles)
+        queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
+        check_roles(self.settings, queues.values())
+        taken = kinds_of(self.settings.role, kinds=queues, table=self.settings.roles)
         if self.settings.queue:
             self._served()  # It validates the names.
             return dict(self.handlers)
         return {name: handler for name, handler in self.handlers.items() if name in taken}
 
     def _served(self) -> Served:
-        roles = {name: handler.kind.role for name, handler in self.handlers.items()}
-        return served_by(self.settings, kinds=roles, ordered=self._ordered_queues)
+        queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
+        return served_by(self.settings, kinds=queues, ordered=self._ordered_queues)
 
     def new(
         self,
@@ -588,7 +588,7 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
     if given.get("limit") == "cpu":
         given |= {"limit": 1, "cpu_bound": True}
     # The settings supply a missing lease_s or heartbeat_s, so the most permissive value is assumed for it.
-    Kind(name=kind, **{"lease_s": 86_400, "heartbeat_s": 0.1, **given}).check()
+    KindSettings(name=kind, **{"lease_s": 86_400, "heartbeat_s": 0.1, **given}).check()
     if given.get("at_most_once"):
         if given.get("compensate"):
             raise SettingsError(f"Task {kind!r} has at_most_once=True, so it cannot run again to compensate.")

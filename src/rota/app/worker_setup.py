@@ -16,7 +16,7 @@ from rota.io.postgres import served
 from rota.io.postgres.database import Target
 from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
-from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
+from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.queue.fleet.declared_kinds import DeclaredKind, declared_kinds
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.runners.journal.io.from_settings import journal_store_of
@@ -64,7 +64,7 @@ def new_worker(
         log.warning("some settings are not read", advice=advice)
     served.only_jobs |= ends_process
     # A consumer delivers webhooks whatever its queues. With theirs among them, it would claim that queue's tasks too.
-    webhook_settings = replace(settings, queue=(WEBHOOK_ROLE,)) if consumer else settings
+    webhook_settings = replace(settings, queue=(WEBHOOK_QUEUE,)) if consumer else settings
     worker = Worker(
         _handlers_of(app),
         target=replace(clients.target, application="rota worker"),

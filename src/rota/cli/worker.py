@@ -45,7 +45,7 @@ from rota.io.process.supervision.supervisor import (
 )
 from rota.io.process.system import signals
 from rota.io.process.system.prctl import has_prctl
-from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
+from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.settings import Settings
 from rota.webhooks.io.kind import is_configured
@@ -422,9 +422,9 @@ async def _deliver_only_webhooks(app: App) -> None:
     if not await app.webhooks.targets(limit=1):
         raise SettingsError(
             "This app has no tasks. Decorate a function with @app.task, "
-            f"or pass --queue {WEBHOOK_ROLE} for a worker that only delivers webhooks."
+            f"or pass --queue {WEBHOOK_QUEUE} for a worker that only delivers webhooks."
         )
-    app.override(role=(WEBHOOK_ROLE,))
+    app.override(role=(WEBHOOK_QUEUE,))
 
 
 def worker_tree(commands: list[Command], settings: Settings, *, lifespan_hooks: int = 1) -> ProcessTree:

@@ -1,7 +1,7 @@
 """Runs ffmpeg or ffprobe for the demo, and turns a failure into a readable `MediaError`.
 
-`rota.demo.inputs` and `rota.runners.media.io.tools` build the command lines, and `rota.io.process.subreapers.command` starts and
-stops the processes.
+`rota.demo.inputs` and `rota.runners.media.io.tools` build the command lines, and `rota.io.process.subreapers.command`
+starts and stops the processes.
 """
 
 import asyncio

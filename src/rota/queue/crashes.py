@@ -14,7 +14,7 @@ its effects up to the limit on steps. That limit does bound the interruptions of
 from dataclasses import dataclass
 from typing import Final
 
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob
 
@@ -47,12 +47,12 @@ class CrashRecord:
         return not had_neighbours or self.solo_crashes >= SOLO_CRASHES_MAX or self.crashes >= CRASHES_MAX
 
 
-def is_strict(kind: Kind) -> bool:
+def is_strict(kind: KindSettings) -> bool:
     """Returns whether any crash fails the kind's jobs with one try. At-most-once jobs record their start instead."""
     return not (kind.repeats_only_try or kind.at_most_once)
 
 
-def may_repeat(job: ClaimedJob, kind: Kind) -> bool:
+def may_repeat(job: ClaimedJob, kind: KindSettings) -> bool:
     """Returns whether a job that has started may run again after a crash for which it is not to blame."""
     return not kind.at_most_once and (job.max_tries > 1 or kind.repeats_only_try)
 

@@ -443,7 +443,7 @@ class Finish(Struct, frozen=True, gc=False):
         first_try_wait_s: Set if the try was interrupted. If it has finished a step, it counts as the job's first try,
             and is retried after this delay even if `outcome` is `FAILED`.
         queue: For `RETRY`, the queue to which the job moves.
-        payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`worker/completions/reported.py`).
+        payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`Reported`).
     """
 
     lease: Lease

@@ -1,7 +1,7 @@
 """The values that a handler can return or raise to decide what happens to its job.
 
-Any other return value is the job's result, and any other exception is a failed try. `rota.worker.completions.transitions` converts
-each of them into a database write.
+Any other return value is the job's result, and any other exception is a failed try.
+`rota.worker.completions.transitions` converts each of them into a database write.
 """
 
 from collections.abc import Callable

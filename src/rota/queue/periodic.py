@@ -78,7 +78,7 @@ class Declared:
 
 
 @dataclass(frozen=True, slots=True)
-class PassRow:
+class PeriodicRow:
     """A row of the table `passes`, with the state of its open run.
 
     Attributes:
@@ -110,7 +110,7 @@ class PassRow:
 
 
 @dataclass(frozen=True, slots=True)
-class PutPass:
+class PutPeriodic:
     """A write that stores a pass and ensures an open run at `due_at`. It applies only if the row still equals
     `seen`.
     """
@@ -118,12 +118,12 @@ class PutPass:
     name: str
     declared: Declared
     due_at: datetime
-    seen: PassRow | None
+    seen: PeriodicRow | None
     extra: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class MarkPass:
+class MarkPeriodic:
     """A write that records whether a pass is still declared. `cancels` is a removed pass's queued run, to be
     cancelled.
     """
@@ -236,7 +236,7 @@ def after_expiry(schedule: Schedule, due_at: datetime, expires_s: float | None, 
     return next_due(schedule, due_at=due_at, now=oldest)
 
 
-def following(row: PassRow) -> datetime:
+def following(row: PeriodicRow) -> datetime:
     """Returns the next due time of a pass whose run has just ended. A manual run does not move the scheduled one.
 
     Raises:
@@ -247,7 +247,7 @@ def following(row: PassRow) -> datetime:
     return next_due(parse(row.schedule), due_at=row.due_at, now=row.now)
 
 
-def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[PutPass]:
+def next_runs(rows: Iterable[PeriodicRow], *, ends: JobId) -> list[PutPeriodic]:
     """Returns the writes that schedule the next run when the job `ends` ends. `rows` are the passes before it ended.
 
     Nothing is written if the job was enqueued by hand instead of as a run of the pass, if the pass was removed, or if
@@ -258,11 +258,11 @@ def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[PutPass]:
         if row.open_id == ends and row.removed_at is None:
             with contextlib.suppress(ValueError):
                 declared = Declared(row.schedule, row.priority, expires_s=row.expires_s)
-                runs.append(PutPass(row.name, declared, following(row), row))
+                runs.append(PutPeriodic(row.name, declared, following(row), row))
     return runs
 
 
-def changed_due(row: PassRow, schedule: Schedule) -> datetime:
+def changed_due(row: PeriodicRow, schedule: Schedule) -> datetime:
     """Returns the new due time of a waiting pass whose schedule has changed. An interval counts from the last run."""
     old = parse(row.schedule)
     if isinstance(old, Every) and isinstance(schedule, Every):
@@ -271,8 +271,8 @@ def changed_due(row: PassRow, schedule: Schedule) -> datetime:
 
 
 def reconcile(
-    rows: Sequence[PassRow], *, declared: Mapping[str, Declared], now: datetime, gone_s: float = GONE_S
-) -> list[PutPass | MarkPass]:
+    rows: Sequence[PeriodicRow], *, declared: Mapping[str, Declared], now: datetime, gone_s: float = GONE_S
+) -> list[PutPeriodic | MarkPeriodic]:
     """Returns the writes that bring the table `passes` in line with what the live workers declare.
 
     Several workers may do this at once, because a write applies only if the row is still as it was read.
@@ -284,13 +284,13 @@ def reconcile(
         gone_s: How long a pass may be undeclared before it is removed.
     """
     known = {row.name: row for row in rows}
-    writes: list[PutPass | MarkPass] = []
+    writes: list[PutPeriodic | MarkPeriodic] = []
     for name, wanted in sorted(declared.items()):
         row = known.get(name)
         # Leave a schedule that this version does not know to the workers that do.
         with contextlib.suppress(ValueError):
             if row is None:
-                writes.append(PutPass(name, wanted, first_due(wanted, now=now), None))
+                writes.append(PutPeriodic(name, wanted, first_due(wanted, now=now), None))
             elif (step := _declared_write(row, wanted)) is not None:
                 writes.append(step)
     for row in rows:
@@ -299,35 +299,35 @@ def reconcile(
     return writes
 
 
-def _undeclared_write(row: PassRow, *, now: datetime, gone_s: float) -> MarkPass | None:
+def _undeclared_write(row: PeriodicRow, *, now: datetime, gone_s: float) -> MarkPeriodic | None:
     """Returns the write, if any, for a pass that no live worker declares."""
     queued = row.open_id if row.open_state == "queued" else None
     if row.removed_at is not None:
-        return MarkPass(row.name, missing=True, removed=True, cancels=queued) if queued else None
+        return MarkPeriodic(row.name, missing=True, removed=True, cancels=queued) if queued else None
     if row.missing_since is None and gone_s > 0:
-        return MarkPass(row.name, missing=True)
+        return MarkPeriodic(row.name, missing=True)
     if (now - (row.missing_since or now)).total_seconds() >= gone_s:
-        return MarkPass(row.name, missing=True, removed=True, cancels=queued)
+        return MarkPeriodic(row.name, missing=True, removed=True, cancels=queued)
     return None
 
 
-def _declared_write(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
+def _declared_write(row: PeriodicRow, wanted: Declared) -> PutPeriodic | MarkPeriodic | None:
     same = (row.schedule, row.priority, row.expires_s) == (wanted.schedule, wanted.priority, wanted.expires_s)
     schedule = parse(wanted.schedule)
     if row.removed_at is not None:
-        return PutPass(row.name, wanted, next_due(schedule, due_at=row.due_at, now=row.now), row)
+        return PutPeriodic(row.name, wanted, next_due(schedule, due_at=row.due_at, now=row.now), row)
     if row.open_state is None:
         if same:
             due_at = after_expiry(schedule, row.due_at, row.expires_s, now=row.now) or following(row)
         else:
             due_at = max(following(row), changed_due(row, schedule))
-        return PutPass(row.name, wanted, due_at, row)
+        return PutPeriodic(row.name, wanted, due_at, row)
     if not same:
         # A run that is due or has started is left alone. The new schedule applies when it ends.
         waits = row.open_state == "queued" and not row.open_tries and not row.extra and row.due_at > row.now
         moves = waits and row.schedule != wanted.schedule
-        return PutPass(row.name, wanted, changed_due(row, schedule) if moves else row.due_at, row, extra=row.extra)
-    return MarkPass(row.name, missing=False) if row.missing_since is not None else None
+        return PutPeriodic(row.name, wanted, changed_due(row, schedule) if moves else row.due_at, row, extra=row.extra)
+    return MarkPeriodic(row.name, missing=False) if row.missing_since is not None else None
 
 
 def latest(servers: Iterable[tuple[datetime, str, Mapping[str, Declared]]]) -> dict[str, Declared]:

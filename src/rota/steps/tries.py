@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from rota.errors import StepFailed
 from rota.queue.declarations.error_rules import Ancestry, forbid_retry
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
 from rota.queue.outcomes import Cancelled
 from rota.queue.retry import WAIT_S_MAX, Fixed, RetryWaits, wait_after
@@ -52,7 +52,9 @@ class FailedTry(Struct, frozen=True):
         return self.failure.error_class == POSTPONED
 
 
-def backoff_of_kind(kind: Kind, tries: int, ancestries: tuple[Ancestry, ...], *, random: Random) -> float | None:
+def backoff_of_kind(
+    kind: KindSettings, tries: int, ancestries: tuple[Ancestry, ...], *, random: Random
+) -> float | None:
     """Returns the kind's delay after try number `tries`, or None if the kind does not retry this error."""
     if forbid_retry(ancestries, retry_on=kind.retry_on, fail_on=kind.fail_on):
         return None

@@ -66,7 +66,7 @@ async def drain(
 async def _drain(app: App, *, timeout_s: float, left_s: float, replay_steps: bool) -> None:
     store = Store(await app.database(), served=app._served())
     kinds = [*app.taken(), *([WEBHOOK_KIND] if WebhookKind.of(app.settings) else [])]
-    skipping = [name for name, handler in app.taken().items() if not handler.kind.runs_pass]
+    skipping = [name for name, handler in app.taken().items() if not handler.kind.is_periodic]
     try:
         async with asyncio.timeout(timeout_s):
             while True:

@@ -1,7 +1,7 @@
 """Runs one handler in a test, and describes the outcome.
 
-`rota.worker.completions.transitions` decides what happens to the job, as it does in a worker. The difference is that the handler
-runs in the test's own thread, whatever its isolation.
+`rota.worker.completions.transitions` decides what happens to the job, as it does in a worker. The difference is that
+the handler runs in the test's own thread, whatever its isolation.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ from rota.io.run_command import run_buffered
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.batch_results import BatchReader
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
@@ -160,7 +160,7 @@ class MemoryHost(Host):
         self.lease_until = self.clock() + timedelta(seconds=self.kind.lease_s)
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> KindSettings:
         """The settings of the job's kind."""
         return self.handler.kind
 

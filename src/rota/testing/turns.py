@@ -18,7 +18,7 @@ from rota.queue.job import ClaimedJob, JobRow
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
 from rota.queue.pause import paused_of
-from rota.queue.periodic import Declared, PutPass, reconcile
+from rota.queue.periodic import Declared, PutPeriodic, reconcile
 from rota.worker.claiming.capacity import Slots
 from rota.worker.handlers.handler import Handler
 
@@ -52,7 +52,7 @@ class JobPicker:
     def sync_passes(self, *, now: datetime) -> None:
         """Schedules the next run of each pass that has no open one."""
         for step in reconcile(self._store.passes(), declared=self.passes, now=now):
-            if isinstance(step, PutPass):
+            if isinstance(step, PutPeriodic):
                 self._store.put_pass(step)
 
     def next(

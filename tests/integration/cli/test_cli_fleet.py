@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rota.queue.periodic import Declared, PutPass
+from rota.queue.periodic import Declared, PutPeriodic
 from tests.integration.programs import until
 from tests.integration.rota_calls import Rota, at, refused, rota, shop_in
 from tests.postgres_servers import Psql
@@ -100,7 +100,7 @@ def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
 
 def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
     due_at = datetime.now(UTC) + timedelta(hours=1)
-    at(rota.dsn, lambda store: store.put_pass(PutPass("hourly", Declared("every 3600 s"), due_at, None)))
+    at(rota.dsn, lambda store: store.put_pass(PutPeriodic("hourly", Declared("every 3600 s"), due_at, None)))
     (row,) = rota.json("passes", "list")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
     assert "no live worker runs it" in rota("passes", "list").out
@@ -108,7 +108,7 @@ def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
 
 def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -> None:
     due_at = datetime.now(UTC) + timedelta(hours=1)
-    at(rota.dsn, lambda store: store.put_pass(PutPass("hourly", Declared("every 3600 s"), due_at, None)))
+    at(rota.dsn, lambda store: store.put_pass(PutPeriodic("hourly", Declared("every 3600 s"), due_at, None)))
     assert rota("schedules", "run", "hourly").out.startswith("hourly is due now")
     assert rota("schedules", "pause", "hourly").out == "hourly is paused.\n"
     assert rota.json("schedules", "list") == []

@@ -8,7 +8,7 @@ import pytest
 
 from rota.io.health import housekeeping
 from rota.io.postgres.database import Database, Target
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.io.store import Store
 from rota.runners.gateway.io.main import Pace
 from rota.runners.monitor.io.doctor import run_checks
@@ -116,7 +116,7 @@ async def test_only_a_lasting_failure_is_stored(monkeypatch):
 async def test_the_rows_of_many_tenants_go_with_their_jobs_except_for_their_charts(database, conn):
     tenants = 400
     conn.execute(TENANTS.format(tenants=tenants))
-    keeps = [Kind(name="kept", keep_s=1e6, keep_failed_s=1e6)]
+    keeps = [KindSettings(name="kept", keep_s=1e6, keep_failed_s=1e6)]
     assert await pruner.Pruner(Store(database), keeps, keep_s=1, keep_failed_s=1, random=Random(1)).prune() > 500
     found = {}
     for (table,) in conn.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'rota'").fetchall():

@@ -12,7 +12,7 @@ import pytest
 
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target, statement
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.history.retention import SCAN_ROWS
 from rota.queue.io.store import Store
 from rota.worker.io.pruner import Pruner
@@ -89,7 +89,7 @@ async def test_few_pages_are_read(aged: Database, query: str) -> None:
 @pytest.mark.parametrize("apart_s", [1, 0], ids=["one by one", "all at one moment"])
 async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_dsn: str, apart_s: float) -> None:
     database = Database(Target(migrated_dsn), size=1)
-    kinds = [Kind(name="brief", keep_s=60, keep_failed_s=60)]
+    kinds = [KindSettings(name="brief", keep_s=60, keep_failed_s=60)]
     pruner = Pruner(Store(database), kinds, keep_s=604_800, keep_failed_s=604_800, random=Random(1))
     with psycopg.connect(migrated_dsn, autocommit=True) as conn:
         add(conn, days_ago=1, apart_s=apart_s)

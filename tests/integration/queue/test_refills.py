@@ -6,7 +6,7 @@ import pytest
 
 from rota.model.ids import Holder
 from rota.queue.claims.kind_groups import KindGroups
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimRequest, Conditions, Finish, Outcome, Release, State
 from rota.queue.pause import PauseScope
 from rota.worker.claiming.events import Claim
@@ -16,7 +16,7 @@ from tests.integration.waiting import HOLDER
 
 jobs = waiting.jobs
 OTHER = Holder("web:2:bb")
-KINDS = (Kind("a"), Kind("b"), Kind("once", at_most_once=True))
+KINDS = (KindSettings("a"), KindSettings("b"), KindSettings("once", at_most_once=True))
 any_claim = pytest.mark.parametrize("requested", ["", "a"], ids=["by queue", "by kind"])
 
 
@@ -75,7 +75,7 @@ async def test_future_and_paused_jobs_are_skipped(jobs, requested):
 
 async def test_each_kind_gets_its_own_options_whatever_its_name(jobs):
     names = ['say "hi"', "a,b", "back\\slash\\", "{it's}", "NULL", " é ", '\\"']
-    kinds = [Kind(name, lease_s=100.0 + n % 3, max_tries=2 + n % 3) for n, name in enumerate(names)]
+    kinds = [KindSettings(name, lease_s=100.0 + n % 3, max_tries=2 + n % 3) for n, name in enumerate(names)]
     ids = [await add(jobs, name) for name in names]
     assert await one_by_one(jobs, kinds=kinds) == ids
     stored = [await columns(jobs, job_id, "lease_until - started_at, max_tries, once_epoch") for job_id in ids]

@@ -19,7 +19,7 @@ from rota.model.lease import Lease
 from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, State
-from rota.queue.periodic import Declared, PassRow, key_of
+from rota.queue.periodic import Declared, PeriodicRow, key_of
 from rota.version import __version__
 from rota.worker.io import registration as registration_module
 from rota.worker.io.registration import Registration
@@ -249,7 +249,7 @@ async def test_a_kind_without_a_worker_is_logged_once(bench: Bench, monkeypatch:
 # Passes
 
 
-async def passes(store: Store) -> dict[str, PassRow]:
+async def passes(store: Store) -> dict[str, PeriodicRow]:
     return {row.name: row for row in await store.passes()}
 
 
@@ -309,7 +309,7 @@ async def test_an_overdue_periodic_task_runs_once_when_the_worker_starts(bench: 
     async with working(bench.app):
         await wait_until_ran(bench, "hourly")
 
-        async def next_one() -> PassRow | None:
+        async def next_one() -> PeriodicRow | None:
             row = (await passes(bench.store))["hourly"]
             return row if row.open_state == "queued" and row.due_at > row.now else None
 

@@ -13,7 +13,7 @@ from rota.contrib.celery.consumer.ending import UNSEEN, decide
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import ignored_by_celery_worker, queue_order
 from rota.model.lease import Lease
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob
 from rota.settings import Settings
 from rota.worker.children.child_messages import RunEnded
@@ -30,7 +30,7 @@ def verdict(ended, *facts):
     )
     if isinstance(report, str):
         return report
-    write = settle_child(JOB, kind=Kind("task"), ended=report, random=Random(0))
+    write = settle_child(JOB, kind=KindSettings("task"), ended=report, random=Random(0))
     return write.outcome.name, write.payload or write.error or write.result
 
 

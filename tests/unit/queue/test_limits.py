@@ -6,7 +6,7 @@ import pytest
 
 import rota
 from rota.errors import SettingsError
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.limits import NO_LIMITS, Limits, Rate, last_turn
 
 
@@ -24,12 +24,12 @@ from rota.queue.limits import NO_LIMITS, Limits, Rate, last_turn
 )
 def test_invalid_limits_are_rejected_by_name(limits: Limits, message: str) -> None:
     with pytest.raises(SettingsError) as refused:
-        Kind("work", limits=limits).check()
+        KindSettings("work", limits=limits).check()
     assert message in str(refused.value)
 
 
 def test_valid_limits_are_accepted() -> None:
-    Kind("work", limits=Limits(5, 2, True, Rate(100, per_s=60))).check()
+    KindSettings("work", limits=Limits(5, 2, True, Rate(100, per_s=60))).check()
 
 
 def test_limits_are_truthy_if_set_and_tenant_limit_implies_round_robin() -> None:

@@ -16,9 +16,9 @@ from rota.queue.periodic import (
     Cron,
     Declared,
     Every,
-    MarkPass,
-    PassRow,
-    PutPass,
+    MarkPeriodic,
+    PeriodicRow,
+    PutPeriodic,
     Schedule,
     first_due,
     next_due,
@@ -141,14 +141,14 @@ def test_unknown_schedule_format_is_rejected() -> None:
 
 HOURLY, TWO_HOURLY = Declared("every 3600 s", 5), Declared("every 7200 s", 5)
 RUN = JobId(UUID(int=1))
-WAITS = PassRow(
+WAITS = PeriodicRow(
     "p", HOURLY.schedule, 5, due_at=NOW + HOUR, extra=False, missing_since=None, removed_at=None, open_id=RUN,
     open_state="queued", open_run_after=NOW + HOUR, open_tries=0, paused=False, now=NOW,
 )  # fmt: skip
 NONE_OPEN = replace(WAITS, open_id=None, open_state=None, open_run_after=None, open_tries=None)
 
 
-def steps(*rows: PassRow, **declared: Declared) -> list[PutPass | MarkPass]:
+def steps(*rows: PeriodicRow, **declared: Declared) -> list[PutPeriodic | MarkPeriodic]:
     return reconcile(rows, declared=declared, now=NOW, gone_s=600)
 
 
@@ -159,29 +159,29 @@ def test_pass_that_matches_its_declaration_is_unchanged() -> None:
 
 
 def test_a_new_periodic_task_is_added() -> None:
-    assert steps(p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, None)]
+    assert steps(p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + HOUR, None)]
 
 
 def test_pass_without_an_open_run_gets_the_next_one() -> None:
     """This happens when the run was cancelled, or its lease expired on the last try."""
-    assert steps(NONE_OPEN, p=HOURLY) == [PutPass("p", HOURLY, NOW + 2 * HOUR, NONE_OPEN)]
+    assert steps(NONE_OPEN, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + 2 * HOUR, NONE_OPEN)]
     late = replace(NONE_OPEN, due_at=NOW - 5 * HOUR - timedelta(minutes=10))
-    assert steps(late, p=HOURLY) == [PutPass("p", HOURLY, NOW + timedelta(minutes=50), late)]
+    assert steps(late, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + timedelta(minutes=50), late)]
     extra = replace(NONE_OPEN, extra=True)
-    assert steps(extra, p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, extra)]
+    assert steps(extra, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + HOUR, extra)]
 
 
 def test_changed_interval_counts_from_the_last_run() -> None:
-    assert steps(WAITS, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, NOW + 2 * HOUR, WAITS)]
+    assert steps(WAITS, p=TWO_HOURLY) == [PutPeriodic("p", TWO_HOURLY, NOW + 2 * HOUR, WAITS)]
     slow = replace(WAITS, schedule="every 86400 s", due_at=NOW + 10.25 * HOUR)
-    assert steps(slow, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.25 * HOUR, slow)]
+    assert steps(slow, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + 0.25 * HOUR, slow)]
 
 
 def test_switch_between_interval_and_cron_restarts_the_schedule() -> None:
     nightly = Declared("cron 0 3 * * * UTC", 5)
-    assert steps(WAITS, p=nightly) == [PutPass("p", nightly, datetime(2026, 6, 2, 3, tzinfo=UTC), WAITS)]
+    assert steps(WAITS, p=nightly) == [PutPeriodic("p", nightly, datetime(2026, 6, 2, 3, tzinfo=UTC), WAITS)]
     was = replace(WAITS, schedule=nightly.schedule, due_at=NOW + 15 * HOUR)
-    assert steps(was, p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, was)]
+    assert steps(was, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + HOUR, was)]
 
 
 @pytest.mark.parametrize(
@@ -193,25 +193,25 @@ def test_switch_between_interval_and_cron_restarts_the_schedule() -> None:
         replace(WAITS, extra=True, open_run_after=NOW),
     ],
 )
-def test_schedule_change_leaves_a_due_or_started_run_alone(row: PassRow) -> None:
-    assert steps(row, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, row.due_at, row, extra=row.extra)]
+def test_schedule_change_leaves_a_due_or_started_run_alone(row: PeriodicRow) -> None:
+    assert steps(row, p=TWO_HOURLY) == [PutPeriodic("p", TWO_HOURLY, row.due_at, row, extra=row.extra)]
 
 
 def test_priority_change_keeps_the_due_time() -> None:
     urgent = replace(HOURLY, priority=9)
-    assert steps(WAITS, p=urgent) == [PutPass("p", urgent, WAITS.due_at, WAITS)]
+    assert steps(WAITS, p=urgent) == [PutPeriodic("p", urgent, WAITS.due_at, WAITS)]
     # first_after_s is ignored once the pass exists.
     assert steps(WAITS, p=replace(HOURLY, first_after_s=0.0)) == []
 
 
 def test_undeclared_pass_is_removed_after_a_delay() -> None:
-    assert steps(WAITS) == [MarkPass("p", missing=True)]
+    assert steps(WAITS) == [MarkPeriodic("p", missing=True)]
     since = replace(WAITS, missing_since=NOW - timedelta(seconds=599))
     assert steps(since) == []
     long = replace(WAITS, missing_since=NOW - timedelta(seconds=600))
-    assert steps(long) == [MarkPass("p", missing=True, removed=True, cancels=RUN)]
-    assert steps(replace(long, open_state="leased")) == [MarkPass("p", missing=True, removed=True)]
-    assert steps(since, p=HOURLY) == [MarkPass("p", missing=False)]
+    assert steps(long) == [MarkPeriodic("p", missing=True, removed=True, cancels=RUN)]
+    assert steps(replace(long, open_state="leased")) == [MarkPeriodic("p", missing=True, removed=True)]
+    assert steps(since, p=HOURLY) == [MarkPeriodic("p", missing=False)]
 
 
 def test_a_removed_pass_has_no_queued_run() -> None:
@@ -219,12 +219,12 @@ def test_a_removed_pass_has_no_queued_run() -> None:
     assert steps(replace(gone, open_id=None, open_state=None)) == []
     assert steps(replace(gone, open_state="leased")) == []
     # The run that was in progress at the removal has been requeued.
-    assert steps(gone) == [MarkPass("p", missing=True, removed=True, cancels=RUN)]
+    assert steps(gone) == [MarkPeriodic("p", missing=True, removed=True, cancels=RUN)]
 
 
 def test_redeclared_pass_keeps_its_scheduled_times() -> None:
     gone = replace(NONE_OPEN, due_at=NOW - 30.25 * HOUR, missing_since=NOW - DAY, removed_at=NOW - DAY)
-    assert steps(gone, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.75 * HOUR, gone)]
+    assert steps(gone, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + 0.75 * HOUR, gone)]
 
 
 def test_unknown_schedule_format_is_left_alone() -> None:
@@ -235,9 +235,9 @@ def test_unknown_schedule_format_is_left_alone() -> None:
 
 def test_end_of_a_run_schedules_the_next() -> None:
     late = replace(WAITS, due_at=NOW - 2.5 * HOUR, open_state="leased")
-    assert periodic.next_runs([late], ends=RUN) == [PutPass("p", HOURLY, NOW + 0.5 * HOUR, late)]
+    assert periodic.next_runs([late], ends=RUN) == [PutPeriodic("p", HOURLY, NOW + 0.5 * HOUR, late)]
     extra = replace(WAITS, extra=True)
-    assert periodic.next_runs([extra], ends=RUN) == [PutPass("p", HOURLY, NOW + HOUR, extra)]
+    assert periodic.next_runs([extra], ends=RUN) == [PutPeriodic("p", HOURLY, NOW + HOUR, extra)]
     assert periodic.next_runs([late], ends=JobId(UUID(int=2))) == [], "another job of its kind"
 
 

@@ -68,7 +68,7 @@ def test_queue_and_role_are_one_option(default, own):
     app.task(work, name="plain")
     app.task(work, name="cleared", **{own: None})
     app.every(60, name="scheduled", **{own: "mail"})(lambda: None)
-    assert [handler.kind.role for handler in app.handlers.values()] == ["bulk", "default", "mail"]
+    assert [handler.kind.queue for handler in app.handlers.values()] == ["bulk", "default", "mail"]
     with in_memory(app, schedules=True) as queue:
         (run,) = queue.sync.drain(queues=["mail"], for_s=61)
         assert run.job.task == app.sync.status(run.job.id).task == "scheduled"

@@ -15,7 +15,7 @@ from rota.io import terminal
 from rota.queue.job import State
 from rota.queue.monitor.passes import next_run_at, remarks_on
 from rota.queue.pause import PauseScope
-from rota.queue.periodic import PassRow
+from rota.queue.periodic import PeriodicRow
 from rota.queue.steps import NEVER
 
 NONE_FOUND: Final = "No schedules were found. Those of @app.every and @app.cron appear once a worker has started."
@@ -67,13 +67,13 @@ def resume(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema 
     with_app(lambda program: resume_each(program, names, as_json=as_json), dsn=dsn, schema=schema)
 
 
-async def declared(program: App, *, prefix: str = "") -> list[PassRow]:
+async def declared(program: App, *, prefix: str = "") -> list[PeriodicRow]:
     """Returns the schedules that workers have registered, and whose names begin with `prefix`."""
     rows = await (await program.store()).passes()
     return [row for row in rows if row.removed_at is None and row.name.startswith(prefix)]
 
 
-async def print_list(program: App, rows: list[PassRow], *, as_json: bool) -> None:
+async def print_list(program: App, rows: list[PeriodicRow], *, as_json: bool) -> None:
     """Prints schedules, with the next run of each."""
     orphans = {orphan.kind for orphan in await (await program.store()).orphan_kinds()}
     if as_json:
@@ -141,7 +141,7 @@ async def _require_passes(program: App, names: list[str]) -> None:
             raise JobNotFound(f"There is no schedule {name!r} in the code.{hint} See `rota schedules list`.")
 
 
-def _next_run(row: PassRow) -> str | Text:
+def _next_run(row: PeriodicRow) -> str | Text:
     if row.open_state == "leased":
         return Text("running", style="bold blue")
     if row.open_run_after == NEVER:
@@ -150,7 +150,7 @@ def _next_run(row: PassRow) -> str | Text:
     return f"{terminal.between(when, row.now)}, {when:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _details(row: PassRow, *, orphan: bool) -> str:
+def _details(row: PeriodicRow, *, orphan: bool) -> str:
     details = ["paused"] if row.paused else []
     details += remarks_on(row, orphan=orphan)
     if row.open_tries:
@@ -158,7 +158,7 @@ def _details(row: PassRow, *, orphan: bool) -> str:
     return ", ".join(details)
 
 
-def _as_json(row: PassRow, *, orphan: bool) -> dict[str, Any]:
+def _as_json(row: PeriodicRow, *, orphan: bool) -> dict[str, Any]:
     return {
         "name": row.name,
         "schedule": row.schedule,

@@ -21,7 +21,7 @@ from rota.cli.queue.pause import with_app
 from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
 from rota.io import terminal
 from rota.queue.monitor.io.statistics import monitor_statements
-from rota.queue.periodic import Cron, Every, PassRow
+from rota.queue.periodic import Cron, Every, PeriodicRow
 from rota.queue.schedules import Schedule, label_of
 
 NAMESAKES_MAX: Final = 10_000
@@ -198,7 +198,7 @@ def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = 
     _change("delete", name, tenant, in_code=False, as_json=as_json, dsn=dsn, schema=schema)
 
 
-async def _also_in_code(program: App, tenant: str | None, *, prefix: str = "") -> list[PassRow]:
+async def _also_in_code(program: App, tenant: str | None, *, prefix: str = "") -> list[PeriodicRow]:
     """Returns the schedules in the code. A tenant has none, and an enqueuer's database role sees only stored ones."""
     if tenant is not None:
         return []

@@ -9,7 +9,7 @@ from msgspec import Struct
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.overview import ERROR_MAX
 from rota.queue.monitor.passes import next_run_at, remarks_on, schedule_in_words
-from rota.queue.periodic import PassRow
+from rota.queue.periodic import PeriodicRow
 
 
 class PeriodicRun(Struct, frozen=True):
@@ -53,7 +53,7 @@ class ManualRun(Struct, frozen=True):
     paused: bool
 
 
-def periodic_task(row: PassRow, runs: Sequence[JobRow], *, orphan: bool) -> PeriodicTask:
+def periodic_task(row: PeriodicRow, runs: Sequence[JobRow], *, orphan: bool) -> PeriodicTask:
     """Describes a pass. `orphan` means that no live worker runs its kind."""
     return PeriodicTask(
         name=row.name,

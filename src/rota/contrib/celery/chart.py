@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.contrib.celery.settings import default_queue
-from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_ROLE, roles_of
+from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_QUEUE, roles_of
 from rota.settings import Settings
 from rota.settings.loading import chart_variables
 
@@ -13,7 +13,7 @@ def queues(celery: Any, settings: Settings) -> list[str]:
     if "_ROTA_CHART" not in chart_variables():
         return []
     if ALL_ROLES not in (names := roles_of(settings)):
-        return [*names, celery.conf.task_default_queue] if DEFAULT_ROLE in settings.role else list(names)
+        return [*names, celery.conf.task_default_queue] if DEFAULT_QUEUE in settings.role else list(names)
     scheduled = [(entry.get("options") or {}).get("queue") for entry in celery.conf.beat_schedule.values()]
     routed = map(default_queue, list(celery.tasks.values()))
     return [getattr(one, "name", one) for one in (*celery.amqp.queues.consume_from, *routed, *scheduled) if one]

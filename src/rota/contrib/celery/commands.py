@@ -13,7 +13,7 @@ from rota.contrib.celery import bus, control
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.messages import JSON, Envelope, queue_name
 from rota.errors import SettingsError
-from rota.queue.declarations.queues import WEBHOOK_ROLE
+from rota.queue.declarations.queues import WEBHOOK_QUEUE
 from rota.queue.fleet.servers import SEEN_EVERY_S
 
 ANSWERS_S: Final = 2 * SEEN_EVERY_S
@@ -153,7 +153,7 @@ def _answer(broker: Broker, command: Mapping[str, Any], node: str, host: Any, ce
             return {job["task_id"]: ["active", _info(job, node)] for job in jobs}
         case "active_queues":
             known = {queue_name(name): queue for app in celery_apps for name, queue in app.amqp.queues.items()}
-            names = sorted(name for name in set(host["queues"]) if name != WEBHOOK_ROLE or name in known)
+            names = sorted(name for name in set(host["queues"]) if name != WEBHOOK_QUEUE or name in known)
             return [known.get(name, Queue(name, Exchange(name), name)).as_dict(recurse=True) for name in names]
     return {"ping": {"ok": "pong"}, "reserved": [], "scheduled": []}.get(command["method"])
 

@@ -27,7 +27,7 @@ from rota.io.importing import import_app, program_errors
 from rota.io.logs.log import get_logger
 from rota.io.process.forks.live_objects import instances_of
 from rota.queue.arguments.metadata import metadata_of
-from rota.queue.declarations.queues import ALL_ROLES, WEBHOOK_ROLE, roles_of
+from rota.queue.declarations.queues import ALL_ROLES, WEBHOOK_QUEUE, roles_of
 from rota.queue.job import ClaimedJob
 from rota.settings import Settings
 from rota.settings.loading import given_names
@@ -149,8 +149,8 @@ def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[s
     if app.settings.queue:
         names = [*app.settings.queue, *selected]
     elif ALL_ROLES in app.settings.role:
-        own = [handler.kind.role for handler in app.handlers.values() if handler.function is not run_task]
-        names = [*selected, *chart.queues(celery, app.settings), *own, WEBHOOK_ROLE]
+        own = [handler.kind.queue for handler in app.handlers.values() if handler.function is not run_task]
+        names = [*selected, *chart.queues(celery, app.settings), *own, WEBHOOK_QUEUE]
     elif excluded:
         raise SettingsError("--exclude-queues cannot be combined with --role. Name the queues with -Q.")
     else:

@@ -20,7 +20,7 @@ from rota.contrib.django.dsn import project_databases
 from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.importing import import_app
-from rota.queue.declarations.queues import WEBHOOK_ROLE, roles_of
+from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.settings.loading import django_settings_module
@@ -127,7 +127,7 @@ class _ImplicitApp(DjangoApp):
     """The app of a project that creates none, because it only uses Django's tasks."""
 
     def taken(self) -> dict[str, Handler]:
-        if not self.handlers and WEBHOOK_ROLE not in roles_of(self.settings):
+        if not self.handlers and WEBHOOK_QUEUE not in roles_of(self.settings):
             raise SettingsError(
                 "This Django project has no tasks for Rota. Define them in the tasks.py of an installed app, and set "
                 'TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend"}} in the Django settings. '

@@ -58,9 +58,9 @@ class ClaimCursor(Struct, frozen=True, gc=False):
     tenant: str = ""
     queues: tuple[str, ...] = ()
 
-    def in_queue(self, kind: str, queue: str, *, role: str) -> "ClaimCursor":
-        """Returns a copy for one kind and queue. The queue `role` includes the jobs that name none, written as ""."""
-        return structs.replace(self, kind=kind, queues=(queue, "") if queue == role else (queue,))
+    def in_queue(self, kind: str, queue: str, *, default_queue: str) -> "ClaimCursor":
+        """Returns a copy for one kind and queue. The default queue includes the jobs that name none, written as ""."""
+        return structs.replace(self, kind=kind, queues=(queue, "") if queue == default_queue else (queue,))
 
 
 @dataclass(slots=True)

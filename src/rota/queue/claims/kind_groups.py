@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from itertools import accumulate
 
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 
 
 class KindGroups:
@@ -14,7 +14,7 @@ class KindGroups:
         parameters: $3 to $7 of refill.sql.
     """
 
-    def __init__(self, kinds: Iterable[Kind]) -> None:
+    def __init__(self, kinds: Iterable[KindSettings]) -> None:
         self.by_name = {kind.name: kind for kind in kinds}
         self.names = frozenset(self.by_name)
         groups = defaultdict[tuple[float, int, bool], list[str]](list)

@@ -1,4 +1,4 @@
-"""Claim cursors for the kinds whose tenants take turns. `rota.queue.claims.claim_cursor` explains cursors and full scans.
+"""Claim cursors for the kinds whose tenants take turns. `claim_cursor` explains cursors and full scans.
 
 Each tenant has its own place in the queue, so a cursor belongs to a tenant and a priority. A job that appears before
 its tenant's cursor is found by the first full scan in which that tenant has a turn.

@@ -11,7 +11,7 @@ from rota.errors import SettingsError
 from rota.model.stored_options import CHECKS, TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.arguments.validation import PRIORITY_MAX, is_number
 from rota.queue.declarations.error_rules import class_faults
-from rota.queue.declarations.queues import DEFAULT_ROLE, is_role
+from rota.queue.declarations.queues import DEFAULT_QUEUE, is_queue_name
 from rota.queue.limits import NO_LIMITS, Limits
 from rota.queue.payloads.codec import check_text
 from rota.queue.retry import Fixed, RetryWaits, policy_faults
@@ -35,7 +35,7 @@ KEEP_S_MAX: Final = 3650 * 86_400.0
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class KindSettings:
     """The settings of one kind.
 
     Attributes:
@@ -55,8 +55,8 @@ class Kind:
             number.
         urgent_priority: Jobs of this priority or higher may also use the CPUs that are reserved for urgent jobs.
         exec: The exec-server services that its jobs need. A worker claims no more jobs than its share of their slots.
-        role: The role (queue) of the workers that run it. See `rota.queue.declarations.queues`.
-        runs_pass: Whether its jobs are the runs of the pass of the same name.
+        queue: The queue of its jobs that name none. See `rota.queue.declarations.queues`.
+        is_periodic: Whether `@app.every` or `@app.cron` has declared it.
         on_failure: The kind of the job that is enqueued when a job of this kind fails for good.
         timeout_s: How long one try may run, unless the job has a timeout of its own. None means no limit.
         timeout_grace_s: How long a try that has timed out may take to stop.
@@ -88,8 +88,8 @@ class Kind:
     cpu_bound: bool = False
     urgent_priority: int | None = None
     exec: tuple[str, ...] = ()
-    role: str = DEFAULT_ROLE
-    runs_pass: bool = False
+    queue: str = DEFAULT_QUEUE
+    is_periodic: bool = False
     on_failure: str | None = None
     timeout_s: float | None = None
     timeout_grace_s: float = 5.0
@@ -103,6 +103,11 @@ class Kind:
     stall_s: float = 0.0
     step_threads: int | None = None
     has_default_limit: bool = field(default=False, compare=False)
+
+    @property
+    def role(self) -> str:
+        """The other name of `queue`, which programs can read through `App.handlers`."""
+        return self.queue
 
     def check(self) -> None:
         """Validates the settings.
@@ -130,7 +135,7 @@ class Kind:
                 self.isolation in ("auto", "async", "thread", "process"),
                 f"has isolation={self.isolation!r}; give async, thread or process",
             ),
-            (is_role(self.role), f"has the queue {self.role!r}; give {CHECKS['queue'].advice}"),
+            (is_queue_name(self.queue), f"has the queue {self.queue!r}; give {CHECKS['queue'].advice}"),
             *policy_faults(self.retry),
             *class_faults("retry_on", self.retry_on),
             *class_faults("fail_on", self.fail_on),
@@ -185,6 +190,6 @@ class Kind:
             check_text(f"The on_failure of task {self.name!r}", self.on_failure)
 
 
-def on_failure_kinds(kinds: Iterable[Kind]) -> dict[str, str]:
+def on_failure_kinds(kinds: Iterable[KindSettings]) -> dict[str, str]:
     """Returns the `on_failure` kind of each kind that has one."""
     return {kind.name: kind.on_failure for kind in kinds if kind.on_failure is not None}

@@ -15,12 +15,12 @@ from rota.queue.conditions import ALL_QUEUES, Served
 from rota.settings import WEBHOOK_KIND, Settings
 
 ALL_ROLES: Final = "all"
-DEFAULT_ROLE: Final = "default"
-WEBHOOK_ROLE: Final = "webhooks"
+DEFAULT_QUEUE: Final = "default"
+WEBHOOK_QUEUE: Final = "webhooks"
 """The role that runs the webhook deliveries. Every program has it."""
 
 
-def is_role(name: object) -> bool:
+def is_queue_name(name: object) -> bool:
     """Returns whether this is a valid role for a kind: any name that an enqueue accepts as a queue."""
     try:
         checked_option("queue", name)
@@ -52,7 +52,7 @@ def kinds_of(roles: Sequence[str], *, kinds: Mapping[str, str], table: Mapping[s
     taken: set[str] = set()
     for role in roles:
         own = table[role] if role in table else [kind for kind, named in kinds.items() if named == role]
-        if not own and role not in table and role != WEBHOOK_ROLE:
+        if not own and role not in table and role != WEBHOOK_QUEUE:
             known = sorted({*kinds.values(), *table, ALL_ROLES})
             raise SettingsError(f"No task of this program has the queue {role!r}. Its queues: {', '.join(known)}.")
         taken.update(own)
@@ -84,5 +84,5 @@ def served_by(settings: Settings, *, kinds: Mapping[str, str], ordered: bool = F
 def delivers_webhooks(roles: Sequence[str], *, table: Mapping[str, Sequence[str]]) -> bool:
     """Returns whether a worker with these roles runs webhook deliveries. The arguments are those of `kinds_of`."""
     return ALL_ROLES in roles or any(
-        WEBHOOK_KIND in table[role] if role in table else role in (DEFAULT_ROLE, WEBHOOK_ROLE) for role in roles
+        WEBHOOK_KIND in table[role] if role in table else role in (DEFAULT_QUEUE, WEBHOOK_QUEUE) for role in roles
     )

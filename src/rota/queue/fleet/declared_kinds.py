@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from rota.queue.declarations.kind_settings import Kind
-from rota.queue.declarations.queues import DEFAULT_ROLE, WEBHOOK_ROLE, delivers_webhooks
+from rota.queue.declarations.kind_settings import KindSettings
+from rota.queue.declarations.queues import DEFAULT_QUEUE, WEBHOOK_QUEUE, delivers_webhooks
 from rota.settings import WEBHOOK_KIND
 
 
@@ -21,13 +21,13 @@ class DeclaredKind:
     limits: Mapping[str, int | float | bool]
 
 
-def declared_kinds(kinds: Sequence[Kind], *, table: Mapping[str, Sequence[str]]) -> dict[str, DeclaredKind]:
+def declared_kinds(kinds: Sequence[KindSettings], *, table: Mapping[str, Sequence[str]]) -> dict[str, DeclaredKind]:
     """Returns the declarations of a program's kinds and of the webhook deliveries. `table` is the setting `roles`."""
-    delivering = [role for role in {DEFAULT_ROLE, WEBHOOK_ROLE, *table} if delivers_webhooks([role], table=table)]
+    delivering = [role for role in {DEFAULT_QUEUE, WEBHOOK_QUEUE, *table} if delivers_webhooks([role], table=table)]
     declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
     for kind in kinds:
         roles = [role for role, named in table.items() if kind.name in named]
-        if kind.role not in table:
-            roles.append(kind.role)
+        if kind.queue not in table:
+            roles.append(kind.queue)
         declared[kind.name] = DeclaredKind(sorted(roles), kind.limits.as_dict())
     return declared

@@ -8,14 +8,14 @@ from typing import Any
 
 from rota.model.ids import JobId
 from rota.queue.conditions import Conditions
-from rota.queue.declarations.queues import DEFAULT_ROLE
+from rota.queue.declarations.queues import DEFAULT_QUEUE
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.job import JobRow, NewJob, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.periodic import PassRow, PutPass, deadline, key_of, next_runs
+from rota.queue.periodic import PeriodicRow, PutPeriodic, deadline, key_of, next_runs
 from rota.settings import WEBHOOK_KIND
 
 
@@ -30,7 +30,7 @@ class MemoryFleet:
         self._limits: dict[str, Mapping[str, Any]] = {}
         self.queues: Collection[str] | None = None
         """The queues whose jobs the claims see, or None for all."""
-        self._passes: dict[str, PassRow] = {}
+        self._passes: dict[str, PeriodicRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
         self._pausing_jobs: dict[tuple[PauseScope, str | None], set[JobId | None]] = {}
 
@@ -40,7 +40,7 @@ class MemoryFleet:
         """Stores each kind's limits, and the queues of its jobs that name none."""
         for kind, one in declared.items():
             self._limits[kind] = one.limits
-            self._default_queues[kind] = {role for role in one.roles if (kind, role) != (WEBHOOK_KIND, DEFAULT_ROLE)}
+            self._default_queues[kind] = {role for role in one.roles if (kind, role) != (WEBHOOK_KIND, DEFAULT_QUEUE)}
 
     def limits_for(self, job: JobRow) -> Mapping[str, Any] | None:
         """Returns the declared limits of a job's kind, or None if the claims do not take the job."""
@@ -52,7 +52,7 @@ class MemoryFleet:
 
     # Passes
 
-    def passes(self, name: str | None = None, *, now: datetime | None = None) -> list[PassRow]:
+    def passes(self, name: str | None = None, *, now: datetime | None = None) -> list[PeriodicRow]:
         """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
         at = self._rows.time(now)
         found = []
@@ -73,13 +73,13 @@ class MemoryFleet:
             )
         return found
 
-    def put_pass(self, put: PutPass, *, now: datetime | None = None) -> bool:
+    def put_pass(self, put: PutPeriodic, *, now: datetime | None = None) -> bool:
         """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
         at = self._rows.time(now)
         row = self._passes.get(put.name)
         if row is not None and (put.seen is None or (row.schedule, row.due_at) != (put.seen.schedule, put.seen.due_at)):
             return False
-        self._passes[put.name] = PassRow(
+        self._passes[put.name] = PeriodicRow(
             put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra, None, None,
             open_id=None, open_state=None, open_run_after=None, open_tries=None, paused=False, now=at,
             expires_s=put.declared.expires_s,
@@ -97,7 +97,7 @@ class MemoryFleet:
             )
         return True
 
-    def runs_after(self, name: str, *, ends: JobId, at: datetime) -> list[PutPass]:
+    def runs_after(self, name: str, *, ends: JobId, at: datetime) -> list[PutPeriodic]:
         """Returns the writes that schedule the pass's next run once the job `ends` has ended."""
         return next_runs(self.passes(name, now=at), ends=ends)
 

@@ -6,7 +6,7 @@ from typing import Final
 from cronsim import CronSim, CronSimError
 
 from rota.formats.units import DAY_S, HOUR_S, MINUTE_S
-from rota.queue.periodic import Every, PassRow, parse
+from rota.queue.periodic import Every, PeriodicRow, parse
 from rota.queue.steps import NEVER
 
 _UNITS: Final = ((DAY_S, "day"), (HOUR_S, "hour"), (MINUTE_S, "minute"))
@@ -27,12 +27,12 @@ def schedule_in_words(stored: str) -> str:
         return stored
 
 
-def next_run_at(row: PassRow) -> datetime:
+def next_run_at(row: PeriodicRow) -> datetime:
     """Returns when the open run may start, or the due time if no run is open or the run waits without a timeout."""
     return row.due_at if row.open_run_after is None or row.open_run_after == NEVER else row.open_run_after
 
 
-def remarks_on(row: PassRow, *, orphan: bool) -> list[str]:
+def remarks_on(row: PeriodicRow, *, orphan: bool) -> list[str]:
     """Returns what is unusual about a pass, other than a pause. `orphan` means that no live worker runs its kind."""
     remarks = []
     if row.missing_since is not None:

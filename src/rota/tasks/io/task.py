@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self
 import msgspec
 
 from rota.errors import EnqueueError, PayloadError, SettingsError
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
@@ -77,7 +77,7 @@ class Task(Generic[P, R_co]):
         if inspect.isfunction(function):
             vars(self).update({key: getattr(function, key) for key in ("__code__", "__defaults__", "__kwdefaults__")})
         setattr(self, HANDLER, call)
-        self._direct = Handler(Kind(name), call, call, self._is_async, msgspec.json.decode)
+        self._direct = Handler(KindSettings(name), call, call, self._is_async, msgspec.json.decode)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R_co:
         """Calls the function here and now. No job is added, and the arguments are not checked."""

@@ -24,7 +24,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder
 from rota.model.lease import Lease
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.io.rows import claimed_jobs
 from rota.queue.job import ClaimedJob
 from rota.queue.outcomes import Cancelled, HandlerOutcome, Retry, Yield
@@ -101,7 +101,7 @@ class Deliverer:
     def __init__(
         self, sql: Statements, settings: Settings, *, limit: int, holder: Holder, wake: Callable[[], None]
     ) -> None:
-        self._kind = Kind(
+        self._kind = KindSettings(
             WEBHOOK_KIND,
             # The lanes limit the requests. This bounds the jobs in them, and as many again that wait for the log.
             limit=2 * limit * DEPTH_MAX,

@@ -11,7 +11,7 @@ from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder
-from rota.queue.declarations.queues import WEBHOOK_ROLE, delivers_webhooks, roles_of
+from rota.queue.declarations.queues import WEBHOOK_QUEUE, delivers_webhooks, roles_of
 from rota.queue.job import ClaimedJob
 from rota.settings import WEBHOOK_KIND, Settings, limit_of
 from rota.webhooks.io.client import SQL
@@ -29,7 +29,7 @@ DORMANT_HOUSEKEEPING_S: Final = 3600.0
 
 def is_configured(settings: Settings) -> bool:
     """Returns whether the settings mention webhooks, which shows that a worker without handlers is intended."""
-    return WEBHOOK_ROLE in roles_of(settings) or any(
+    return WEBHOOK_QUEUE in roles_of(settings) or any(
         getattr(settings, setting.name) != setting.default
         for setting in fields(Settings)
         if setting.name.startswith("webhook_")

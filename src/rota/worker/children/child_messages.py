@@ -5,7 +5,8 @@ A child runs one job at a time. It sends `Ready` and receives `Run`. While the h
 updates travel on a second socket, in `ForRun`. The child finishes with `RunEnded`.
 `Exit` asks an idle child to tear down its lifespan hooks and exit.
 
-The messages for commands on exec servers are in `rota.worker.children.child_calls`, and those for steps in `child_steps`.
+The messages for commands on exec servers are in `rota.worker.children.child_calls`, and those for steps in
+`child_steps`.
 
 Both sides come from the same installation, so the messages have no version.
 """

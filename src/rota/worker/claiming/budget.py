@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from rota.errors import SettingsError
-from rota.queue.declarations.kind_settings import LIMIT, Kind
-from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_ROLE, roles_of
+from rota.queue.declarations.kind_settings import LIMIT, KindSettings
+from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_QUEUE, roles_of
 from rota.settings import Settings
 from rota.worker.handlers.handler import PREFORK, Handler
 
@@ -59,11 +59,13 @@ def _has_thread(handler: Handler) -> bool:
     return handler.in_child or not handler.is_async
 
 
-def threads_max(handlers: Mapping[str, Handler], kinds: Mapping[str, Kind], budget: Budget, *, cpus: int) -> int:
+def threads_max(
+    handlers: Mapping[str, Handler], kinds: Mapping[str, KindSettings], budget: Budget, *, cpus: int
+) -> int:
     """Returns how many jobs can run in threads and child processes at once, without those that exec servers limit."""
     own = [kind for name, kind in kinds.items() if _has_thread(handlers[name]) and not kind.exec]
 
-    def total(group: list[Kind]) -> int:
+    def total(group: list[KindSettings]) -> int:
         others = sum(min(kind.limit, kind.limits.fleet or kind.limit) for kind in group if not kind.cpu_bound)
         return others + cpus * any(kind.cpu_bound for kind in group)
 
@@ -88,7 +90,7 @@ def concurrency_of(roles: Sequence[str], settings: Settings) -> int | None:
 
 def check_roles(settings: Settings, declared: Collection[str]) -> None:
     """Raises SettingsError if `role_concurrency` names a role that is neither declared by a kind nor in `roles`."""
-    known = {*declared, *settings.roles, ALL_ROLES, DEFAULT_ROLE}
+    known = {*declared, *settings.roles, ALL_ROLES, DEFAULT_QUEUE}
     for role in settings.role_concurrency:
         if role not in known:
             raise SettingsError(

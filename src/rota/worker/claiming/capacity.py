@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, ClaimRequest, FullKind
 from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.worker.claiming.budget import NO_BUDGET, Budget
@@ -38,7 +38,7 @@ class Slots:
     for urgent jobs.
     """
 
-    kinds: Mapping[str, Kind]
+    kinds: Mapping[str, KindSettings]
     cpus: int = 1
     running: dict[str, int] = field(default_factory=dict)
     open: bool = True
@@ -72,7 +72,7 @@ class Slots:
             self.sharing = self.budget.kinds
             self._occupied = sum(self.running.get(name, 0) for name in self.sharing)
 
-    def put_kind(self, kind: Kind) -> None:
+    def put_kind(self, kind: KindSettings) -> None:
         """Adds a kind, or gives it other limits. Once the kinds share the budget, they keep doing so."""
         self.kinds = {**self.kinds, kind.name: kind}
         self.__post_init__()

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from rota.model.ids import JobId
 from rota.queue.claims.kind_groups import KindGroups
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.pause import Paused
 from rota.worker.claiming.offers import Part
@@ -133,7 +133,7 @@ class Polled(Struct, frozen=True):
 class KindChanged(Struct, frozen=True):
     """The worker runs a further kind, or an operator has changed the limits of one."""
 
-    kind: Kind
+    kind: KindSettings
 
 
 class IntakeChanged(Struct, frozen=True):

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import structs
 
 from rota.queue.claims.claim_cursor import ClaimCursor, FullScans
-from rota.queue.declarations.queues import WEBHOOK_ROLE
+from rota.queue.declarations.queues import WEBHOOK_QUEUE
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 
 LOOKUP_S: Final = 0.05
@@ -29,28 +29,30 @@ class QueueTurns:
     """The turns of one worker.
 
     Args:
-        roles: The queue of each kind's jobs that name none.
+        default_queues: The queue of each kind's jobs that name none.
         queues: The worker's queues, or None for all.
         ordered: Whether the first of these queues that has a job gets every turn.
     """
 
-    def __init__(self, roles: Mapping[str, str], queues: Collection[str] | None, *, ordered: bool = False) -> None:
+    def __init__(
+        self, default_queues: Mapping[str, str], queues: Collection[str] | None, *, ordered: bool = False
+    ) -> None:
         self._ranks = {queue: rank for rank, queue in enumerate(queues or ())} if ordered else {}
-        self.roles = roles if queues is None or len({*queues} - {WEBHOOK_ROLE}) > 1 else {}
+        self.default_queues = default_queues if queues is None or len({*queues} - {WEBHOOK_QUEUE}) > 1 else {}
         self._interval_s = UNUSED_LOOKUP_S if queues is None else LOOKUP_S
         self._scans = FullScans()
         self._looked_at = -inf
         self._heads: dict[str, dict[str, ClaimCursor]] = {}
         """Where the due jobs of each kind and queue begin."""
         self._last: dict[str, str] = {}
-        self._backlogged = set(self.roles)
+        self._backlogged = set(self.default_queues)
         self._misses = Counter[str]()
         """The empty claims of each kind with fleet-wide limits: either the limit is full or the queue is empty."""
 
     def needs_lookup(self, requests: Iterable[ClaimRequest], *, now: float) -> bool:
         """Returns whether `Store._queue_heads` should precede this claim."""
         is_due = now >= max(self._looked_at + self._interval_s, self._scans.next_at)
-        kinds = self.roles.keys() if self._ranks else self._backlogged
+        kinds = self.default_queues.keys() if self._ranks else self._backlogged
         return is_due and not kinds.isdisjoint([one.kind for one in requests])
 
     def looked_up(self, heads: Iterable[ClaimCursor], *, sent_at: float, took_s: float) -> None:
@@ -79,9 +81,9 @@ class QueueTurns:
 
     def refilled(self, jobs: Sequence[ClaimedJob], *, is_full: bool) -> None:
         """Records the jobs of a refill."""
-        if not self.roles:
+        if not self.default_queues:
             return
-        last = {job.kind: job._queue or self.roles[job.kind] for job in jobs}
+        last = {job.kind: job._queue or self.default_queues[job.kind] for job in jobs}
         self._last.update(last)
         self._backlogged.update(last if is_full else ())
         for queue in self.in_turn({job._queue for job in jobs if job._queue}):
@@ -103,7 +105,9 @@ class QueueTurns:
         priority = max(head.priority for head in heads)
         queue = self.in_turn(head.queues[0] for head in heads if head.priority == priority)[0]
         since = ClaimCursor(_ALL, priority, age_s=now - self._looked_at)
-        cursors = {one.kind: since.in_queue(one.kind, queue, role=self.roles[one.kind]) for one in requests}
+        cursors = {
+            one.kind: since.in_queue(one.kind, queue, default_queue=self.default_queues[one.kind]) for one in requests
+        }
         return cursors | {head.kind: head for head in heads if (head.priority, head.queues[0]) == (priority, queue)}
 
     def claimed(
@@ -111,9 +115,9 @@ class QueueTurns:
     ) -> list[str]:
         """Records a claim. Returns the kinds that seem to have run out of jobs, but may have more in other queues."""
         by_kind, unfinished = defaultdict[str, list[ClaimedJob]](list), []
-        for job in reply.jobs if self.roles else ():
+        for job in reply.jobs if self.default_queues else ():
             by_kind[job.kind].append(job)
-        for request in requests if self.roles else ():
+        for request in requests if self.default_queues else ():
             kind, jobs = request.kind, by_kind.get(request.kind, ())
             is_short = len(jobs) < reply.shares.get(kind, 0) or not (jobs or reply.shares)
             if jobs:
@@ -135,8 +139,8 @@ class QueueTurns:
         return unfinished
 
     def _took(self, kind: str, jobs: Sequence[ClaimedJob], *, by_turns: bool) -> None:
-        heads, role = self._heads.get(kind, {}), self.roles[kind]
-        self._last[_ALL] = queue = jobs[-1]._queue or role
+        heads, default_queue = self._heads.get(kind, {}), self.default_queues[kind]
+        self._last[_ALL] = queue = jobs[-1]._queue or default_queue
         self._last[kind] = self.in_turn(heads, kind)[0] if len(heads) > 1 else queue
         # Where tenants take turns, older jobs of the queue may still wait.
         if not by_turns and (head := heads.get(queue)) and head.priority == jobs[-1].priority:

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from rota.errors import JobTimeout
 from rota.queue.declarations.error_rules import forbid_retry
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, Finish
 from rota.worker.completions.raised import ancestries
 from rota.worker.completions.tracebacks import class_name
@@ -21,7 +21,9 @@ _INTERRUPTIONS: Final = frozenset({"Stalled", "HeartbeatFailed", "ChildDied", cl
 """The error classes of a try that did not end by the handler's own choice."""
 
 
-def with_first_try_wait(write: Write, job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Write:
+def with_first_try_wait(
+    write: Write, job: ClaimedJob, *, kind: KindSettings, random: Random, gone_in_s: float = 0.0
+) -> Write:
     """Adds `first_try_wait_s` to the completion of a job with steps, if a later try than its first was interrupted.
 
     `gone_in_s` is as for `transitions.fenced_try`.

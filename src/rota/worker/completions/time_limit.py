@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from rota.errors import JobTimeout
 from rota.model.stored_options import TIMEOUT_S_MAX, TIMEOUT_S_MIN
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import from_message
 from rota.queue.job import ClaimedJob, Finish, Outcome
 from rota.settings.fields import STALL_S_MAX, Settings, is_set
@@ -35,7 +35,7 @@ class TimeLimit(Struct, frozen=True, gc=False):
         return JobTimeout(text.rstrip())
 
 
-def time_limit_of(job: ClaimedJob, kind: Kind) -> TimeLimit:
+def time_limit_of(job: ClaimedJob, kind: KindSettings) -> TimeLimit:
     """Returns the job's own limit, or else that of its kind. One of them must have a timeout."""
     timeout_s = kind.timeout_s if job.timeout_s is None else job.timeout_s
     assert timeout_s is not None, "neither the job nor its kind has a timeout"
@@ -63,7 +63,7 @@ def with_recovery_time(handler: Handler, recovery_s: float | None) -> Handler:
     return replace(handler, kind=replace(kind, lease_s=recovery_s, heartbeat_s=heartbeat_s, stall_s=kind.lease_s))
 
 
-def quiet_time_of(job: ClaimedJob, kind: Kind) -> float:
+def quiet_time_of(job: ClaimedJob, kind: KindSettings) -> float:
     """Returns how long a job's lease is renewed without progress: for a task, until its timeout, if it has one."""
     has_timeout = job.timeout_s is not None or kind.timeout_s is not None
     return kind.stall_s + (time_limit_of(job, kind).timeout_s if kind.quiet_s and has_timeout else kind.quiet_s)

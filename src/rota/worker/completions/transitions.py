@@ -19,7 +19,7 @@ from rota.model.lease import Lease, Loss
 from rota.queue import outcomes
 from rota.queue.crashes import INTERRUPTED
 from rota.queue.declarations.error_rules import ErrorRules, forbid_retry
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure, from_message
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
@@ -124,7 +124,7 @@ def _is_bad_input(error: BaseException) -> bool:
 
 
 def settle(
-    job: ClaimedJob, *, kind: Kind, returned: Any = None, error: BaseException | None = None, random: Random
+    job: ClaimedJob, *, kind: KindSettings, returned: Any = None, error: BaseException | None = None, random: Random
 ) -> Write:
     """Returns the completion of a job whose handler has returned or raised.
 
@@ -147,7 +147,13 @@ def settle(
 
 
 def _settle_outcome(
-    job: ClaimedJob, outcome: HandlerOutcome, payload: str | None, *, kind: Kind, trace: str | None, random: Random
+    job: ClaimedJob,
+    outcome: HandlerOutcome,
+    payload: str | None,
+    *,
+    kind: KindSettings,
+    trace: str | None,
+    random: Random,
 ) -> Write:
     """Returns the completion for an outcome that the handler returned, or raised with the traceback `trace`."""
     keyed = job.dedupe_scope is Scope.QUEUED
@@ -163,7 +169,7 @@ def _settle_outcome(
             return Release(
                 job.lease, wait_s=_clamp_wait(after_s), reason=_cut_optional(reason), keyed=keyed, how=TryEnd.SNOOZED
             )
-        case outcomes.Again() if payload is not None and kind.runs_pass:
+        case outcomes.Again() if payload is not None and kind.is_periodic:
             return failed(job.lease, PERIODIC_PAYLOAD, from_message(INVALID_PAYLOAD, PERIODIC_PAYLOAD))
         case outcomes.Again(after_s):
             return Finish(job.lease, Outcome.AGAIN, wait_s=_clamp_wait(after_s), keyed=keyed, payload=payload)
@@ -178,7 +184,7 @@ def _settle_outcome(
             return Finish(job.lease, Outcome.CANCELLED, error=_cut_optional(reason))
 
 
-def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
+def settle_child(job: ClaimedJob, *, kind: KindSettings, ended: RunEnded, random: Random) -> Finish | Release:
     """Returns the completion of a job, given a child process's final message or the result of `report_of`."""
     if ended.reported:
         return _settle_reported(job, ended, kind=kind, random=random)
@@ -210,7 +216,7 @@ def fails_for_good(job: ClaimedJob, ended: RunEnded, rules: ErrorRules | None) -
     return job.tries >= job.max_tries and (ended.error is not None or ended.outcome == "Retry")
 
 
-def _settle_reported(job: ClaimedJob, ended: RunEnded, *, kind: Kind, random: Random) -> Write:
+def _settle_reported(job: ClaimedJob, ended: RunEnded, *, kind: KindSettings, random: Random) -> Write:
     """Returns the completion of a job whose adapter has raised `Reported`."""
     outcome, with_a_try_left = outcome_of(ended), structs.replace(job, max_tries=job.tries + 1)
     write = _settle_outcome(with_a_try_left, outcome, None, kind=kind, trace=None, random=random)
@@ -244,7 +250,7 @@ def failed(lease: Lease, error: str, failure: Failure | None, *, how: TryEnd | N
 def failed_try(
     job: ClaimedJob,
     *,
-    kind: Kind,
+    kind: KindSettings,
     error: str,
     random: Random,
     failure: Failure | None = None,
@@ -295,7 +301,7 @@ class Stop:
     """Where the handler was when it stopped, if that is known."""
 
 
-def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish | Release | None:
+def stopped(job: ClaimedJob, *, kind: KindSettings, why: Stop, random: Random) -> Finish | Release | None:
     """Returns the completion of a stopped job, or None if the lease is lost and nothing may be written."""
     how = TryEnd.KILLED if why.killed else TryEnd.STOPPED
     if why.loss is Loss.TAKEN:
@@ -316,7 +322,7 @@ def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish
     return failed_try(job, kind=kind, error="The task was cancelled by its own code", failure=failure, random=random)
 
 
-def fenced_try(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Finish:
+def fenced_try(job: ClaimedJob, *, kind: KindSettings, random: Random, gone_in_s: float = 0.0) -> Finish:
     """Returns the completion of a stalled job that can only be stopped by exiting the process.
 
     `gone_in_s` is how long the process may still be alive. The next try does not start before then.
@@ -339,7 +345,7 @@ def starts_too_late(*, left_s: float, lease_s: float) -> bool:
     return left_s < START_SHARE * lease_s
 
 
-def give_back_unstarted(job: ClaimedJob, *, kind: Kind) -> Release:
+def give_back_unstarted(job: ClaimedJob, *, kind: KindSettings) -> Release:
     """Requeues a job whose handler was never called. It keeps its deadline, and does not count against a rate."""
     rate = kind.limits.rate
     if rate is None and not kind.at_most_once and not job._has_deadline:
@@ -347,7 +353,7 @@ def give_back_unstarted(job: ClaimedJob, *, kind: Kind) -> Release:
     return structs.replace(give_back(job), unstart_s=0.0 if rate is None else rate.per_s)
 
 
-def as_started(job: ClaimedJob, *, kind: Kind) -> ClaimedJob:
+def as_started(job: ClaimedJob, *, kind: KindSettings) -> ClaimedJob:
     """Returns the job as its handler sees it. An at-most-once job is on its only try, however it was enqueued."""
     return structs.replace(job, tries=1, max_tries=1) if kind.at_most_once else job
 
@@ -359,7 +365,7 @@ def _refuse_another_run(job: ClaimedJob, request: str, reason: str | None) -> Fi
 
 
 def completed(
-    write: Finish | Release, *, kind: Kind, progress: Any | None, follow_ups: Sequence[NewJob]
+    write: Finish | Release, *, kind: KindSettings, progress: Any | None, follow_ups: Sequence[NewJob]
 ) -> Finish | Release:
     """Adds to a completion the data that comes from the run and from the kind.
 
@@ -380,9 +386,9 @@ def with_progress(write: Finish | Release, progress: Any | None) -> Finish | Rel
     return structs.replace(write, progress=encode(progress, what="progress"))
 
 
-def with_next_pass_run(write: Finish | Release, kind: Kind) -> Finish | Release:
+def with_next_pass_run(write: Finish | Release, kind: KindSettings) -> Finish | Release:
     """Makes a completion schedule the next run if it ends the run of a pass, successfully or not."""
-    if not kind.runs_pass or not isinstance(write, Finish) or write.outcome in (Outcome.RETRY, Outcome.AGAIN):
+    if not kind.is_periodic or not isinstance(write, Finish) or write.outcome in (Outcome.RETRY, Outcome.AGAIN):
         return write
     return structs.replace(write, follows=kind.name, keyed=True)
 
@@ -394,7 +400,9 @@ def with_follow_ups(write: Finish | Release, follow_ups: Sequence[NewJob]) -> Fi
     return structs.replace(write, follow_ups=tuple(follow_ups))
 
 
-def not_committed(job: ClaimedJob, *, kind: Kind, write: Finish | Release | None, random: Random) -> Finish | Release:
+def not_committed(
+    job: ClaimedJob, *, kind: KindSettings, write: Finish | Release | None, random: Random
+) -> Finish | Release:
     """Returns the completion of a job whose `ctx.finish_with` transaction did not commit. It is never a success."""
     if write is not None and not (isinstance(write, Finish) and write.outcome in (Outcome.DONE, Outcome.AGAIN)):
         return write
@@ -431,7 +439,7 @@ def describe_error(error: BaseException) -> str:
     return cut_text(f"{type(error).__name__}{': ' if message else ''}{message}{location}")
 
 
-def _stall_error(kind: Kind) -> str:
+def _stall_error(kind: KindSettings) -> str:
     return HUNG.format(quiet_s=kind.quiet_s) if kind.quiet_s else STALLED.format(lease_s=kind.stall_s or kind.lease_s)
 
 

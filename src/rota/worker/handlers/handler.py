@@ -19,7 +19,7 @@ from uuid import UUID
 from msgspec import Struct
 
 from rota.errors import SettingsError
-from rota.queue.declarations.kind_settings import Isolation, Kind
+from rota.queue.declarations.kind_settings import Isolation, KindSettings
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import ClaimedJob
 from rota.queue.payloads import annotations
@@ -60,7 +60,7 @@ class Handler:
         runs_code: Whether `decode` may call validators or default factories.
     """
 
-    kind: Kind
+    kind: KindSettings
     function: Callable[..., Any]
     call: Callable[[Any, Any], Any]
     is_async: bool
@@ -75,7 +75,7 @@ class Handler:
         return self.in_child or (job.timeout_s is not None and not self.is_async)
 
 
-def make_handler(function: Callable[..., Any], *, kind: Kind, registry: Registry | None = None) -> Handler:
+def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: Registry | None = None) -> Handler:
     """Checks that a function can be the handler of a kind, and wraps it.
 
     Args:

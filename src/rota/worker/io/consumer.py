@@ -88,7 +88,7 @@ class WorkerHandle:
         """Changes the worker's queues, and adds the kinds that it lacks to its budget."""
         slots, claimer = self.slots, self.claim_loop.claimer
         claimer.store.served = served
-        claimer.serve(served.queues, {name: handler.kind.role for name, handler in handlers.items()})
+        claimer.serve(served.queues, {name: handler.kind.queue for name, handler in handlers.items()})
         added = [handler for name, handler in handlers.items() if name not in slots.kinds and handler.kind.limit]
         for handler in added:
             self._overrides.add(handler)

@@ -6,7 +6,7 @@ from typing import Final
 
 from rota.io.backoff import Backoff
 from rota.model.ids import Holder
-from rota.queue.declarations.kind_settings import Kind, on_failure_kinds
+from rota.queue.declarations.kind_settings import KindSettings, on_failure_kinds
 from rota.queue.io.store import Store
 
 EVERY_S: Final = 600.0
@@ -16,7 +16,7 @@ EVERY_S: Final = 600.0
 class FailureHandlers:
     """The `on_failure` options of one worker. A worker that has none sends no statement."""
 
-    def __init__(self, store: Store, kinds: Iterable[Kind], *, holder: Holder) -> None:
+    def __init__(self, store: Store, kinds: Iterable[KindSettings], *, holder: Holder) -> None:
         self._store = store
         self._kinds = on_failure_kinds(kinds)
         self._holder = holder

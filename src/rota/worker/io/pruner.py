@@ -15,7 +15,7 @@ from typing import Final
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.health.housekeeping import HousekeepingFailures
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.history.retention import Keep, Rule, rules
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.statistics import Statistics
@@ -47,7 +47,7 @@ class Pruner:
     def __init__(
         self,
         store: Store,
-        kinds: Sequence[Kind],
+        kinds: Sequence[KindSettings],
         *,
         keep_s: float,
         keep_failed_s: float,

@@ -13,12 +13,12 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, change_key
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.servers import SEEN_EVERY_S, ClockReading, Server, set_back_between
 from rota.queue.io.store import Store
-from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
+from rota.queue.periodic import GONE_S, MarkPeriodic, PutPeriodic, latest, reconcile
 
 ORPHANS_EVERY: Final = 4
 """The number of refreshes between two checks for kinds that no worker runs: about once a minute."""
@@ -108,7 +108,7 @@ class Registration:
         """Adds a kind to the row or changes its limit there, with the next refresh."""
         self._server = replace(self._server, kinds={**self._server.kinds, kind: limit})
 
-    def change(self, role: str, added: Collection[Kind], declared: Mapping[str, DeclaredKind]) -> None:
+    def change(self, role: str, added: Collection[KindSettings], declared: Mapping[str, DeclaredKind]) -> None:
         """Changes the row's queues and adds kinds to it, with the next refresh."""
         kinds = {**self._server.kinds, **{kind.name: kind.limit for kind in added}}
         limits = {**self._server.limits, **{kind.name: kind.limits.as_dict() for kind in added if kind.limits}}
@@ -149,12 +149,12 @@ class Registration:
         now = rows[0].now if rows else max(server.seen_at for server in live)
         for step in reconcile(rows, declared=declared, now=now, gone_s=self._gone_s):
             match step:
-                case PutPass():
+                case PutPeriodic():
                     await self._put(step)
-                case MarkPass():
+                case MarkPeriodic():
                     await self._mark(step)
 
-    async def _put(self, put: PutPass) -> None:
+    async def _put(self, put: PutPeriodic) -> None:
         if not await self._store.put_pass(put):
             return
         facts = {"name": put.name, "schedule": put.declared.schedule, "due_at": put.due_at.isoformat()}
@@ -163,7 +163,7 @@ class Registration:
         elif put.seen.schedule != put.declared.schedule:
             log.info("pass changed", **facts)
 
-    async def _mark(self, mark: MarkPass) -> None:
+    async def _mark(self, mark: MarkPeriodic) -> None:
         await self._store.mark_pass(mark)
         if mark.removed:
             log.info("pass removed: no live server has it in its code", name=mark.name)

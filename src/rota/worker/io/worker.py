@@ -5,9 +5,9 @@ executor runs the claimed jobs (`execution.executor`), and their completions go 
 `completer`, which writes them. One connection listens for notifications, and a thread renews leases
 (`leases.heartbeat`).
 
-This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.completions.transitions` what happens to
-a job after its run, `rota.worker.lifecycle` the state of the worker, and `rota.model.lease` when a lease ends.
-See docs/ARCHITECTURE.md.
+This module makes no decisions. `rota.worker.claiming` decides what to claim, `rota.worker.completions.transitions` what
+happens to a job after its run, `rota.worker.lifecycle` the state of the worker, and `rota.model.lease` when a lease
+ends. See docs/ARCHITECTURE.md.
 """
 
 import asyncio
@@ -221,7 +221,8 @@ class Worker:
         self._lock_file = LockFile(target, self.holder)
         self._claimer = Claimer(
             self._store, holder=self.holder, holds_expired=self._leases.has_expired, built_in=built_in,
-            queues=options.served.queues, roles={name: handler.kind.role for name, handler in handlers.items()},
+            queues=options.served.queues,
+            default_queues={name: handler.kind.queue for name, handler in handlers.items()},
         )  # fmt: skip
         self._slots = Slots(
             {name: handler.kind for name, handler in handlers.items()},

@@ -5,14 +5,14 @@ from typing import Any
 import pytest
 
 from rota.errors import PayloadError, SettingsError
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.retry import Exponential, Fixed
 
 NAN = float("nan")
 
 
 def test_default_settings() -> None:
-    kind = Kind("work")
+    kind = KindSettings("work")
     kind.check()
     assert (kind.limit, kind.lease_s, kind.heartbeat_s, kind.max_tries) == (10, 300.0, 30.0, 3)
     assert kind.retry.wait_s(1, random=None) == 30.0  # type: ignore[arg-type]  # A fixed backoff needs no randomness.
@@ -37,7 +37,7 @@ def test_default_settings() -> None:
     ],
 )
 def test_boundary_values_are_accepted(settings: dict[str, Any]) -> None:
-    Kind(**{"name": "work", **settings}).check()
+    KindSettings(**{"name": "work", **settings}).check()
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_boundary_values_are_accepted(settings: dict[str, Any]) -> None:
     ],
 )
 def test_invalid_setting_is_reported_with_its_kind(settings: dict[str, Any], message: str) -> None:
-    kind = Kind(**{"name": "work", **settings})
+    kind = KindSettings(**{"name": "work", **settings})
     with pytest.raises(SettingsError) as caught:
         kind.check()
     assert str(caught.value).startswith(f"Task {kind.name!r} ")
@@ -84,4 +84,4 @@ def test_invalid_setting_is_reported_with_its_kind(settings: dict[str, Any], mes
 @pytest.mark.parametrize("name", ["a\0b", "a\ud800b"])
 def test_unstorable_name_is_rejected(name: str) -> None:
     with pytest.raises(PayloadError, match="The name of a task cannot be stored"):
-        Kind(name).check()
+        KindSettings(name).check()

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 import pytest
 
 from rota.errors import SettingsError
-from rota.queue.declarations.queues import is_role, kinds_of
+from rota.queue.declarations.queues import is_queue_name, kinds_of
 
 KINDS = {"mail": "default", "import": "default", "build": "builds", "sweep": "builds"}
 
@@ -39,5 +39,5 @@ def test_unknown_kind_in_the_roles_table_is_always_rejected() -> None:
 
 
 def test_role_names_are_validated() -> None:
-    assert all(map(is_role, ("builds", "gpu-2", "a_b", "mail.high", "a" * 100)))
-    assert not any(map(is_role, ("all", "", "Builds", "a,b", "a" * 101, None, 5)))
+    assert all(map(is_queue_name, ("builds", "gpu-2", "a_b", "mail.high", "a" * 100)))
+    assert not any(map(is_queue_name, ("all", "", "Builds", "a,b", "a" * 101, None, 5)))

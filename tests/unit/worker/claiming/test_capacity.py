@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from rota.model.ids import JobId
 from rota.model.lease import Lease
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, ClaimRequest, Release
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
@@ -36,8 +36,8 @@ def job(kind: str, priority: int = 0) -> ClaimedJob:
     )
 
 
-def cpu_bound_kind(name: str, *, cpus: int, urgent: int | None = None) -> Kind:
-    return Kind(name, limit=cpus, cpu_bound=True, urgent_priority=urgent)
+def cpu_bound_kind(name: str, *, cpus: int, urgent: int | None = None) -> KindSettings:
+    return KindSettings(name, limit=cpus, cpu_bound=True, urgent_priority=urgent)
 
 
 def claim_requests(slots, among=None):
@@ -58,7 +58,7 @@ def by_kind(claim_requests: list[ClaimRequest]) -> dict[str, tuple[int, int | No
 def test_a_kind_has_room_for_a_batch_while_half_of_a_full_claim_is_free(
     limit: int, beyond: int, allowance: int | None, how: str, by_cpu: bool
 ) -> None:
-    kind = Kind("a", limit=limit, cpu_bound=by_cpu, urgent_priority=5 if by_cpu else None)
+    kind = KindSettings("a", limit=limit, cpu_bound=by_cpu, urgent_priority=5 if by_cpu else None)
     running = min(max(0, limit - min(limit, CLAIM_MAX) // 2 + beyond), limit)
     slots = Slots({"a": kind}, cpus=1500, running={"a": running}, open=how != "closed")
     slots.paused = Paused(kinds=frozenset({"a"} if how == "paused" else ()))
@@ -70,7 +70,9 @@ def test_a_kind_has_room_for_a_batch_while_half_of_a_full_claim_is_free(
 
 
 def test_cpu_bound_kinds_share_the_cpu_slots() -> None:
-    slots = Slots({name: cpu_bound_kind(name, cpus=4) for name in "ab"} | {"mail": Kind("mail", limit=10)}, cpus=4)
+    slots = Slots(
+        {name: cpu_bound_kind(name, cpus=4) for name in "ab"} | {"mail": KindSettings("mail", limit=10)}, cpus=4
+    )
     assert by_kind(claim_requests(slots)) == {"a": (2, None), "b": (2, None), "mail": (10, None)}
     slots.occupy([job("a"), job("a"), job("b")])
     assert sum(free for name, (free, _) in by_kind(claim_requests(slots)).items() if name != "mail") == 1
@@ -142,7 +144,7 @@ def test_cpu_slots_are_never_exceeded_and_the_reserve_is_only_for_urgent_jobs(
 
 
 def test_an_allowance_bounds_a_kind_and_may_change() -> None:
-    slots = Slots({"cut": Kind("cut", limit=10), "mail": Kind("mail", limit=10)})
+    slots = Slots({"cut": KindSettings("cut", limit=10), "mail": KindSettings("mail", limit=10)})
     allowed = 0
     slots.allowances["cut"] = lambda: allowed
     assert by_kind(claim_requests(slots)) == {"mail": (10, None)}
@@ -158,7 +160,7 @@ def test_an_allowance_bounds_a_kind_and_may_change() -> None:
 
 def test_requests_carry_the_fleet_wide_limits() -> None:
     limits = Limits(fleet=3, fair=True)
-    (request,) = Slots({"a": Kind("a", limits=limits)}).requests("a")
+    (request,) = Slots({"a": KindSettings("a", limits=limits)}).requests("a")
     assert request.limits == limits
 
 
@@ -174,6 +176,6 @@ def test_a_job_does_not_start_with_less_than_half_of_its_lease() -> None:
 
 def test_an_unstarted_job_is_removed_from_its_rate_limit() -> None:
     lease = job("a").lease
-    assert give_back_unstarted(job("a"), kind=Kind("a")) == Release(lease)
-    limited = Kind("a", limits=Limits(rate=Rate(5, per_s=60.0)))
+    assert give_back_unstarted(job("a"), kind=KindSettings("a")) == Release(lease)
+    limited = KindSettings("a", limits=Limits(rate=Rate(5, per_s=60.0)))
     assert give_back_unstarted(job("a"), kind=limited) == Release(lease, unstart_s=60.0)

@@ -6,14 +6,14 @@ from types import SimpleNamespace
 import pytest
 
 from rota.queue.arguments.validation import PRIORITY_MAX
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.worker.claiming.budget import NO_BUDGET, Budget
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.overtaking import ExecShare, claim, full_shares
 
 
 def holding(priorities, *, limit=100, places=None, waiting=""):
-    kinds = {"film": Kind("film", limit=limit, exec=("ffmpeg",)), "mail": Kind("mail")}
+    kinds = {"film": KindSettings("film", limit=limit, exec=("ffmpeg",)), "mail": KindSettings("mail")}
     slots = Slots(kinds, budget=Budget(places, frozenset(kinds)) if places else NO_BUDGET)
     jobs = [SimpleNamespace(id=n, kind="film", priority=priority, payload="") for n, priority in enumerate(priorities)]
     slots.occupy(jobs)

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import NewJob
 from rota.worker.claiming import events
 from rota.worker.claiming.budget import Budget
@@ -51,7 +51,7 @@ def types(statements):
 
 
 def test_an_idle_worker_claims_again_only_after_a_gap_in_its_subscription():
-    worker = Worker([Kind("a")])
+    worker = Worker([KindSettings("a")])
     assert types(worker.after()) == [Claim, Subscribe, Claim]
     assert worker.planner.wake_at == SUBSCRIPTION_S / 2
     assert types(worker.after(now=SUBSCRIPTION_S / 2)) == [Subscribe]
@@ -62,7 +62,7 @@ def test_an_idle_worker_claims_again_only_after_a_gap_in_its_subscription():
     ("part", "claims", "steps_in"), [("named", 1, False), ("standby", 0, True), ("bystander", 0, False)]
 )
 def test_only_the_named_worker_claims(part, claims, steps_in):
-    worker = Worker([Kind("a")])
+    worker = Worker([KindSettings("a")])
     worker.after()
     worker.add("a", [0])
     assert types(worker.after(events.Notified("a", part))) == [Claim] * claims
@@ -70,7 +70,7 @@ def test_only_the_named_worker_claims(part, claims, steps_in):
 
 
 def test_a_full_worker_relays_an_offer_at_once_and_stores_its_load():
-    worker = Worker([Kind("a", limit=1)])
+    worker = Worker([KindSettings("a", limit=1)])
     worker.after()
     worker.add("a", [0, 0])
     worker.after(BecameDue("a"))
@@ -79,7 +79,7 @@ def test_a_full_worker_relays_an_offer_at_once_and_stores_its_load():
 
 
 def test_a_worker_without_notifications_claims_for_a_while_after_its_last_job():
-    worker, times = Worker([Kind("a")], listens=False), []
+    worker, times = Worker([KindSettings("a")], listens=False), []
     worker.after()
     worker.after(events.Written("a"))
     while (now := worker.planner.wake_at) < 60:
@@ -88,13 +88,13 @@ def test_a_worker_without_notifications_claims_for_a_while_after_its_last_job():
 
 
 def test_a_failed_claim_is_disowned_and_repeated():
-    worker = Worker([Kind("a")])
+    worker = Worker([KindSettings("a")])
     claim = worker.planner.next(0.0)
     assert worker.after(Failed())[:2] == [Disown([]), claim]
 
 
 def test_an_empty_urgent_claim_is_not_repeated_until_jobs_may_be_due():
-    worker = Worker([Kind("a", limit=2, cpu_bound=True, urgent_priority=50)], cpus=2)
+    worker = Worker([KindSettings("a", limit=2, cpu_bound=True, urgent_priority=50)], cpus=2)
     worker.add("a", [0, 0])
     urgent_claim = worker.after()[-1]
     assert (urgent_claim.requests[0].lowest, len(worker.started)) == (50, 1)
@@ -103,7 +103,7 @@ def test_an_empty_urgent_claim_is_not_repeated_until_jobs_may_be_due():
 
 
 def test_a_short_claim_includes_a_kind_that_was_full_during_the_survey():
-    worker = Worker([Kind("a"), Kind("b", limit=1)], places=2)
+    worker = Worker([KindSettings("a"), KindSettings("b", limit=1)], places=2)
     worker.add("a", [0] * 9)
     worker.add("b", [0])
     worker.after()
@@ -120,7 +120,7 @@ def test_a_short_claim_includes_a_kind_that_was_full_during_the_survey():
 @pytest.mark.parametrize("short_kinds", [5, 9])
 def test_a_slow_kind_gets_no_second_place_while_other_kinds_wait(short_kinds):
     names = ["slow", *map(str, range(short_kinds))]
-    worker = Worker(map(Kind, names), places=6)
+    worker = Worker(map(KindSettings, names), places=6)
     worker.add(names, [0] * 20)
     worker.after()
     for second in range(1, 15):
@@ -130,7 +130,7 @@ def test_a_slow_kind_gets_no_second_place_while_other_kinds_wait(short_kinds):
 
 @pytest.mark.parametrize(("run_s", "tries", "prefetches"), [(0.001, 3, True), (0.05, 3, False), (0.001, 1, False)])
 def test_many_kinds_are_prefetched_only_if_all_are_short_and_may_be(run_s, tries, prefetches):
-    kinds = [Kind("first", max_tries=tries), *(Kind(f"kind{number}") for number in range(11))]
+    kinds = [KindSettings("first", max_tries=tries), *(KindSettings(f"kind{number}") for number in range(11))]
     worker, prefetched = Worker(kinds, places=6), False
     worker.add([kind.name for kind in kinds], [1] * 15 + [0] * 15)
     for step in range(45):
@@ -144,7 +144,7 @@ def test_many_kinds_are_prefetched_only_if_all_are_short_and_may_be(run_s, tries
 def test_the_places_go_to_the_highest_priorities():
     for seed in range(200):
         random = Random(seed)
-        kinds, places = [Kind(name, limit=random.randint(2, 6)) for name in "abcde"], random.randint(1, 9)
+        kinds, places = [KindSettings(name, limit=random.randint(2, 6)) for name in "abcde"], random.randint(1, 9)
         worker, eligible = Worker(kinds, places=places), []
         for kind in kinds:
             priorities = sorted(random.choices(range(6), k=random.randint(0, 8)), reverse=True)

@@ -6,7 +6,7 @@ from uuid import UUID
 import pytest
 
 from rota.model.lease import Lease
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import paused_of
@@ -25,7 +25,7 @@ def jobs(count, *, first=0):
 
 def measured(*, per_s=1610, runs=SAMPLE_RUNS, allowances=None, **options):
     """Returns a prefetcher whose kind has ended runs at this rate until NOW."""
-    kind = Kind("work", **{"limit": 10, **options})
+    kind = KindSettings("work", **{"limit": 10, **options})
     prefetcher = Prefetcher(Slots({"work": kind}, cpus=8, allowances=allowances or {}))
     for left in range(runs, -1, -1):
         prefetcher.record_ends("work", 1, now=NOW - left / per_s)

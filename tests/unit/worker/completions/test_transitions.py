@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from rota.errors import ExecRefused, NoSlot, PayloadError
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope
@@ -46,7 +46,7 @@ from rota.worker.completions.transitions import (
 )
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
-KIND = Kind("work", retry=Fixed(30.0))
+KIND = KindSettings("work", retry=Fixed(30.0))
 LEASE = Lease(JobId(UUID(int=1)), 4)
 ASKED = "The task asked for a retry"
 RELEASED_GROUP = Failure("rota.Retry", "The handler asked for a retry")
@@ -74,15 +74,15 @@ def claimed(
     )
 
 
-def settled(returned: Any, *, kind: Kind = KIND, **job: Any) -> Finish | Release:
+def settled(returned: Any, *, kind: KindSettings = KIND, **job: Any) -> Finish | Release:
     return settle(claimed(**job), kind=kind, returned=returned, random=Random(1))
 
 
 # Slots
 
 
-def kinds(**limits: int) -> dict[str, Kind]:
-    return {name: Kind(name, limit=limit, max_tries=2, lease_s=60.0) for name, limit in limits.items()}
+def kinds(**limits: int) -> dict[str, KindSettings]:
+    return {name: KindSettings(name, limit=limit, max_tries=2, lease_s=60.0) for name, limit in limits.items()}
 
 
 def free(slots: Slots) -> dict[str, int]:
@@ -197,8 +197,11 @@ def test_delays_are_clamped_to_the_storable_range(
 ) -> None:
     write = settled(outcome(after_s))
     assert write.wait_s == wait_s
-    assert settled(None, kind=Kind("work", retry=Fixed(after_s))) == Finish(LEASE, Outcome.DONE)
-    assert failed_try(claimed(), kind=Kind("work", retry=Fixed(after_s)), error="", random=Random(1)).wait_s == wait_s
+    assert settled(None, kind=KindSettings("work", retry=Fixed(after_s))) == Finish(LEASE, Outcome.DONE)
+    assert (
+        failed_try(claimed(), kind=KindSettings("work", retry=Fixed(after_s)), error="", random=Random(1)).wait_s
+        == wait_s
+    )
 
 
 @pytest.mark.parametrize("returned", [Retry(), Snooze(1.0), Yield(), GiveBack()])
@@ -220,7 +223,7 @@ def test_retry_on_the_last_try_fails_the_job_but_snooze_does_not() -> None:
 
 
 def test_the_retry_delay_grows_with_the_try() -> None:
-    kind = Kind("work", max_tries=12, retry=Exponential(jitter=0.0))
+    kind = KindSettings("work", max_tries=12, retry=Exponential(jitter=0.0))
     waits = [settled(Retry(), kind=kind, tries=tries, max_tries=12) for tries in (1, 2, 5)]
     assert [write.wait_s for write in waits] == [30.0, 60.0, 480.0]
 
@@ -313,7 +316,7 @@ def test_an_unstoppable_job_counts_as_a_fenced_failed_try() -> None:
 
 
 def test_an_unstoppable_job_is_not_retried_before_its_process_is_gone() -> None:
-    at_once = Kind("work", retry=Fixed(0.0))
+    at_once = KindSettings("work", retry=Fixed(0.0))
     write = fenced_try(claimed(), kind=at_once, random=Random(1), gone_in_s=2.0)
     assert (write.outcome, write.wait_s) == (Outcome.RETRY, 2.0)
 
@@ -424,7 +427,7 @@ def test_the_least_urgent_and_newest_jobs_yield_first() -> None:
 
 
 def test_every_final_outcome_of_a_pass_schedules_the_next_run() -> None:
-    runs = Kind("nightly", runs_pass=True)
+    runs = KindSettings("nightly", is_periodic=True)
     for outcome in (Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED):
         end = Finish(LEASE, outcome)
         assert with_next_pass_run(end, runs) == Finish(LEASE, outcome, keyed=True, follows="nightly")
@@ -438,8 +441,10 @@ def test_a_completion_carries_progress_follow_ups_and_kind_settings() -> None:
     assert completed(end, kind=KIND, progress=None, follow_ups=()) is end
     assert completed(end, kind=KIND, progress=0.5, follow_ups=()) == Finish(LEASE, Outcome.DONE, progress="0.5")
     assert completed(end, kind=KIND, progress=None, follow_ups=[*more]) == Finish(LEASE, Outcome.DONE, follow_ups=more)
-    assert completed(end, kind=Kind("pay", ends_alone=True), progress=None, follow_ups=()).alone
-    whole = completed(end, kind=Kind("nightly", runs_pass=True, ends_alone=True), progress=1, follow_ups=[*more])
+    assert completed(end, kind=KindSettings("pay", ends_alone=True), progress=None, follow_ups=()).alone
+    whole = completed(
+        end, kind=KindSettings("nightly", is_periodic=True, ends_alone=True), progress=1, follow_ups=[*more]
+    )
     assert whole == Finish(
         LEASE, Outcome.DONE, progress="1", follow_ups=more, keyed=True, follows="nightly", alone=True
     )

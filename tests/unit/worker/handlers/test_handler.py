@@ -13,7 +13,7 @@ import pytest
 
 from rota import Context
 from rota.errors import PayloadError, SettingsError
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.worker.handlers.handler import Handler, make_handler
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def handler_of(function: Callable[..., Any], **options: Any) -> Handler:
-    return make_handler(function, kind=Kind("resize", **options))
+    return make_handler(function, kind=KindSettings("resize", **options))
 
 
 def refusal(function: Any, **options: Any) -> str:

@@ -14,7 +14,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.search import SearchFilter
-from rota.queue.periodic import PassRow
+from rota.queue.periodic import PeriodicRow
 
 RUNS_IN_LIST: Final = 10
 RUNS_IN_HISTORY: Final = 50
@@ -82,18 +82,18 @@ async def periodic_task_page(call: Call, params: PeriodicTaskRef) -> Page:
     return Page("periodic/task.html", values, live_s=LIVE_S)
 
 
-async def _passes(call: Call) -> list[PassRow]:
+async def _passes(call: Call) -> list[PeriodicRow]:
     return [row for row in await Store(call.database).passes() if row.removed_at is None]
 
 
-async def _pass(call: Call, name: str) -> PassRow:
+async def _pass(call: Call, name: str) -> PeriodicRow:
     for row in await _passes(call):
         if row.name == name:
             return row
     raise Problem(404, NOT_FOUND, field="name")
 
 
-async def _describe(call: Call, rows: list[PassRow], *, runs: int) -> list[PeriodicTask]:
+async def _describe(call: Call, rows: list[PeriodicRow], *, runs: int) -> list[PeriodicTask]:
     orphans = {orphan.kind for orphan in await Store(call.database).orphan_kinds()}
     search = JobSearch(call.database, call.user.viewer)
     tasks = []

@@ -103,7 +103,7 @@ class Forwarder:
     async def run(self, run: JobRun, now: float) -> Write | None:
         """Delivers a job, and returns its completion."""
         job = run.job
-        if (queue := job._queue or run.handler.kind.role) not in self._queues:
+        if (queue := job._queue or run.handler.kind.queue) not in self._queues:
             return unstarted(run)
         tag, metadata, loop = secrets.token_hex(16), metadata_of(job.trace), asyncio.get_running_loop()
         one = self._celery.jobs[tag] = Forwarded(run, queue, now, loop.create_future())

@@ -15,7 +15,7 @@ from rota.contrib.django.backend import results
 from rota.contrib.django.backend.interface import TaskContext, TaskResultStatus, normalize_json, signals
 from rota.contrib.django.backend.kinds import Arguments, Route
 from rota.queue.declarations.error_rules import as_tuple
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import Finish, Outcome
 from rota.queue.outcomes import Fail, HandlerOutcome, Retry
 from rota.steps.cancellation import instead_of_success
@@ -36,7 +36,7 @@ def handler_of(route: Route, *, app: App, options: Mapping[str, Any], sender: ty
     """
     function = route.task.func
     # A child process does not know the kind's settings.
-    rules = Kind(
+    rules = KindSettings(
         route.kind,
         retry_on=as_tuple(options.get("retry_on")),
         fail_on=as_tuple(options.get("fail_on")),

@@ -9,7 +9,8 @@ The output of a command stays in the subreaper's pipes for the first `HOLD_OUTPU
 then, so the owner needs neither file descriptors nor readers for them. The pipes of a longer command are passed to the
 owner.
 
-Subreapers are forked by `rota.io.process.subreapers.fork_server` and are long-lived, so keep the imports of this module small.
+Subreapers are forked by `rota.io.process.subreapers.fork_server` and are long-lived, so keep the imports of this module
+small.
 """
 
 import contextlib

@@ -24,7 +24,7 @@ from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.io.steps import related_from_rows, timeline_from_rows
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
 from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, CurrentStep, Timeline
-from rota.queue.declarations.queues import DEFAULT_ROLE
+from rota.queue.declarations.queues import DEFAULT_QUEUE
 from rota.queue.history.tries import StoredLogEntry, Try
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.store import Store
@@ -112,7 +112,7 @@ class JobInspector:
         rows = await self._sql.fetch("default_queues.sql", list({job.kind for job in jobs}))
         declared = {row["kind"]: row["queues"] for row in rows}
         for_workers = (job for job in jobs if job.place == "worker")
-        return {job.id: [job.queue] if job.queue else declared.get(job.kind, [DEFAULT_ROLE]) for job in for_workers}
+        return {job.id: [job.queue] if job.queue else declared.get(job.kind, [DEFAULT_QUEUE]) for job in for_workers}
 
     async def current_steps(self, jobs: Sequence[JobRow]) -> dict[JobId, CurrentStep]:
         """Returns the step that each of these jobs is at, if the user may see it."""

@@ -151,12 +151,18 @@ class Claims(StorePart):
         return claimed_jobs(await self._sql.fetch("claim_chosen.sql", *terms, holder, ids, *self._served, None))
 
     async def _queue_heads(
-        self, roles: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
+        self, default_queues: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
     ) -> list[ClaimCursor]:
         """Returns a cursor for each kind and queue with due jobs. queue_heads.sql describes the arguments."""
-        parameters = (list(roles), list(roles.values()), of_all, *cursor_columns(marks), *self._served)
+        parameters = (
+            list(default_queues),
+            list(default_queues.values()),
+            of_all,
+            *cursor_columns(marks),
+            *self._served,
+        )
         return [
-            ClaimCursor(kind, priority, run_after).in_queue(kind, queue, role=roles[kind])
+            ClaimCursor(kind, priority, run_after).in_queue(kind, queue, default_queue=default_queues[kind])
             for kind, queue, priority, run_after in await self._sql.fetch("queue_heads.sql", *parameters)
         ]
 

@@ -17,7 +17,7 @@ from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, Server
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass
+from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
 
 
 class Fleet(StorePart):
@@ -79,18 +79,18 @@ class Fleet(StorePart):
 
     async def passes(
         self, name: str | None = None, *, now: datetime | None = None, conn: Connection | None = None
-    ) -> list[PassRow]:
+    ) -> list[PeriodicRow]:
         """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
         rows = await self._sql.fetch("passes.sql", name, now, conn=conn)
         return [
-            PassRow(**{**row, "open_id": None if row["open_id"] is None else JobId(row["open_id"])}) for row in rows
+            PeriodicRow(**{**row, "open_id": None if row["open_id"] is None else JobId(row["open_id"])}) for row in rows
         ]
 
     async def hold_pass(self, name: str, *, conn: Connection) -> None:
         """Locks a pass until the transaction of `conn` ends."""
         await self._sql.fetch("hold_pass.sql", name, conn=conn)
 
-    async def put_pass(self, put: PutPass, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
+    async def put_pass(self, put: PutPeriodic, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
         """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
         rows = await self._sql.fetch(
             "put_pass.sql", put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra,
@@ -99,7 +99,7 @@ class Fleet(StorePart):
         )  # fmt: skip
         return bool(rows)
 
-    async def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
+    async def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:
         """Records whether any live worker still declares a pass."""
         await self._sql.fetch("mark_pass.sql", mark.name, mark.missing, mark.removed, now)
 

@@ -1,7 +1,7 @@
 """Runs ffmpeg and ffprobe for a session, in the sandbox and within limits on time, memory and disk space.
 
-The tools run on a subreaper (`rota.io.process.subreapers.command`), so none of their processes survives a run, even if the runner
-is killed. Their output is parsed by `rota.runners.media.ffmpeg_output`.
+The tools run on a subreaper (`rota.io.process.subreapers.command`), so none of their processes survives a run, even if
+the runner is killed. Their output is parsed by `rota.runners.media.ffmpeg_output`.
 """
 
 import asyncio

@@ -3,8 +3,8 @@
 The receipt reports whichever cause ended the command first.
 
 A command that has no pipes and finishes within its first moments costs one message to its subreaper and one back (see
-`rota.io.process.subreapers.messages`). No descriptor, timer or task is created for it. A longer command gets those when its
-subreaper hands over its output descriptors.
+`rota.io.process.subreapers.messages`). No descriptor, timer or task is created for it. A longer command gets those when
+its subreaper hands over its output descriptors.
 """
 
 import asyncio

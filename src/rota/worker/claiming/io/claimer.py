@@ -48,7 +48,7 @@ class Claimer:
         holds_expired: Returns whether the worker has a job with an expired lease and an unwritten completion.
         built_in: Claims the webhook deliveries, if this worker runs them.
         queues: The worker's queues, or None for all.
-        roles: The queue of each kind's jobs that name none.
+        default_queues: The queue of each kind's jobs that name none.
 
     Attributes:
         on_due: Receives the kinds that may have more jobs than the claim in flight will show.
@@ -62,7 +62,7 @@ class Claimer:
         holds_expired: Callable[[], bool] = lambda: False,
         built_in: BuiltIn | None = None,
         queues: Sequence[str] | None = None,
-        roles: Mapping[str, str] | None = None,
+        default_queues: Mapping[str, str] | None = None,
     ) -> None:
         self.store = store
         self._built_in = built_in
@@ -86,12 +86,12 @@ class Claimer:
         """For each kind with newly admitted jobs, the time at which the first of them was due."""
         self._uncounted: set[str] = set()
         """The kinds whose running jobs may have been claimed before the kind had a concurrency limit."""
-        self.serve(queues, roles or {})
+        self.serve(queues, default_queues or {})
 
-    def serve(self, queues: Sequence[str] | None, roles: Mapping[str, str]) -> None:
+    def serve(self, queues: Sequence[str] | None, default_queues: Mapping[str, str]) -> None:
         """Sets the worker's queues and kinds. It resets the cursors, behind which a new queue's jobs may lie."""
         self._queues = queues or ()
-        self._queue_turns = QueueTurns(roles, queues, ordered=self.store.served.ordered)
+        self._queue_turns = QueueTurns(default_queues, queues, ordered=self.store.served.ordered)
         self._cursors = ClaimCursors(always=() if queues is None else (0,))
         self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
 
@@ -109,8 +109,8 @@ class Claimer:
             if claim.chosen:
                 return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
             if (turns := self._queue_turns).needs_lookup(claim.requests, now=now):
-                marks = self._cursors.all(turns.roles, now=now) if self._queues else ()
-                heads = await self.store._queue_heads(turns.roles, of_all=claim.in_order, marks=marks)
+                marks = self._cursors.all(turns.default_queues, now=now) if self._queues else ()
+                heads = await self.store._queue_heads(turns.default_queues, of_all=claim.in_order, marks=marks)
                 turns.looked_up(heads, sent_at=now, took_s=lease_clock() - now)
             if claim.places is None:
                 return await self.take(claim.requests)

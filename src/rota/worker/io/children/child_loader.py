@@ -21,7 +21,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.process.cleanup import buffered_files, exit_guard, flush
 from rota.io.process.supervision import ports
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.registry import registry_of
 from rota.queue.outcomes import GiveBack
 from rota.worker.children.child_forks import Program
@@ -173,4 +173,6 @@ def _import_handler(target: HandlerPath, kind: str, app: int) -> Handler:
     payload_type = getattr(found, PAYLOAD_TYPE, Any)
     declared = payload_type.function if isinstance(payload_type, Arguments) else found
     registry = registry_of(declared, kind=kind, fingerprint=app)
-    return make_handler(found, registry=registry, kind=Kind(name=kind, isolation="process", payload_type=payload_type))
+    return make_handler(
+        found, registry=registry, kind=KindSettings(name=kind, isolation="process", payload_type=payload_type)
+    )

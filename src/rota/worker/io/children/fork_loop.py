@@ -1,8 +1,8 @@
 """The work of the fork server: it forks children, and kills what each of them leaves behind.
 
 A child that crashes cannot clean up. The server is a subreaper, so it adopts the orphans of all children, and it tells
-them apart by their marks (`rota.io.process.trees.marks`). It reports a child's exit only when no process of that child is
-left. Without prctl, it reaches only the orphans that are still in the child's process group.
+them apart by their marks (`rota.io.process.trees.marks`). It reports a child's exit only when no process of that child
+is left. Without prctl, it reaches only the orphans that are still in the child's process group.
 """
 
 import contextlib

@@ -502,7 +502,7 @@ class Executor:
             if run.written is not None:
                 write = await self._after_finish_with(run, run.written, write)
             if write is not None:
-                if held.progress is not None or run.follow_ups or kind.runs_pass or kind.ends_alone:
+                if held.progress is not None or run.follow_ups or kind.is_periodic or kind.ends_alone:
                     write = transitions.completed(write, kind=kind, progress=held.progress, follow_ups=run.follow_ups)
                 if run.worker_steps is not None:
                     write = self._after_steps(run, write)

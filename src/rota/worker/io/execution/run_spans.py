@@ -1,14 +1,14 @@
 """Describes a run and its completion in the span of its try."""
 
 from rota.io.tracing import Span, Tracer
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, Finish, Outcome
 from rota.worker.completions.transitions import Write
 
 
-def begin_span(tracer: Tracer, job: ClaimedJob, kind: Kind) -> Span:
+def begin_span(tracer: Tracer, job: ClaimedJob, kind: KindSettings) -> Span:
     """Starts the span of a run."""
-    queue = job._queue or kind.role
+    queue = job._queue or kind.queue
     facts: dict[str, str | int] = {
         "messaging.message.id": str(job.id), "messaging.consumer.group.name": queue, "rota.queue": queue,
         "rota.epoch": job.lease.epoch,

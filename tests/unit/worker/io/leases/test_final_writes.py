@@ -15,7 +15,7 @@ from rota.io.clock import lease_clock
 from rota.io.postgres.database import Target
 from rota.model.ids import JobId
 from rota.model.lease import Lease
-from rota.queue.declarations.kind_settings import Kind
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, Finish, Outcome, State
 from rota.worker.completions import transitions
@@ -57,7 +57,7 @@ async def test_a_completion_in_flight_is_written_again(monkeypatch: pytest.Monke
             await asyncio.Event().wait()
 
     monkeypatch.setattr(Store, "finish", never_answered)
-    worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
+    worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     ended, stuck, innocent = (claimed(number) for number in (1, 2, 3))
     completing = asyncio.create_task(worker._completer.run())
     worker._slots.occupy([ended, stuck, innocent])
@@ -92,7 +92,7 @@ async def test_a_job_that_notices_its_abandoned_lease_early_is_still_given_back(
         stepped.wait(30)
 
     monkeypatch.setattr(LockedLeaseTable, "abandon", abandon_and_wait)
-    worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
+    worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     stuck, innocent = claimed(1), claimed(2)
     worker._slots.occupy([stuck, innocent])
     worker._executor.start([stuck, innocent], sent_at=lease_clock())
@@ -109,7 +109,9 @@ async def test_a_start_that_the_claim_recorded_is_withdrawn_only_if_the_job_has_
     async def film(ctx: rota.Context):
         await asyncio.Event().wait()
 
-    worker = Worker({"film": make_handler(film, kind=Kind("film", at_most_once=True))}, target=Target("postgresql:///"))
+    worker = Worker(
+        {"film": make_handler(film, kind=KindSettings("film", at_most_once=True))}, target=Target("postgresql:///")
+    )
     stuck, running, waiting = (structs.replace(claimed(number), _start_recorded=True) for number in (1, 2, 3))
     worker._slots.occupy([stuck, running, waiting])
     worker._executor.start([running, stuck], sent_at=lease_clock())
@@ -126,7 +128,7 @@ async def test_a_second_completion_of_a_job_is_kept_when_the_first_is_confirmed(
 
     async def film(ctx: rota.Context) -> None: ...
 
-    worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
+    worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     first, second = claimed(1), claimed(1, epoch=2)
     worker._slots.occupy([first, second])
     released, done = transitions.give_back(first), Finish(second.lease, Outcome.DONE)
