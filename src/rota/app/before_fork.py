@@ -12,7 +12,7 @@ MODULES: Final = (
     "app.compute_clients", "interfaces.opening", "io.actor", "io.host", "io.run_command", "objects.io.client",
     "queue.client.io.batches", "queue.client.io.results", "queue.client.io.routing", "queue.client.io.streams",
     "queue.io.store", "queue.monitor.overview", "queue.status", "tasks.io.schedules", "webhooks.io.client",
-    "worker.claiming.budget", "worker.io.hooks.backend", "worker.time_limit",
+    "worker.claiming.budget", "worker.io.hooks.backend", "worker.completions.time_limit",
 )  # fmt: skip
 
 for _name in MODULES:

@@ -5,7 +5,7 @@ from random import Random
 from uuid import UUID
 
 import pytest
-from tests.unit.worker.test_transitions import KIND, LEASE, claimed
+from tests.unit.worker.completions.test_transitions import KIND, LEASE, claimed
 
 from rota.model.lease import Lease, LeaseTable, Loss
 from rota.queue.job import Release
