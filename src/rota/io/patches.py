@@ -4,11 +4,11 @@ Prefer the library's own hook, and install a patch only once the program needs i
 patch, and a test compares that page with the functions that a task sees.
 """
 
-import inspect
 from collections.abc import Callable, Sequence
 from typing import Any
 
 from rota.errors import RotaError
+from rota.reflection.introspection import signature_of
 
 Undo = Callable[[], None]
 
@@ -47,6 +47,6 @@ def install(owner: Any, name: str, wrap: Callable[[Any], Any], *, reason: str, t
 
 
 def _accepts(function: Callable[..., Any], names: Sequence[str]) -> bool:
-    parameters = inspect.signature(function).parameters
+    parameters = signature_of(function).parameters
     # Another library's wrapper may take anything.
     return parameters.keys() >= {*names} or any(one.kind is one.VAR_POSITIONAL for one in parameters.values())
