@@ -5,11 +5,11 @@ from random import Random
 from uuid import UUID
 
 import pytest
-from tests.unit.worker.completions.test_transitions import KIND, LEASE, claimed
 
 from rota.model.lease import Lease, LeaseTable, Loss
 from rota.queue.job import Release
 from rota.worker.completions.transitions import Stop, stopped
+from tests.unit.worker.completions.test_transitions import KIND, LEASE, claimed
 
 
 @pytest.mark.parametrize("why", [Stop(over=True, started=False), Stop(loss=Loss.STALLED, started=False)])
