@@ -17,13 +17,12 @@ from uuid import UUID, uuid4
 from rota.app.declarations import Declarations, KindOrHandler
 from rota.errors import DatabaseError, EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
-from rota.io import at_exit, tracing, waiting  # noqa: F401 - `at_exit` must precede the program's exit hooks
+from rota.io import at_exit, tracing  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import served
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.after import After, IfFailed
 from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
 from rota.queue.arguments.validation import checked_option
-from rota.queue.arguments.wakes import checked_sleep_name
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import KeyLimit, checked_hold
 from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
@@ -668,6 +667,8 @@ class App(Declarations):
         Raises:
             BatchNotFound: No batch has this ID.
         """
+        from rota.io import waiting
+
         batch_id = batch_id_of(batch_id)
         status = await (await self._queue_with(batch=batch_id)).batch(batch_id)
         waiting.polled(batch_id, ended=not status.open)
@@ -812,6 +813,8 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """
+        from rota.queue.arguments.wakes import checked_sleep_name
+
         return await self._sender.end_sleeps(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     async def move(
@@ -913,6 +916,7 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: The database is unavailable or cannot be used.
         """
+        from rota.io import waiting
         from rota.queue.client.io.results import not_found
         from rota.queue.monitor.waits import is_deferred
         from rota.queue.status import status_of
@@ -1308,6 +1312,8 @@ class SyncApp:
 
     def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's sleep early. See `App.wake`."""
+        from rota.queue.arguments.wakes import checked_sleep_name
+
         return self._app._sender.end_sleeps_sync(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     @overload
