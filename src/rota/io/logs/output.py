@@ -18,6 +18,7 @@ from typing import Any, Final
 import structlog
 
 from rota.formats.text import visible
+from rota.io import patches
 from rota.io.at_fork import after_fork_in_child
 from rota.io.logs.records import (
     RECORD_ATTRIBUTES,
@@ -207,7 +208,7 @@ def _install_root_handler(handler: logging.Handler, level: int) -> None:
                 root.setLevel(logging.WARNING)
         basic_config(**options)
 
-    logging.basicConfig = replace_fallback
+    patches.install(logging, "basicConfig", lambda _: replace_fallback, reason="give way to the program's own logging")
 
 
 def _hook_structlog_defaults(output: Output) -> None:

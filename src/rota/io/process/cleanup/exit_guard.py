@@ -1,6 +1,6 @@
 """Keeps the exit hooks of one process from destroying what other processes use or have written.
 
-A refused call raises `PermissionError` in the hook.
+A refused call raises `PermissionError` in the hook. The checks are audit hooks, which are added only at the exit.
 """
 
 import atexit
@@ -9,12 +9,12 @@ import fcntl
 import os
 import sys
 import time
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from typing import Any, Final
 
 from rota.io.logs.log import get_logger
-from rota.io.process.cleanup import audit, own_files
+from rota.io.process.cleanup import own_files
 
 _STARTED_AT: Final = time.time()
 
@@ -43,8 +43,8 @@ def protect_output(descriptors: Iterable[int]) -> None:
         with contextlib.suppress(OSError):
             if fd not in range(3) and not fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND:
                 _disconnect(fd)
-    audit.listen("open", lambda path, _mode, flags: _check_overwrite(path) if flags & os.O_TRUNC else None)
-    audit.listen("os.rename", lambda _source, path, *_: _check_overwrite(path))
+    _audit("open", lambda path, _mode, flags: _check_overwrite(path) if flags & os.O_TRUNC else None)
+    _audit("os.rename", lambda _source, path, *_: _check_overwrite(path))
 
 
 def _guard_parent(processes: Collection[int], connections: Mapping[int, int]) -> None:
@@ -53,14 +53,18 @@ def _guard_parent(processes: Collection[int], connections: Mapping[int, int]) ->
             raise NotOwned(f"process {pid}")
 
     _log_refusals()
-    for event in ("os.remove", "os.rmdir", "shutil.rmtree"):
-        audit.listen(event, _check_deletion)
+    for event in ("os.remove", "os.rmdir", "shutil.rmtree") if own_files.is_tracking() else ():
+        _audit(event, _check_deletion)
     for event in ("os.kill", "os.killpg"):
-        audit.listen(event, check_signal)
+        _audit(event, check_signal)
     for fd, inode in connections.items():
         with contextlib.suppress(OSError):
             if os.fstat(fd).st_ino == inode:
                 _disconnect(fd)
+
+
+def _audit(wanted: str, check: Callable[..., None]) -> None:
+    sys.addaudithook(lambda event, args: check(*args) if event == wanted else None)
 
 
 def _check_deletion(path: Any, folder: int | None = None) -> None:

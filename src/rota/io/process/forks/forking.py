@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import cache, partial
 from typing import Any
 
-from rota.io.process.cleanup import buffered_files, exit_guard
+from rota.io.process.cleanup import buffered_files, exit_guard, own_files
 from rota.io.process.forks.import_watch import watch
 from rota.io.process.supervision import ports
 from rota.io.process.trees.tree import children_of
@@ -28,10 +28,11 @@ def fork() -> int:
     buffered_files.flush()
     buffered_files.flush_native()
     positions, connected = _read_positions(), {fd: os.fstat(fd).st_ino for fd in connections()}
-    processes = children_of(os.getpid())
+    processes, may_delete = children_of(os.getpid()), bool(own_files.deleting_hooks())
     gc.freeze()  # A collection would otherwise copy the shared pages.
     if pid := plain_fork():
         return pid
+    own_files.track(may_delete)
     exit_guard.protect_parent(processes=processes, connections=connected)
     repairs = [*repairs, *(partial(_reopen, *position) for position in positions)]
     for repair in repairs:

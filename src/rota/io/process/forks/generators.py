@@ -52,12 +52,12 @@ class Generators:
         """Disregards the use of Python's unseeded global generator so far, because the caller has judged it."""
         self._unseeded[GLOBAL] = _state(GLOBAL)
 
-    def doubt(self, objects: Iterable[Any], constants: Container[object]) -> str | None:
+    def doubt(self, objects: Iterable[Any], constants: Callable[[], Container[object]]) -> str | None:
         """Describes why `repairs` would not be enough.
 
         Args:
             objects: All instances of `classes()`.
-            constants: The values that are written in the program or its environment.
+            constants: Returns the values that are written in the program or its environment.
         """
         if self._drew or any(_state(generator) != state for generator, state in self._unseeded.items()):
             return DREW
@@ -74,7 +74,7 @@ class Generators:
                 matters = self.entropy[sequence.entropy] or generator is _numpy_global()
                 if matters and _dump(generator) != _dump(type(generator)(sequence)):
                     return DREW
-        if not all(_is_constant(seed, constants) for seed in seeds):
+        if seeds and not _is_constant(seeds, constants()):
             return COMPUTED
         unused = [doubt for value, doubt in self.entropy.items() if doubt and value not in used]
         return unused[-1] if len(unused) > discarded else None

@@ -1,27 +1,33 @@
 """Observes the import of a program, for values that differ in each interpreter and that forks would share.
 
-It records where such a value comes from, so it does not matter how the call is spelt or what keeps the result. Files
-are seen through audit events. The other sources have none, so they are wrapped while the import lasts.
+It records where such a value comes from, so it does not matter how the call is spelt or what keeps the result. The
+sources are wrapped while the import lasts.
 """
 
+import builtins
 import contextlib
+import ctypes
 import functools
+import io
 import logging
 import os
 import random
 import re
 import socket
 import ssl
+import subprocess
 import sys
 import tempfile
 import time
 import uuid
 from collections.abc import Callable, Iterator
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
 from typing import Any, Final
 
-from rota.io.process.cleanup import audit, buffered_files, own_files
+from rota.io import patches
+from rota.io.process.cleanup import buffered_files, observers, own_files
 from rota.io.process.forks import clock_values, generators
 from rota.io.process.forks.live_objects import instances_of
 
@@ -44,6 +50,7 @@ HARMLESS: Final = {
 """The modules that do not keep such a value, or that notice a fork, or whose value may be shared."""
 _MAKES_NAMES: Final = re.compile(r"\b(mk[ds]?temp|uuidgen|u?random|rand|getpid)\b")
 """Programs and C functions whose result differs each time."""
+_REASON: Final = "decide whether a program can be forked"
 _RANDOM_FILES: Final = ("/dev/urandom", "/dev/random", "/proc/sys/kernel/random/uuid")
 _ROTA: Final = os.path.join(Path(__file__).parents[3], "")
 _LIBRARIES: Final = tuple(
@@ -72,21 +79,10 @@ class ImportWatch:
         self._began_at = time.time()
         self._doubts: list[str] = []
         self._created: dict[str, str] = {}
-        self._code: list[CodeType] = []
+        self._earlier_modules = set(sys.modules)
+        self._seeding_code: list[CodeType] = []
         self._undo = own_files.on_creation(self._on_creation)
-        for event in ("tempfile.mkstemp", "tempfile.mkdtemp"):
-            self._undo.append(audit.listen(event, lambda _: self._note(TEMPORARY)))
-        for event in ("subprocess.Popen", "ctypes.dlsym"):
-            self._undo.append(audit.listen(event, self._on_foreign_call))
-        self._undo += [audit.listen("open", self._on_open), audit.listen("exec", self._on_exec)]
-        self._wrap(os, "getpid", lambda _: self._note(PID))
-        self._wrap(socket, "socketpair", lambda _: self._note(SOCKETS))
-        self._wrap(tempfile, "mktemp", lambda _: self._note(TEMPORARY))
-        for module, name in ((os, "urandom"), (os, "getrandom"), (uuid, "uuid1"), (ssl, "RAND_bytes")):
-            self._wrap(module, name, lambda _: self._note(RANDOM))
-        self._wrap(random, "_urandom", self._on_entropy)
-        for name in set(random.__all__) - {"seed", "getstate", "Random", "SystemRandom"}:
-            self._wrap(random, name, self._on_draw)
+        self._wrap_sources()
         self._wrap_seed()
 
     def end(self) -> str | None:
@@ -98,7 +94,7 @@ class ImportWatch:
                 self._doubts += filter(None, self._inspect())
             except Exception as error:
                 self._doubts.append(f"left objects that cannot be inspected ({error!r})")
-            self._code.clear()
+            own_files.track(bool(own_files.deleting_hooks()))
         return next(iter(self._doubts), None)
 
     def _inspect(self) -> Iterator[str | None]:
@@ -109,9 +105,11 @@ class ImportWatch:
         buffered_files.remember(found)
         yield next((doubt for path, doubt in self._created.items() if os.path.lexists(path)), None)
         yield "opened an archive or a compressed file for writing" if buffered_files.has_unfinished() else None
-        yield self.generators.doubt(self.objects, _constants(self._code))
-        files = {code.co_filename for code in self._code}
-        modules = [m for m in list(sys.modules.values()) if type(m) is ModuleType and vars(m).get("__file__") in files]
+        modules = [
+            module for name, module in list(sys.modules.items())
+            if name not in self._earlier_modules and type(module) is ModuleType and _is_of_program(module)
+        ]  # fmt: skip
+        yield self.generators.doubt(self.objects, lambda: _constants([*self._seeding_code, *map(_code_of, modules)]))
         if variable := clock_values.find(modules, since=self._began_at):
             yield f"made a name from the time, in {variable}"
 
@@ -131,34 +129,39 @@ class ImportWatch:
             self._note(RANDOM)
 
     def _on_creation(self, path: str, exclusive: bool) -> None:
+        if any(frame.f_code.co_name in ("mkdtemp", "_mkstemp_inner") for frame in _frames()):
+            self._note(TEMPORARY)
         # Every process would use a log file or an output folder with a plain name. A number may be a counter or a time.
         exclusive = exclusive and not any(frame.f_locals.get("exist_ok") for frame in _frames() if _is_python(frame))
         if (exclusive or re.search(r"\d", os.path.basename(path))) and (doubt := _doubt(f"created {path}")):
             self._created[path] = doubt
 
-    def _on_open(self, path: object, *_: object) -> None:
-        if str(path) in _RANDOM_FILES:
+    def _on_open(self, file: object, *_: object, **__: object) -> None:
+        if str(file) in _RANDOM_FILES:
             self._note(RANDOM)
 
-    def _on_foreign_call(self, _owner: object, called: object, *_: object) -> None:
-        if found := _MAKES_NAMES.search(str(called)):
+    def _on_foreign_call(self, _owner: object, args: object, *_: object, **__: object) -> None:
+        if found := _MAKES_NAMES.search(str(args)):
             self._note(f"called {found[0]}")
 
-    def _on_exec(self, code: object) -> None:
-        if isinstance(code, CodeType) and not code.co_filename.startswith(("<", _ROTA, *_LIBRARIES)):
-            self._code.append(code)
-
-    def _wrap(self, module: ModuleType, name: str, report: Callable[[Any], None]) -> None:
-        def observed(*args: Any, **kwargs: Any) -> Any:
-            report(result := original(*args, **kwargs))
-            return result
-
-        if hasattr(module, name):
-            original = getattr(module, name)
-            # `from os import getpid` keeps the wrapper for good. A partial can be pointed back at the original.
-            wrapper: Any = functools.update_wrapper(functools.partial(observed), original)
-            self._undo.append(lambda: wrapper.__setstate__((original, (), {}, vars(wrapper))))
-            self._replace(module, name, wrapper)
+    def _wrap_sources(self) -> None:
+        by_arguments: list[tuple[Any, str, Callable[..., None]]] = [
+            *((module, "open", self._on_open) for module in (builtins, io, os)),
+            (subprocess.Popen, "__init__", self._on_foreign_call),
+            (ctypes.CDLL, "__getitem__", self._on_foreign_call),
+        ]
+        entropy = ((os, "urandom"), (os, "getrandom"), (uuid, "uuid1"), (ssl, "RAND_bytes"))
+        draws = set(random.__all__) - {"seed", "getstate", "Random", "SystemRandom"}
+        by_result: list[tuple[Any, str, Callable[[Any], None]]] = [
+            (os, "getpid", lambda _: self._note(PID)),
+            (socket, "socketpair", lambda _: self._note(SOCKETS)),
+            (tempfile, "mktemp", lambda _: self._note(TEMPORARY)),
+            (random, "_urandom", self._on_entropy),
+            *((module, name, lambda _: self._note(RANDOM)) for module, name in entropy),
+            *((random, name, self._on_draw) for name in draws),
+        ]
+        self._undo += [observers.before(*source, reason=_REASON) for source in by_arguments]
+        self._undo += [observers.after(*source, reason=_REASON) for source in by_result]
 
     def _wrap_seed(self) -> None:
         original = random.Random.seed
@@ -168,18 +171,14 @@ class ImportWatch:
             apply = functools.partial(original, generator, a, version)
             if self._undo and (a is not None or generator is generators.GLOBAL or _doubt(RANDOM)):
                 self.generators.seed(generator, a, apply)
-                self._code += [frame.f_code for frame in _frames() if a is not None and not _is_python(frame)]
+                self._seeding_code += [frame.f_code for frame in _frames() if a is not None and not _is_python(frame)]
             else:
                 apply()
 
-        self._replace(random.Random, "seed", seed)
-        self._replace(random, "seed", generators.GLOBAL.seed)
-
-    def _replace(self, owner: object, name: str, wrapper: object) -> None:
-        original = getattr(owner, name)
-        setattr(owner, name, wrapper)
-        # The program may have patched it in turn.
-        self._undo.append(lambda: setattr(owner, name, original) if getattr(owner, name) is wrapper else None)
+        self._undo.append(
+            patches.install(random.Random, "seed", lambda _: seed, reason=_REASON, takes=("a", "version"))
+        )
+        self._undo.append(patches.install(random, "seed", lambda _: generators.GLOBAL.seed, reason=_REASON))
 
 
 @functools.cache
@@ -205,11 +204,19 @@ def _doubt(action: str) -> str | None:
 def _frames() -> Iterator[FrameType]:
     """Yields the callers of the observed function, up to the module that is being imported."""
     frame: FrameType | None = sys._getframe()
-    while frame is not None and frame.f_globals.get("__name__") in (__name__, audit.__name__, own_files.__name__):
-        frame = frame.f_back
     while frame is not None and not frame.f_code.co_filename.startswith("<frozen importlib"):
-        yield frame
+        if frame.f_globals.get("__name__") not in (__name__, observers.__name__, own_files.__name__):
+            yield frame
         frame = frame.f_back
+
+
+def _is_of_program(module: ModuleType) -> bool:
+    path = vars(module).get("__file__")
+    return isinstance(path, str) and path.endswith(".py") and not path.startswith((_ROTA, *_LIBRARIES))
+
+
+def _code_of(module: ModuleType) -> CodeType | None:
+    return SourceFileLoader(module.__name__, str(module.__file__)).get_code(module.__name__)
 
 
 def _is_python(frame: FrameType) -> bool:
@@ -217,7 +224,7 @@ def _is_python(frame: FrameType) -> bool:
     return package in sys.stdlib_module_names and frame.f_code.co_filename.startswith(("<", *_LIBRARIES))
 
 
-def _constants(code: list[CodeType]) -> set[object]:
+def _constants(code: list[CodeType | None]) -> set[object]:
     found: set[object] = set()
     pending: list[object] = [*code, *os.environ.values()]
     while pending:

@@ -4,6 +4,7 @@ One worker process keeps the port. In the others it is redirected: `bind` takes 
 
 A program may handle a port that is in use, by trying the next one or by treating it as a lock. So a port is redirected
 only after its error has ended the start of a process. That process reports the port to its parent, which replaces it.
+The error does not contain the port. So the first report is `UNKNOWN`, and only the replacements wrap `bind`.
 """
 
 import contextlib
@@ -14,19 +15,24 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, Final
 
-from rota.io import gevent_support
+from rota.io import gevent_support, patches
 
+UNKNOWN: Final = -1
 redirected: Final[dict[int, bool]] = {}
 """For each reported port, whether it is redirected in this process."""
 reserved: Final[set[int]] = set()
 """The ports of Rota's own servers, which are never released."""
+_is_replaceable = False
 _LOOPBACK: Final = {socket.AF_INET: "127.0.0.1", socket.AF_INET6: "::1"}
 
 
 def configure(decided: Mapping[int, bool]) -> None:
     """Sets `redirected`. Call it before the program starts, and only in a process that its parent can replace."""
+    global _is_replaceable  # noqa: PLW0603 - a fact about this process
+    _is_replaceable = True
     redirected.update(decided)
-    _wrap_bind()
+    if redirected:
+        _wrap_bind()
 
 
 def in_use(error: BaseException) -> int | None:
@@ -35,6 +41,8 @@ def in_use(error: BaseException) -> int | None:
     for one in chain:
         if port := vars(one).get("_rota_port"):
             return int(port)
+        if _is_replaceable and not redirected and isinstance(one, OSError) and one.errno == errno.EADDRINUSE:
+            return UNKNOWN
         causes = one.exceptions if isinstance(one, BaseExceptionGroup) else (one.__cause__, one.__context__)
         chain += [cause for cause in causes if cause is not None and cause not in chain]
     return None
@@ -104,4 +112,4 @@ def _wrap_bind() -> None:
                 vars(error)["_rota_port"] = port
             raise
 
-    socket.socket.bind = bind  # type: ignore[method-assign, assignment]
+    patches.install(socket.socket, "bind", lambda _: bind, reason="redirect a port that is in use")

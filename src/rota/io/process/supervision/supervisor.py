@@ -353,7 +353,8 @@ class ProcessTree:
         ports.release(port)  # This process has imported the program too, but has no data of its jobs.
         redirected = any(not decided.get(port) for other, decided in self._ports.items() if other != name)
         self._ports[name][port] = redirected
-        log.info("a process starts again because of a port", name=name, port=port, redirected=redirected)
+        if port != ports.UNKNOWN:
+            log.info("a process starts again because of a port", name=name, port=port, redirected=redirected)
 
     async def _start(self, command: Command) -> tuple[Child, Readiness | None]:
         child: Child

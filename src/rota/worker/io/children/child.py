@@ -20,7 +20,7 @@ from rota.errors import PayloadError
 from rota.io import sentry, tracing, waiting
 from rota.io.logs.records import enter_job
 from rota.io.process import exit_hooks
-from rota.io.process.cleanup import buffered_files, flush, own_files
+from rota.io.process.cleanup import buffered_files, flush
 from rota.io.process.supervision import ports
 from rota.io.process.system import signals
 from rota.io.process.system.prctl import set_name
@@ -57,7 +57,6 @@ def main(jobs_fd: int, updates_fd: int, times_fd: int) -> None:
     signals.ignore_stop_signals()
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     set_name(NAME)
-    own_files.track()
     flush.use_line_buffering()
     times = ChildTimes(times_fd)
     os.close(times_fd)

@@ -19,7 +19,7 @@ from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
-from rota.io.process.cleanup import buffered_files, exit_guard, flush
+from rota.io.process.cleanup import buffered_files, exit_guard, flush, own_files
 from rota.io.process.supervision import ports
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.registry import registry_of
@@ -84,10 +84,11 @@ def _load(request: Run, host: ChildHost) -> Handler:
     began, modules = time.monotonic(), len(sys.modules)
     with _reporting_progress(host, for_s=START_S_MAX + host.child_hooks.setup.lifespan_s_max):
         try:
-            preload.run()
-            handler = _import_handler(request.target, request.job.kind, request.app)
-            if host.child_hooks.pending:
-                _import_hooks(host)
+            with own_files.importing():
+                preload.run()
+                handler = _import_handler(request.target, request.job.kind, request.app)
+                if host.child_hooks.pending:
+                    _import_hooks(host)
         finally:
             if len(sys.modules) != modules:
                 exit_guard.protect_parent()

@@ -51,8 +51,8 @@ class Lifespan:
             call.on_timeout = lambda late: on_timeout(self._log_timeout(late))
             step = await call.step()
             if step.error is not None:
-                if port := ports.to_report(step.error):  # Nothing is logged, because the next start can succeed.
-                    raise LifespanError(f"The {hook} needs port {port}, which is in use.") from step.error
+                if ports.to_report(step.error):  # Nothing is logged, because the next start can succeed.
+                    raise LifespanError(f"The {hook} needs a port that is in use.") from step.error
                 raise LifespanError(_log_failure(call, "failed to start", step.error)) from step.error
             if not step.yielded:
                 raise LifespanError(_log_failure(call, "returned without yielding. It must yield once."))
