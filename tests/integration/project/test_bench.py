@@ -43,6 +43,14 @@ def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> Non
     assert list(tmp_path.iterdir()) == [json_file]
 
 
+def test_the_own_code_benchmark_compares_tasks_with_a_script(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("own_code", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
+    assert len(results["bars"]) == 6 and all(value > 0 for value in results["medians"].values())
+
+
 def test_the_slots_benchmark_measures_commands(tmp_path: Path) -> None:
     json_file = tmp_path / "bench.json"
     process = run("slots", "commands", "--quick", "--json", str(json_file))

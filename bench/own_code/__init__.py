@@ -1,0 +1,1 @@
+"""The benchmark of a task's own code, beside the same code in a script."""
