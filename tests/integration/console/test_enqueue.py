@@ -97,6 +97,9 @@ async def test_a_tenants_user_cannot_reach_the_jobs_of_another(app, site):
     for name in ("after", "parent_id"):
         hidden, missing = [await client.post("/api/jobs", json=JOB | {name: str(one)}) for one in (other.id, uuid4())]
         assert (hidden.status_code, hidden.json()) == (404, missing.json())
+    for later, status in ((other, 404), (shared, 403)):
+        response = await client.post("/api/jobs", json=JOB | {"after": [str(own.id), str(later.id)]})
+        assert (response.status_code, response.json().get("field")) == (status, "after")
     for fields in (copy | {"delay_s": 60}, {"after": str(own.id), "parent_id": str(own.id)}):
         assert (await client.post("/api/jobs", json=JOB | fields)).status_code == 200
     assert 'name="order_key"' not in (await client.get("/jobs/new")).text
