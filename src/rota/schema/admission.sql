@@ -92,10 +92,10 @@ CREATE FUNCTION :"schema".admitted_jobs(of_key text, c :"schema".key_holds) RETU
     WHERE o.id = ANY (c.admitted) AND concat(o.key_stage, ' ', o.limit_key) = 'admitted ' || of_key
 $$;
 
--- The groups that a job belongs to: its kind, its tenant, its queue as in paused_queues, and two combinations.
+-- The groups that a job belongs to: its kind, its tenant, its queue_label, and two combinations.
 CREATE FUNCTION :"schema".job_labels(kind text, tenant text, queue text) RETURNS text[]
     LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
-    SELECT ARRAY['kind:' || kind, 'tenant:' || tenant, 'queue:' || coalesce(queue, ' ' || kind),
+    SELECT ARRAY['kind:' || kind, 'tenant:' || tenant, 'queue:' || :queue_label(queue, kind),
                  'route:' || coalesce(queue, '') || ' ' || kind, 'share:' || tenant || ' ' || kind]
 $$;
 
@@ -271,7 +271,7 @@ $$;
 CREATE FUNCTION :"schema".park_again(ids uuid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     UPDATE :"schema".open_jobs AS j
-    SET key_stage = 'limit', parked_at = j.run_after, run_after = '9999-01-01 00:00+00', key_xact = DEFAULT
+    SET key_stage = 'limit', parked_at = j.run_after, run_after = :never, key_xact = DEFAULT
     WHERE j.id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
                             WHERE o.id = ANY (ids) AND concat(o.state, o.key_stage) = 'queuedadmitted'
                             FOR NO KEY UPDATE SKIP LOCKED));
@@ -318,7 +318,7 @@ CREATE FUNCTION :"schema".parked_routes(of_key text) RETURNS TABLE (kind text, q
     SELECT o.kind, o.queue, hashtextextended(coalesce(o.queue, '') || ' ' || o.kind, 0),
            hashtextextended(coalesce(o.tenant, ''), 0)
     FROM :"schema".open_jobs AS o
-    WHERE o.key_stage || '' = 'limit' AND hashtextextended(o.limit_key, 0) = hashtextextended(of_key, 0)
+    WHERE :unindexed(o.key_stage) = 'limit' AND hashtextextended(o.limit_key, 0) = hashtextextended(of_key, 0)
 $$;
 
 -- The limit keys among these that have an unstarted admitted job, and a parked job that may deserve its place more.
@@ -333,7 +333,7 @@ BEGIN
         ) AS first
         WHERE CASE (SELECT bool_or(job.priority < first.priority OR (job.kind, job.queue, job.tenant)
                                    IS DISTINCT FROM (first.kind, first.queue, first.tenant))
-                    FROM :"schema".admitted_jobs(k.key, k.c) AS job WHERE job.state || '' = 'queued')
+                    FROM :"schema".admitted_jobs(k.key, k.c) AS job WHERE :unindexed(job.state) = 'queued')
             WHEN true THEN true
             WHEN false THEN coalesce(
                 (SELECT true FROM :"schema".parked_routes(k.key) AS p WHERE (p.route, p.tenant) > (first.route, first.tenant_hash)
@@ -374,7 +374,7 @@ BEGIN
     FROM (SELECT key, :"schema".limit_floor(key, a.cursors_at) AS c FROM unnest(keys) AS key OFFSET 0) AS k
     CROSS JOIN :"schema".parked_jobs(k.key, k.c, a, 1) AS best CROSS JOIN LATERAL (
         SELECT job.id FROM :"schema".admitted_jobs(k.key, k.c) AS job
-        WHERE job.state || '' = 'queued' AND (job.priority < best.priority
+        WHERE :unindexed(job.state) = 'queued' AND (job.priority < best.priority
               OR :"schema".is_held_back(job.id, job.kind, job.tenant, job.tenant_from, job.queue, a))
         LIMIT 100
     ) AS loser;
@@ -444,7 +444,7 @@ CREATE FUNCTION :"schema".pages_read() RETURNS bigint LANGUAGE sql AS $$
 $$;
 
 -- Parks the jobs with a key that have become due, and admits those whose turn it is. Returns the kind of each, or
--- null if another worker is doing the same, and their earliest start time. A parked job is due in the year 9999, so no
+-- null if another worker is doing the same, and their earliest start time. A parked job is never due, so no
 -- claim reads it. With `keeps_places` it gets its start time back, which is behind the caller's claim cursors.
 -- `work_at` is conditions_due_at before the call, and `expires` says whether a job is past its deadline.
 CREATE FUNCTION :"schema".admit(at timestamptz, keeps_places boolean, OUT kinds text[], OUT due_at timestamptz,
@@ -486,11 +486,11 @@ BEGIN
         UPDATE :"schema".open_jobs AS j
         SET key_stage = CASE WHEN j.order_key IS NULL THEN 'limit' ELSE 'order' END,
             key_xact = CASE WHEN j.order_key IS NULL THEN pg_current_xact_id() ELSE j.key_xact END,
-            parked_at = coalesce(j.parked_at, j.run_after), run_after = '9999-01-01 00:00+00'
+            parked_at = coalesce(j.parked_at, j.run_after), run_after = :never
         WHERE j.ctid = ANY (ARRAY(
             SELECT o.ctid FROM :"schema".open_jobs AS o
             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL
-              AND o.run_after BETWEEN since AND a.clock AND o.state || '' = 'queued'
+              AND o.run_after BETWEEN since AND a.clock AND :unindexed(o.state) = 'queued'
             ORDER BY o.run_after, o.id LIMIT most FOR NO KEY UPDATE SKIP LOCKED))
         RETURNING j.key_stage AS type, coalesce(j.order_key, j.limit_key) AS key, false AS is_end
     ), over AS (

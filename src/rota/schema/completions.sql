@@ -23,7 +23,7 @@ DECLARE
 BEGIN
     WITH ended AS (
         DELETE FROM :"schema".open_jobs AS j
-        WHERE j.id = ANY (ids) AND j.lease_epoch = 1 AND j.state || '' = 'leased'
+        WHERE j.id = ANY (ids) AND j.lease_epoch = 1 AND :unindexed(j.state) = 'leased'
           AND j.leased_by = coalesce(holder, j.leased_by)
         RETURNING run_after, tries, last_error, progress, :success_columns
     ), kept AS (
@@ -48,7 +48,7 @@ BEGIN
         DELETE FROM :"schema".open_jobs AS j
         WHERE j.id = ANY (ARRAY(
             SELECT o.id FROM :"schema".open_jobs AS o
-            WHERE o.id = ANY (ids) AND o.lease_epoch = 1 AND o.state || '' = 'leased' AND o.leased_by = holder
+            WHERE o.id = ANY (ids) AND o.lease_epoch = 1 AND :unindexed(o.state) = 'leased' AND o.leased_by = holder
               AND o.awaited IS NOT TRUE AND num_nonnulls(o.batch_id, o.order_key, o.limit_key) = 0
             FOR UPDATE SKIP LOCKED))
         RETURNING run_after, tries, last_error, progress, :carried_columns
@@ -74,7 +74,7 @@ BEGIN
         IF bare THEN
             WITH ended AS (
                 DELETE FROM :"schema".open_jobs AS j
-                WHERE j.id = ids[n] AND j.lease_epoch = 1 AND j.state || '' = 'leased'
+                WHERE j.id = ids[n] AND j.lease_epoch = 1 AND :unindexed(j.state) = 'leased'
                   AND j.leased_by = coalesce(held_by, j.leased_by) AND j.batch_id IS NULL
                 RETURNING run_after, tries, last_error, progress, :success_columns
             )
@@ -88,7 +88,7 @@ BEGIN
         END IF;
         WITH ended AS (
             DELETE FROM :"schema".open_jobs AS j
-            WHERE j.id = ids[n] AND j.lease_epoch = epochs[n] AND j.state || '' = 'leased'
+            WHERE j.id = ids[n] AND j.lease_epoch = epochs[n] AND :unindexed(j.state) = 'leased'
               AND j.leased_by = coalesce(held_by, j.leased_by)
             RETURNING j.*
         )
@@ -143,7 +143,7 @@ DECLARE
 BEGIN
     SELECT o.started_at, o.heartbeat_at, o.leased_by, o.batch_id, o.dedupe_key, o.dedupe_scope INTO job
     FROM :"schema".open_jobs AS o
-    WHERE o.id = of_job AND o.lease_epoch = of_epoch AND o.state || '' = 'leased'
+    WHERE o.id = of_job AND o.lease_epoch = of_epoch AND :unindexed(o.state) = 'leased'
       AND o.leased_by = coalesce(held_by, o.leased_by) AND o.cancel_asked_at IS NULL
     FOR KEY SHARE;
     IF NOT FOUND THEN

@@ -234,13 +234,13 @@ CREATE FUNCTION :"schema".dependent_moved() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
 BEGIN
-    UPDATE :"schema".open_jobs AS o SET own_run_after = NEW.run_after, run_after = '9999-01-01 00:00+00'
+    UPDATE :"schema".open_jobs AS o SET own_run_after = NEW.run_after, run_after = :never
     WHERE o.id = NEW.id;
     RETURN NULL;
 END
 $function$;
 CREATE TRIGGER dependent_moved AFTER UPDATE OF run_after ON :"schema".open_jobs
-    FOR EACH ROW WHEN (NEW.own_run_after IS NOT NULL AND NEW.run_after <> '9999-01-01 00:00+00')
+    FOR EACH ROW WHEN (NEW.own_run_after IS NOT NULL AND NEW.run_after <> :never)
     EXECUTE FUNCTION :"schema".dependent_moved();
 
 -- Reopens the joins of a retried job that returned a failure, unless another step has begun since. That failure is
@@ -308,7 +308,7 @@ BEGIN
 
     -- The rules of `after` apply again to a retried job that has never started.
     WITH held AS (
-        UPDATE :"schema".open_jobs AS o SET own_run_after = o.run_after, run_after = '9999-01-01 00:00+00'
+        UPDATE :"schema".open_jobs AS o SET own_run_after = o.run_after, run_after = :never
         WHERE o.id = ANY (retried) AND o.lease_epoch = 0
           AND (SELECT true FROM :"schema".dependencies AS d WHERE d.job_id = o.id AND d.step = '' LIMIT 1)
         RETURNING o.id, o.own_run_after
@@ -428,7 +428,7 @@ BEGIN
     WITH woken AS (
         UPDATE :"schema".open_jobs AS o SET run_after = clock
         FROM unnest(job_ids, epochs) AS j(id, epoch)
-        WHERE o.id BETWEEN j.id AND j.id AND o.state || '' = 'queued' AND o.lease_epoch = j.epoch
+        WHERE o.id BETWEEN j.id AND j.id AND :unindexed(o.state) = 'queued' AND o.lease_epoch = j.epoch
           AND o.run_after > clock
         RETURNING o.kind
     )

@@ -103,7 +103,7 @@ BEGIN
     END IF;
     IF (changes OR way = 'queued') AND NOT :"schema".can_stand_in(job, duplicate, new_id, previous) THEN
         UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-        WHERE j.id = job_id AND j.state || '' = 'queued';
+        WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
         RETURN CASE WHEN way IN ('replace', 'debounce') AND job.kind = duplicate.kind
                      AND (job.order_key = duplicate.order_key) IS NOT TRUE THEN 'follows' END;
     END IF;
@@ -233,7 +233,7 @@ CREATE FUNCTION :"schema".wait_for_duplicate(job :"schema".open_jobs, twin_id uu
     LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     UPDATE :"schema".open_jobs AS o
-    SET own_run_after = clock, run_after = '9999-01-01 00:00+00', expires_at = NULL, has_turn = false
+    SET own_run_after = clock, run_after = :never, expires_at = NULL, has_turn = false
     WHERE o.id = job.id;
     INSERT INTO :"schema".key_holds (until, type, key, job_id)
     SELECT clock, 'order', job.order_key, job.id WHERE job.order_key IS NOT NULL;

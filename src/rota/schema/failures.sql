@@ -107,7 +107,7 @@ BEGIN
         WHERE d.id = (SELECT own.id FROM :"schema".webhook_event_deliveries AS own
                       WHERE own.id = (SELECT :"schema".webhook_delivery_of(e.payload) FROM :"schema".ended_jobs AS e
                                       WHERE e.id = (data ->> 'job_id')::uuid)
-                        AND own.job_id = (data ->> 'job_id')::uuid AND own.state || '' = 'pending'
+                        AND own.job_id = (data ->> 'job_id')::uuid AND :unindexed(own.state) = 'pending'
                       FOR NO KEY UPDATE SKIP LOCKED)
         RETURNING d.id, d.target_id, d.job_id
     )
@@ -228,7 +228,7 @@ AS $$
 DECLARE
     job record;
 BEGIN
-    FOR job IN SELECT j.kind, j.tenant FROM :"schema".jobs AS j WHERE j.id = NEW.job_id AND j.state || '' <> 'failed' LOOP
+    FOR job IN SELECT j.kind, j.tenant FROM :"schema".jobs AS j WHERE j.id = NEW.job_id AND :unindexed(j.state) <> 'failed' LOOP
         PERFORM :"schema".count_failure(NEW.job_id, NEW.epoch, job.kind, job.tenant, NEW.fingerprint, NEW.error_class,
                                    NEW.error, NEW.ended_at, false);
         INSERT INTO :"schema".ended_changes (finished_at, jobs, charted, kind, state, tenant, retried)

@@ -138,7 +138,7 @@ CREATE INDEX open_jobs_limit_xact ON :"schema".open_jobs (hashtextextended(limit
 CREATE INDEX open_jobs_limit_route ON :"schema".open_jobs
     (hashtextextended(limit_key, 0), hashtextextended(coalesce(queue, '') || ' ' || kind, 0),
      hashtextextended(coalesce(tenant, ''), 0))
-    WHERE key_stage || '' = 'limit';
+    WHERE :unindexed(key_stage) = 'limit';
 -- Finds a worker's job by the ID that another framework has given it.
 CREATE INDEX open_jobs_execution ON :"schema".open_jobs (execution_id)
     WHERE execution_id IS NOT NULL AND place = 'worker';
@@ -239,9 +239,8 @@ CREATE TABLE :"schema".forever_keys (
     CONSTRAINT forever_keys_pkey PRIMARY KEY (dedupe_key)
 );
 
--- Worker processes that sleep and want to be woken. Enqueueing notifies only while somebody stands here, because a
--- NOTIFY takes a lock that all notifying commits share. Unlogged: after a crash of the server every worker
--- connects anew and stands here again.
+-- The idle workers. An enqueue notifies only if a worker is listed here, because a NOTIFY takes a lock that all notifying
+-- commits share. The table is unlogged: after a crash of the server, every worker reconnects and adds its row again.
 CREATE UNLOGGED TABLE :"schema".waiting (
     holder      text        NOT NULL,
     kinds       text[]      NOT NULL,
@@ -255,8 +254,8 @@ CREATE UNLOGGED TABLE :"schema".waiting (
     CONSTRAINT waiting_pkey PRIMARY KEY (holder)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
 
--- Jobs that were added together, with one follow-up when all have ended. No job's end touches this table: whoever ends
--- a job of a batch looks afterwards whether it was the last (close_batches.sql), so there is no row to wait for.
+-- Jobs that were added together, with one follow-up when all have ended. A completion does not lock the batch: the
+-- process that ends one of its jobs checks afterwards whether it was the last (close_batches.sql).
 CREATE TABLE :"schema".batches (
     id              uuid        NOT NULL,
     created_at      timestamptz NOT NULL DEFAULT now(),
@@ -291,9 +290,8 @@ CREATE TABLE :"schema".throttle_keys (
 );
 CREATE INDEX throttle_keys_until ON :"schema".throttle_keys (until);
 
--- A job to be added, without its payload. Programs send it as JSON, so a further attribute breaks no running program.
--- `needs` has the notes on the payload, or else names of features from release 0.4.0, which are ignored. A further
--- attribute would fail the calls of enqueue_many that are under way during an upgrade.
+-- A job to be added, without its payload. Programs send it as JSON, but a further attribute would still fail the calls of
+-- enqueue_many that are under way during an upgrade. `needs` has the payload's notes: see notes_of in fragments.sql.
 CREATE TYPE :"schema".new_job AS (
     kind text, priority integer, tenant text, dedupe_key text, dedupe_scope text, dedupe_window_s double precision,
     run_after timestamptz, delay_s double precision, max_tries integer, trace text, place text, execution_id text,
@@ -580,7 +578,7 @@ CREATE FUNCTION :"schema".share_job(job_id uuid, with_tenant text) RETURNS void
 BEGIN
     IF (SELECT o.tenant <> with_tenant AND o.tenant_from IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = job_id) THEN
         UPDATE :"schema".open_jobs AS j SET tenant = NULL
-        WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || '' = 'queued'
+        WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = job_id AND :unindexed(o.state) = 'queued'
                       FOR NO KEY UPDATE SKIP LOCKED);
     END IF;
 END
@@ -631,7 +629,7 @@ $function$;
 CREATE FUNCTION :"schema".deadline(expires_at timestamptz, expires_s double precision, due timestamptz, at timestamptz)
     RETURNS timestamptz LANGUAGE sql AS $function$
     SELECT CASE WHEN expires_s IS NULL THEN expires_at ELSE least(
-        greatest(nullif(due, '9999-01-01 00:00+00'), coalesce(at, clock_timestamp())) + make_interval(secs => expires_s),
+        greatest(nullif(due, :never), coalesce(at, clock_timestamp())) + make_interval(secs => expires_s),
         '9998-12-31 00:00+00') END
 $function$;
 
@@ -654,7 +652,7 @@ DECLARE
     due   timestamptz := coalesce(duplicate.run_after, clock + make_interval(secs => duplicate.delay_s));
     job   :"schema".open_jobs;
 BEGIN
-    SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || '' = 'queued';
+    SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND :unindexed(o.state) = 'queued';
     -- A worker enqueues the run of a pass again to make sure that it exists.
     IF job.started_at IS NOT NULL OR num_nonnulls(job.expires_at, job.expires_s) = 0 OR job.dedupe_key = 'pass:' || job.kind
        OR duplicate.expires_at <= job.expires_at THEN
@@ -663,7 +661,7 @@ BEGIN
         -- For set_conditions, with which Rota 0.3.0 states a deadline only after the enqueue.
         PERFORM set_config('rota.lifted_deadlines', concat(current_setting('rota.lifted_deadlines', true), job.id,
                                                            jsonb_build_array(job.expires_at, job.expires_s), ';'), true);
-        UPDATE :"schema".open_jobs AS j SET expires_at = NULL, expires_s = NULL WHERE j.id = job_id AND j.state || '' = 'queued';
+        UPDATE :"schema".open_jobs AS j SET expires_at = NULL, expires_s = NULL WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
         RETURN;
     ELSIF job.expires_at < clock + interval '1 second' THEN
         PERFORM FROM :"schema".open_jobs AS o WHERE o.id = job_id FOR NO KEY UPDATE;
@@ -674,7 +672,7 @@ BEGIN
         SELECT CASE WHEN NOT waits THEN later END,
                greatest(j.expires_s, duplicate.expires_s, CASE WHEN waits THEN date_part('epoch', later - start) END)
         FROM (SELECT j.own_run_after IS NOT NULL AND coalesce(j.expires_s, duplicate.expires_s) IS NOT NULL AS waits,
-                     greatest(coalesce(j.own_run_after, nullif(j.run_after, '9999-01-01 00:00+00')), clock) AS start) AS own
+                     greatest(coalesce(j.own_run_after, nullif(j.run_after, :never)), clock) AS start) AS own
         CROSS JOIN LATERAL (SELECT greatest(j.expires_at, :"schema".deadline(
             duplicate.expires_at, duplicate.expires_s, greatest(start, due), at)) AS later) AS both_jobs)
     WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o
@@ -718,7 +716,7 @@ CREATE FUNCTION :"schema".hold_after(after_numbers integer[], after_ids uuid[], 
 AS $$
 BEGIN
     UPDATE :"schema".open_jobs AS o
-    SET own_run_after = o.run_after, run_after = '9999-01-01 00:00+00',
+    SET own_run_after = o.run_after, run_after = :never,
         expires_at = CASE WHEN o.expires_s IS NULL THEN o.expires_at END
     WHERE o.id = ANY (ARRAY(SELECT DISTINCT ids[n] FROM unnest(after_numbers) AS n WHERE are_new[n]));
 
@@ -790,7 +788,7 @@ BEGIN
         PERFORM :"schema".check_after(after_numbers, after_ids, if_failed, cardinality(jobs));
     END IF;
 
-    -- Jobs without a key wait for nobody, so they are added in one statement.
+    -- Jobs without a key wait for no lock, so they are added in one statement.
     IF cardinality(jobs) > 1 OR given.dedupe_key IS NULL THEN
         INSERT INTO :"schema".open_jobs
             (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,

@@ -166,7 +166,7 @@ DECLARE
     woken text;
 BEGIN
     UPDATE :"schema".open_jobs AS j SET run_after = clock
-    WHERE j.id = of_job AND j.state || '' = 'queued' AND j.lease_epoch = suspended AND j.run_after > clock
+    WHERE j.id = of_job AND :unindexed(j.state) = 'queued' AND j.lease_epoch = suspended AND j.run_after > clock
     RETURNING j.kind INTO woken;
     IF FOUND THEN
         PERFORM :"schema".wake(ARRAY[woken], clock);

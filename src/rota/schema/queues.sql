@@ -75,8 +75,8 @@ BEGIN
 END
 $$;
 
--- The argument of in_paused_queue, with which a scan reads the pauses once: the paused queues, and their kinds after
--- a space, which no queue's name has. A sequential scan of an empty table reads no page.
+-- The argument of in_paused_queue, with which a scan reads the pauses once: the queue_label (see fragments.sql)
+-- of every job in a paused queue. A sequential scan of an empty table reads no page.
 CREATE FUNCTION :"schema".paused_queues(at timestamptz) RETURNS text[]
     LANGUAGE plpgsql STABLE SET enable_seqscan = on AS $$
 DECLARE
@@ -85,13 +85,13 @@ BEGIN
     IF names = '{}' THEN
         RETURN names;
     END IF;
-    RETURN names || ARRAY(SELECT ' ' || d.kind FROM :"schema".default_queues() AS d WHERE d.queue = ANY (names));
+    RETURN names || ARRAY(SELECT :queue_label(NULL, d.kind) FROM :"schema".default_queues() AS d WHERE d.queue = ANY (names));
 END
 $$;
 
 CREATE FUNCTION :"schema".in_paused_queue(kind text, queue text, paused text[]) RETURNS boolean
     LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
-    SELECT coalesce(queue, ' ' || kind) = ANY (paused)
+    SELECT :queue_label(queue, kind) = ANY (paused)
 $$;
 
 -- Whether a job of this kind is due by a time, and names a queue that is not paused.
@@ -118,7 +118,7 @@ AS $$
 $$;
 
 -- Claims step over the due jobs of paused tenants and queues one by one. If 500 of the first 2,000 jobs of one of these
--- kinds are such jobs, or their pause has set jobs aside before, this makes them due in the year 9999. Returns their number.
+-- kinds are such jobs, or their pause has set jobs aside before, this sets their run_after to never. Returns their number.
 CREATE FUNCTION :"schema".set_aside_paused(kinds text[]) RETURNS integer
     LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
     SET plan_cache_mode = force_generic_plan AS $$
@@ -180,10 +180,10 @@ BEGIN
             END IF;
             CONTINUE WHEN NOT FOUND OR ends_at < now() + interval '1 minute';
             WITH aside AS (
-                UPDATE :"schema".open_jobs AS j SET set_aside_due = j.run_after, run_after = '9999-01-01 00:00+00'
+                UPDATE :"schema".open_jobs AS j SET set_aside_due = j.run_after, run_after = :never
                 WHERE j.id = ANY (ARRAY(
                     SELECT o.id FROM :"schema".open_jobs AS o
-                    WHERE o.id = ANY (held.ids) AND o.state || '' = 'queued' AND o.run_after <= now()
+                    WHERE o.id = ANY (held.ids) AND :unindexed(o.state) = 'queued' AND o.run_after <= now()
                       AND :"schema".is_held_by(o, held.pause, now())
                     FOR NO KEY UPDATE SKIP LOCKED))
                 RETURNING j.priority, j.set_aside_due, j.id

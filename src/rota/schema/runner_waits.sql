@@ -50,7 +50,7 @@ BEGIN
         SELECT o.* FROM :"schema".session_callers AS j CROSS JOIN LATERAL (
             SELECT o.id, o.run_after, o.interrupted_epoch = o.lease_epoch AND o.last_error LIKE no_runner AS was_requeued
             FROM :"schema".open_jobs AS o
-            WHERE o.id = j.caller_id AND o.state || '' = 'queued' AND o.run_after > now()
+            WHERE o.id = j.caller_id AND :unindexed(o.state) = 'queued' AND o.run_after > now()
               AND o.run_after - j.unserved_at BETWEEN interval '55 seconds' AND interval '65 seconds'
               AND EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, now()))
             FOR UPDATE SKIP LOCKED

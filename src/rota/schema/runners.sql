@@ -1,5 +1,5 @@
--- Runners: devices and how they are paired, the facts of runner jobs beside the jobs table, sessions, and what is kept
--- for whoever asks later.
+-- Runners: devices and how they are paired, the facts of runner jobs beside the jobs table, sessions, and the records
+-- that clients can query later.
 --
 -- A runner job is a row of open_jobs and ended_jobs like any other: its kind is the job type, its tenant the
 -- organisation, its place the target, its payload the spec. What only runner jobs have stands beside it in runner_jobs.

@@ -35,7 +35,7 @@ CREATE TABLE :"schema".passes (
     due_at        timestamptz NOT NULL,  -- of the open run, or of the last one
     created_at    timestamptz NOT NULL,
     missing_since timestamptz,  -- since when no live server's code has it
-    removed_at    timestamptz,  -- since when it is gone; its raster is kept
+    removed_at    timestamptz,  -- since when it is gone; its scheduled times are kept
     extra         boolean     NOT NULL,  -- a person asked for the open run; the one of due_at is still to come
     expires_s     double precision,  -- how long after its due time a run may start
     CONSTRAINT passes_pkey PRIMARY KEY (name)

@@ -1,17 +1,29 @@
 -- Start conditions: a job's queue, its deadline, its order key and the limits of its key.
 
--- The times at which the admission must examine a key again, and what holds the key until then. Rows are only added and
--- deleted, so no completion waits for another.
+-- The timers and notes of the admission, which is the function admit. It deletes a row at the time `until`, and then
+-- examines the row's key. A row without a reason is only such a timer. Completions only add rows, so none waits for another.
+--
+--   type      key           reason             Until then
+--   order     an order key  failed             The failed job job_id blocks the key, until it is retried, skipped or deleted.
+--                           stopping           A cancelled job may still be running, so the next one waits.
+--   limit     a limit key   stopping           The same job counts against the key's concurrency.
+--             (null: all)   started            A start counts against the key's rate.
+--                           backoff            No job of the key starts: see hold_key.
+--   contest   a limit key   limit              A parked job may deserve an admitted job's slot: see assign_places.
+--   cursor    a key         order or limit     Scans of the key start at a stored position: see save_key_cursors.
+--             ''            all                The admission's own scans start at due_at.
+--   unserved  ''            a queue and kind   No worker can run the parked job job_id: see passed_over_jobs.
+--   pause     a pause       ends               The pause lasts. Deleting the row puts its jobs back: see review_paused_jobs.
+--                           replaced           Nothing: the pause has a new end.
 CREATE TABLE :"schema".key_holds (
     id           bigint      GENERATED ALWAYS AS IDENTITY,
     until        timestamptz NOT NULL,
-    type         text        NOT NULL,  -- order or limit
-    key          text COLLATE "C",  -- null: every key of this type
-    -- failed; stopping (a cancelled job may still run); started (it counts against the rate); null: none
+    type         text        NOT NULL,
+    key          text COLLATE "C",
     reason       text,
     job_id       uuid,
     starts       integer,  -- how many starts the row stands for; null: one
-    priority     integer,  -- this and the rest belong to the type cursor: see save_key_cursors
+    priority     integer,  -- this and the rest belong to the type cursor
     due_at       timestamptz,
     admitted     uuid[],
     open_xacts   xid8[],
@@ -32,14 +44,14 @@ BEGIN
         SELECT nullif(least(
             (SELECT h.until FROM :"schema".key_holds AS h WHERE h.until >= span.since ORDER BY h.until LIMIT 1),
             (SELECT o.run_after FROM :"schema".open_jobs AS o
-             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.state || '' = 'queued'
+             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND :unindexed(o.state) = 'queued'
                AND o.run_after >= span.since AND o.run_after < span.until
              ORDER BY o.run_after LIMIT 1),
             (SELECT o.expires_at FROM :"schema".open_jobs AS o
-             WHERE o.expires_at BETWEEN span.since AND span.until AND o.started_at IS NULL AND o.state || '' = 'queued'
+             WHERE o.expires_at BETWEEN span.since AND span.until AND o.started_at IS NULL AND :unindexed(o.state) = 'queued'
              ORDER BY o.expires_at LIMIT 1),
-            span.until), '9999-01-01 00:00+00')
-        FROM (SELECT coalesce(min(c.due_at), '-infinity') AS since, coalesce(min(c.until), '9999-01-01 00:00+00') AS until
+            span.until), :never)
+        FROM (SELECT coalesce(min(c.due_at), '-infinity') AS since, coalesce(min(c.until), :never) AS until
               FROM :"schema".key_cursor('', 'all', now()) AS c) AS span);
 END
 $$;

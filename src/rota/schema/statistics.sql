@@ -330,7 +330,7 @@ CREATE FUNCTION :"schema".substate(job :"schema".open_jobs, at timestamptz)
     RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
     SELECT CASE WHEN job.run_after <= at OR job.state <> 'queued' THEN NULL
-                WHEN job.run_after = '9999-01-01 00:00+00' THEN 'suspended'  -- NEVER of rota.queue.steps
+                WHEN job.run_after = :never THEN 'suspended'
                 -- A duplicate that replaces the job clears its error.
                 WHEN job.last_error IS NULL AND job.released_as = 'retrying' THEN 'scheduled'
                 WHEN job.released_epoch = job.lease_epoch THEN job.released_as

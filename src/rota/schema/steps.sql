@@ -239,7 +239,7 @@ CREATE FUNCTION :"schema".suspend_at(of_job uuid, of_epoch bigint, of_kind text,
     RETURNS timestamptz
     LANGUAGE plpgsql VOLATILE AS $function$
 DECLARE
-    earliest timestamptz := '9999-01-01 00:00+00';  -- NEVER of rota.queue.steps
+    earliest timestamptz := :never;
     due      timestamptz;
     of_name  text;
 BEGIN

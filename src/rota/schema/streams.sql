@@ -39,12 +39,12 @@ DECLARE
     stream :"schema".streams;
 BEGIN
     PERFORM FROM :"schema".open_jobs AS o
-    WHERE o.id = of_job AND o.lease_epoch = of_epoch AND o.state || '' = 'leased'
+    WHERE o.id = of_job AND o.lease_epoch = of_epoch AND :unindexed(o.state) = 'leased'
       AND o.leased_by = coalesce(holder, o.leased_by)
     FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND THEN
         PERFORM FROM :"schema".open_jobs AS o
-        WHERE o.id = of_job AND o.lease_epoch = of_epoch AND o.state || '' = 'leased'
+        WHERE o.id = of_job AND o.lease_epoch = of_epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce(holder, o.leased_by);
         RETURN CASE WHEN FOUND THEN 'busy' ELSE 'lost' END;
     END IF;

@@ -47,9 +47,9 @@ CREATE TABLE :"schema".retention (
     CONSTRAINT retention_pkey PRIMARY KEY (kind)
 );
 
--- How long a run that stopped at `stopped_at` ran beside later runs of its job by other holders, in seconds. Another
--- way to overlap there is none: a later epoch exists only once the database has taken the earlier lease for over, and
--- whoever ended its lease by its own word had stopped before.
+-- How long a run that stopped at `stopped_at` ran beside later runs of its job by other holders, in seconds. Runs
+-- cannot overlap in another way: a later epoch exists only after the earlier lease has ended in the database, and a
+-- worker that ends its own lease has already stopped the run.
 CREATE FUNCTION :"schema".overlap_s(job_id uuid, epoch bigint, holder text, stopped_at timestamptz, at timestamptz)
     RETURNS double precision
     LANGUAGE sql STABLE PARALLEL SAFE AS $function$
@@ -60,10 +60,10 @@ CREATE FUNCTION :"schema".overlap_s(job_id uuid, epoch bigint, holder text, stop
         FROM :"schema".tries AS t
         WHERE t.job_id = $1 AND t.epoch > $2 AND t.holder <> $3
         UNION ALL
-        -- The view, which whoever reads jobs may read.
+        -- The view, because every role that reads jobs may read it.
         SELECT j.started_at, coalesce($5, now())
         FROM :"schema".jobs AS j
-        WHERE j.id = $1 AND j.lease_epoch > $2 AND j.state || '' = 'leased' AND j.leased_by <> $3
+        WHERE j.id = $1 AND j.lease_epoch > $2 AND :unindexed(j.state) = 'leased' AND j.leased_by <> $3
     ) AS later
     WHERE $4 IS NOT NULL
 $function$;

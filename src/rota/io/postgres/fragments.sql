@@ -3,6 +3,18 @@
 -- :each_kept(TEXT) lists TEXT with the {name} of each column in stored_options.py that a retry keeps. :each_public and
 -- :each_private do so for the columns that are listed to all readers, and only to the job's owner.
 
+-- The run_after of a job that waits without a timeout: for a signal, a key, other jobs or the end of a long pause. The job
+-- stays queued, but no claim reads it, because claims stop at the first job that is not due. Python cannot represent
+-- 'infinity'. NEVER in Python is the same time.
+:never =
+    '9999-01-01 00:00+00'
+
+-- The value of a text column, in a form that matches no index on that column, and no partial index with a condition on it.
+-- It leaves the planner only the index that the statement is written for. With a plain state = 'leased' and stale
+-- statistics, a completion may scan open_jobs_lease instead of using the primary key, which is up to ten times slower.
+:unindexed(column) =
+    {column} || ''
+
 -- The columns that stay the same when a job moves between open_jobs and ended_jobs.
 :carried_columns =
     :success_columns, compensates, baggage, received_notes
@@ -21,11 +33,16 @@
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage,
     coalesce(j.received_notes, j.payload_notes), j.interrupted_epoch IS NOT NULL
 
+-- The kind of a kombu message that is not a Celery task. MESSAGE_KIND in Python is the same.
+:message_kind =
+    'kombu.message'
+
 -- Whether kombu has sent this job of a worker: it is a Celery task, or a plain message.
 :is_kombu_message(job) =
-    ({job}.execution_id IS NOT NULL OR {job}.kind = 'kombu.message')
+    ({job}.execution_id IS NOT NULL OR {job}.kind = :message_kind)
 
--- The notes on the payload of a new_job.
+-- The payload_notes of a new_job. They travel in its attribute `needs`, because programs of 0.5.0 send them there, and
+-- adding an attribute fails the calls of enqueue_many that are under way. Release 0.4.0 sends names of features instead.
 :notes_of(job) =
     CASE WHEN starts_with({job}.needs, '{') THEN {job}.needs END
 
@@ -58,6 +75,11 @@
 -- Whether no pause of its tenant holds the job o.
 :tenant_not_paused(now) =
     (o.tenant IS NULL OR o.tenant <> ALL ((SELECT :"schema".paused_tenants({now}))::text[]) OR :passes_pause)
+
+-- One text for a job's queue: the queue that it names, or else a space and its kind, which stands for the default queues
+-- of that kind. No queue's name has a space, so one array can list both, as the claims of running workers expect.
+:queue_label(queue, kind) =
+    coalesce({queue}, ' ' || {kind})
 
 -- The last argument of may_claim and in_paused_queue. As a subquery, it is evaluated once.
 :paused_queues(now) =
@@ -96,9 +118,14 @@
 -- Locks the job of the step write g, if its lease is valid. record_steps.sql explains the lock.
 :step_fence(holder) =
     SELECT o.dedupe_scope FROM :"schema".open_jobs AS o
-    WHERE o.id = g.id AND o.lease_epoch = g.epoch AND o.state || '' = 'leased'
+    WHERE o.id = g.id AND o.lease_epoch = g.epoch AND :unindexed(o.state) = 'leased'
       AND o.leased_by = coalesce({holder}::text, o.leased_by)
     FOR KEY SHARE
+
+-- Takes the queued-scope key from each job in the table held, which has stored a step. See give_up_key.sql.
+:give_up_queued_keys =
+    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
+    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
 
 -- The columns of a Step before due_at, for the step s.
 :step_columns =

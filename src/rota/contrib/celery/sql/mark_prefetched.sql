@@ -7,5 +7,5 @@
 UPDATE :"schema".open_jobs AS j SET prefetch_epoch = j.lease_epoch, once_epoch = nullif(j.once_epoch, j.lease_epoch)
 WHERE j.id = ANY (ARRAY(
     SELECT o.id FROM :"schema".open_jobs AS o
-    WHERE o.id = ANY ($1::uuid[]) AND o.state || '' = 'leased' AND o.leased_by = $2::text FOR NO KEY UPDATE SKIP LOCKED))
+    WHERE o.id = ANY ($1::uuid[]) AND :unindexed(o.state) = 'leased' AND o.leased_by = $2::text FOR NO KEY UPDATE SKIP LOCKED))
 RETURNING j.id

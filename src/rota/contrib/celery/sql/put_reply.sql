@@ -6,7 +6,7 @@
 -- Index: celery_messages_pkey.
 WITH reply AS (
     SELECT $1::text AS address, $2::text AS envelope,
-           coalesce(now() + make_interval(secs => $3::float8), '9999-01-01') AS expires_at
+           coalesce(now() + make_interval(secs => $3::float8), :never) AS expires_at
 ), returned AS (
     INSERT INTO :"schema".celery_messages (address, envelope, expires_at, id) OVERRIDING SYSTEM VALUE
     SELECT *, $4::bigint FROM reply WHERE $4 IS NOT NULL ON CONFLICT DO NOTHING

@@ -13,7 +13,7 @@ WITH started AS (
     WHERE j.id = ANY (ARRAY(
         SELECT o.id FROM :"schema".open_jobs AS o
         WHERE o.id = ANY ($1::uuid[]) AND o.lease_epoch = ($2::bigint[])[array_position($1, o.id)]
-          AND o.state || '' = 'leased' AND o.leased_by = $5::text AND :may_start(o) AND o.cancel_asked_at IS NULL
+          AND :unindexed(o.state) = 'leased' AND o.leased_by = $5::text AND :may_start(o) AND o.cancel_asked_at IS NULL
           AND o.trace IS NOT DISTINCT FROM ($4::text[])[array_position($1, o.id)] AND :may_claim(NULL, NULL, now())
           AND coalesce(o.expires_at > now(), true)
         ORDER BY o.id FOR NO KEY UPDATE))

@@ -14,7 +14,7 @@ WITH given AS MATERIALIZED (
     UPDATE :"schema".open_jobs AS j SET run_after = now()
     WHERE j.id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
                             WHERE o.id = ANY (ARRAY(SELECT given.job_id FROM given WHERE given.open))
-                              AND o.state || '' = 'queued' AND o.run_after > now()
+                              AND :unindexed(o.state) = 'queued' AND o.run_after > now()
                             FOR UPDATE SKIP LOCKED))
 ), ended AS MATERIALIZED (
     SELECT array_agg(given.id) AS ids, array_agg('rota.webhook'::text) AS kinds, array_agg(15) AS priorities,

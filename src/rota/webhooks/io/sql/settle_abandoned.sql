@@ -19,7 +19,7 @@ WITH pending AS MATERIALIZED (
 ), abandoned AS MATERIALIZED (
     SELECT locked.* FROM pending CROSS JOIN LATERAL (
         SELECT d.id FROM :"schema".webhook_event_deliveries AS d
-        WHERE d.id = pending.id AND d.job_id = pending.job_id AND d.state || '' = 'pending'
+        WHERE d.id = pending.id AND d.job_id = pending.job_id AND :unindexed(d.state) = 'pending'
         FOR NO KEY UPDATE SKIP LOCKED
     ) AS locked
     WHERE (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = pending.job_id) IS NULL

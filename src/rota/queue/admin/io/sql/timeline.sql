@@ -1,5 +1,5 @@
 -- Returns some steps of a job, and its signals that no wait has received. Of too many steps, it returns those that are
--- not done and then the latest, or else a page. The year 9999 is NEVER of rota.queue.steps.
+-- not done and then the latest, or else a page.
 -- Parameters: $1 id uuid, $2 most steps, and most signals integer, $3 start the page after this number integer (null: no
 --   page), $4 whether to read results boolean, $5 most characters of a result integer, $6 tenant text (hides the id of
 --   another tenant's child; null: none).
@@ -16,7 +16,7 @@ WITH chosen AS MATERIALIZED (
 SELECT s.name, s.type, s.state, s.number, CASE WHEN $4::boolean THEN left(s.result, $5::integer) END AS result, s.tries,
        s.error_class, s.error, s.epoch, s.started_at, s.ended_at,
        CASE WHEN s.state = 'waiting' AND s.type <> 'join' AND NOT s.abandoned
-            THEN nullif(CASE s.type WHEN 'receive' THEN s.timeout_at ELSE s.due_at END, '9999-01-01 00:00+00')
+            THEN nullif(CASE s.type WHEN 'receive' THEN s.timeout_at ELSE s.due_at END, :never)
             END AS due_at,
        CASE WHEN $6::text IS NULL OR s.child_id IS NULL
                  OR (SELECT coalesce(j.tenant, $6) = $6 FROM :"schema".jobs AS j WHERE j.id = s.child_id LIMIT 1)

@@ -23,7 +23,7 @@ FROM k CROSS JOIN LATERAL (
     SELECT q.queue, first.* FROM :"schema".named_queues(k.kind) AS q CROSS JOIN LATERAL (
         SELECT o.run_after, o.id FROM :"schema".open_jobs AS o
         WHERE :queued_in(q.queue) AND o.priority = k.priority AND o.run_after BETWEEN q.run_after AND now()
-          AND o.kind || '' = k.kind AND :may_claim($9, $10, now())
+          AND :unindexed(o.kind) = k.kind AND :may_claim($9, $10, now())
         ORDER BY o.run_after, o.id LIMIT 1
     ) AS first
     WHERE (q.queue <> k.queue OR k.kind = ANY ($10)) AND (q.queue = ANY ($9)) IS NOT FALSE

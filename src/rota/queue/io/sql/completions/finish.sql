@@ -18,7 +18,7 @@ WITH given AS MATERIALIZED (
     DELETE FROM :"schema".open_jobs AS j USING given
     -- BETWEEN instead of = leaves only one plan: an open_jobs_pkey lookup for each given row, in order. With =, the
     -- planner may choose a quadratic join, or one that locks in heap order and can deadlock with renew.sql.
-    WHERE j.id BETWEEN given.id AND given.id AND j.lease_epoch = given.epoch AND j.state || '' = 'leased'
+    WHERE j.id BETWEEN given.id AND given.id AND j.lease_epoch = given.epoch AND :unindexed(j.state) = 'leased'
       AND j.leased_by = coalesce($9::text, j.leased_by)
     RETURNING j.*, given.outcome, given.error, given.result, given.moved, given.how, given.error_class, given.cause,
               given.traceback, given.result_notes

@@ -9,7 +9,7 @@
 -- Index: open_jobs_pkey.
 WITH ended AS (
     DELETE FROM :"schema".open_jobs AS j
-    WHERE j.id = CAST(CAST($1 AS text) AS uuid) AND j.lease_epoch = CAST($2 AS bigint) AND j.state || '' = 'leased'
+    WHERE j.id = CAST(CAST($1 AS text) AS uuid) AND j.lease_epoch = CAST($2 AS bigint) AND :unindexed(j.state) = 'leased'
       AND j.leased_by = coalesce(CAST($10 AS text), j.leased_by)
       AND NOT (CAST($7 AS boolean) AND j.cancel_asked_at IS NOT NULL)
       AND (SELECT CASE WHEN CAST($7 AS boolean)

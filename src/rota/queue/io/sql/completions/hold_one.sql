@@ -6,7 +6,7 @@
 -- Index: open_jobs_pkey.
 SELECT o.dedupe_key, o.dedupe_scope
 FROM :"schema".open_jobs AS o
-WHERE o.id = CAST(CAST($1 AS text) AS uuid) AND o.lease_epoch = CAST($2 AS bigint) AND o.state || '' = 'leased'
+WHERE o.id = CAST(CAST($1 AS text) AS uuid) AND o.lease_epoch = CAST($2 AS bigint) AND :unindexed(o.state) = 'leased'
   AND o.leased_by = coalesce(CAST($3 AS text), o.leased_by) AND o.cancel_asked_at IS NULL
   AND (SELECT :"schema".can_move_job(CAST(CAST($1 AS text) AS uuid), CAST($2 AS bigint)))
 FOR UPDATE

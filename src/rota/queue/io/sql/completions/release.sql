@@ -70,7 +70,7 @@ WITH given AS MATERIALIZED (
                CASE WHEN given.uncounted = 1 THEN :progress_resets(o) ELSE given.is_first END AS progressed,
                o.compensation_epoch, o.again_epoch, o.on_duplicate IN ('replace', 'debounce') AS replaces
         FROM :"schema".open_jobs AS o
-        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
+        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($11::text, o.leased_by)
         FOR UPDATE
     ) AS locked

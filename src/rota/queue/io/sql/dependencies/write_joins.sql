@@ -11,10 +11,7 @@ WITH held AS MATERIALIZED (
     FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $7::text[], $8::bigint[], $9::bigint[])
          WITH ORDINALITY AS g(id, epoch, name, number, jobs, turn, after_turn, position)
     CROSS JOIN LATERAL (:step_fence($5)) AS locked
-), unkeyed AS (
-    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
-)
+), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, NULL::double precision AS due_in_s,
        :last_step_columns
 FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_join(

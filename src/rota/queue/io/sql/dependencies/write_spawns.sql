@@ -12,10 +12,7 @@ WITH held AS MATERIALIZED (
                 $9::bigint[], $10::bigint[])
          WITH ORDINALITY AS g(id, epoch, name, number, child, payload, turn, after_turn, position)
     CROSS JOIN LATERAL (:step_fence($5)) AS locked
-), unkeyed AS (
-    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
-)
+), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, NULL::double precision AS due_in_s,
        :last_step_columns
 FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".add_child(

@@ -4,5 +4,5 @@
 -- Locks: the job, if it has such a key.
 -- Index: open_jobs_pkey.
 UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
-  AND j.leased_by = coalesce($3::text, j.leased_by) AND j.dedupe_scope || '' = 'queued'
+WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND :unindexed(j.state) = 'leased'
+  AND j.leased_by = coalesce($3::text, j.leased_by) AND :unindexed(j.dedupe_scope) = 'queued'

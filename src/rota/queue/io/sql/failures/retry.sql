@@ -48,4 +48,4 @@ SELECT old.id, CASE WHEN old.place <> 'worker' THEN 'runner' WHEN old.state = 'd
        (SELECT holder.id FROM holder), 0
 FROM old WHERE NOT EXISTS (SELECT FROM again)
 UNION ALL
-SELECT o.id, 'leased', NULL, 0 FROM :"schema".open_jobs AS o WHERE o.id = $1 AND o.state || '' = 'leased'
+SELECT o.id, 'leased', NULL, 0 FROM :"schema".open_jobs AS o WHERE o.id = $1 AND :unindexed(o.state) = 'leased'

@@ -6,7 +6,7 @@
 -- Index: none needed; a test database is small.
 WITH moved AS (
     UPDATE :"schema".open_jobs AS j
-    SET run_after = CASE WHEN j.run_after < '9999-01-01 00:00+00' THEN j.run_after - make_interval(secs => $2)
+    SET run_after = CASE WHEN j.run_after < :never THEN j.run_after - make_interval(secs => $2)
                          ELSE j.run_after END,
         own_run_after = j.own_run_after - make_interval(secs => $2), expires_at = j.expires_at - make_interval(secs => $2)
     WHERE j.kind = ANY ($1::text[]) AND j.state = 'queued'

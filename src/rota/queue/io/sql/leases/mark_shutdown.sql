@@ -6,6 +6,6 @@
 UPDATE :"schema".open_jobs AS j SET interrupted_epoch = j.lease_epoch
 WHERE j.id = ANY (ARRAY(
     SELECT o.id FROM :"schema".open_jobs AS o
-    WHERE o.state = 'leased' AND o.place = 'worker' AND o.leased_by = $1::text AND o.kind || '' = ANY ($2::text[])
+    WHERE o.state = 'leased' AND o.place = 'worker' AND o.leased_by = $1::text AND :unindexed(o.kind) = ANY ($2::text[])
       AND o.once_epoch IS NULL AND o.prefetch_epoch IS DISTINCT FROM o.lease_epoch
     ORDER BY o.id FOR NO KEY UPDATE))

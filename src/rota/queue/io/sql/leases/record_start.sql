@@ -8,6 +8,6 @@
 UPDATE :"schema".open_jobs AS j
 SET :start_terms($4::boolean),
     solo_epoch = CASE WHEN $5::boolean THEN j.lease_epoch END
-WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
+WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND :unindexed(j.state) = 'leased'
   AND j.leased_by = coalesce($3::text, j.leased_by) AND :may_start(j)
 RETURNING j.id

@@ -14,7 +14,7 @@ WITH given AS MATERIALIZED (
     SELECT given.*, coalesce($5::timestamptz, clock_timestamp()) AS now
     FROM given CROSS JOIN LATERAL (
         SELECT FROM :"schema".open_jobs AS o
-        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
+        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($6::text, o.leased_by)
           -- Use the time of locking: once a lease has expired, a claim may have stopped counting it against a limit.
           AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
@@ -35,7 +35,7 @@ SELECT passed.id, NULL
 FROM (SELECT given.id, given.epoch FROM given WHERE given.id NOT IN (SELECT held.id FROM held)) AS passed
 CROSS JOIN LATERAL (
     SELECT FROM :"schema".open_jobs AS o
-    WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND o.state || '' = 'leased'
+    WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND :unindexed(o.state) = 'leased'
       AND o.leased_by = coalesce($6::text, o.leased_by)
       AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
     LIMIT 1  -- Forces one lookup per id. As a plain join, it might scan the table.

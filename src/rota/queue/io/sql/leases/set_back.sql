@@ -16,7 +16,7 @@ WITH clock AS MATERIALIZED (
 ), waiting AS MATERIALIZED (
     SELECT o.id FROM :"schema".open_jobs AS o
     WHERE o.id > (SELECT (:"schema".uuid_v7_head(clock.ahead, 0) || '0000000000000000')::uuid FROM clock)
-      AND o.state || '' = 'queued' AND o.created_at > (SELECT clock.ahead FROM clock) AND o.run_after = o.created_at
+      AND :unindexed(o.state) = 'queued' AND o.created_at > (SELECT clock.ahead FROM clock) AND o.run_after = o.created_at
     FOR UPDATE SKIP LOCKED
 ), held AS (
     UPDATE :"schema".open_jobs AS j

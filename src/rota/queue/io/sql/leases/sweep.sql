@@ -49,7 +49,7 @@ WITH clock AS MATERIALIZED (
            o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted,
            o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
-    WHERE o.state || '' = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
+    WHERE :unindexed(o.state) = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
       AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $2)
       AND ($3::uuid IS NULL OR o.id = $3)
     LIMIT $1 FOR UPDATE SKIP LOCKED

@@ -10,7 +10,7 @@ WITH uncounted AS MATERIALIZED (
     UPDATE :"schema".open_jobs AS j SET counted = true, lease_generation = NULL
     WHERE j.id = ANY (ARRAY(
         SELECT o.id FROM :"schema".open_jobs AS o
-        WHERE o.id = ANY (ARRAY(SELECT uncounted.id FROM uncounted)) AND o.state || '' = 'leased'
+        WHERE o.id = ANY (ARRAY(SELECT uncounted.id FROM uncounted)) AND :unindexed(o.state) = 'leased'
         FOR NO KEY UPDATE SKIP LOCKED))
     RETURNING j.id
 )

@@ -11,7 +11,7 @@ WITH given AS MATERIALIZED (
     SELECT given.id, locked.kind, :"schema".slice_at(locked.started_at, nullif($3::float8, 0)) AS slice_at
     FROM given CROSS JOIN LATERAL (
         SELECT o.kind, o.started_at FROM :"schema".open_jobs AS o
-        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
+        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($4::text, o.leased_by)
           AND o.started_at IS NOT NULL
         FOR UPDATE

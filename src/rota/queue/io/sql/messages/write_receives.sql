@@ -12,10 +12,7 @@ WITH held AS MATERIALIZED (
     FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $5::text[], $6::double precision[], $7::bigint[],
                 $8::bigint[]) WITH ORDINALITY AS g(id, epoch, name, number, topic, wait_s, turn, after_turn, position)
     CROSS JOIN LATERAL (:step_fence($9)) AS locked
-), unkeyed AS (
-    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
-)
+), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, date_part('epoch', s.due_at - held.now) AS due_in_s,
        :last_step_columns, s.message_number
 FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_receive(

@@ -7,7 +7,7 @@ WITH ended AS (
     DELETE FROM :"schema".open_jobs AS j
     WHERE j.id = ANY (ARRAY(
         SELECT o.id FROM :"schema".open_jobs AS o
-        WHERE o.expires_at <= coalesce($1::timestamptz, now()) AND o.started_at IS NULL AND o.state || '' = 'queued'
+        WHERE o.expires_at <= coalesce($1::timestamptz, now()) AND o.started_at IS NULL AND :unindexed(o.state) = 'queued'
         ORDER BY o.expires_at LIMIT 1000 FOR UPDATE SKIP LOCKED))
     RETURNING j.*
 )

@@ -12,5 +12,5 @@ SET key_concurrency = coalesce($2::integer, j.key_concurrency), key_rate_count =
     key_rate_s = coalesce($4::double precision, j.key_rate_s),
     key_stage = CASE WHEN j.state = 'queued' THEN nullif(j.key_stage, 'admitted') ELSE j.key_stage END
 WHERE j.id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
-                        WHERE o.id = ANY ($5::uuid[]) AND o.limit_key || '' = $1 FOR NO KEY UPDATE SKIP LOCKED))
+                        WHERE o.id = ANY ($5::uuid[]) AND :unindexed(o.limit_key) = $1 FOR NO KEY UPDATE SKIP LOCKED))
 RETURNING j.id

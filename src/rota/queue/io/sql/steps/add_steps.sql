@@ -14,7 +14,7 @@ WITH written AS (
     FROM jsonb_array_elements($1::text::jsonb) AS g
     CROSS JOIN LATERAL (
         SELECT o.id, o.lease_epoch FROM :"schema".open_jobs AS o
-        WHERE o.id = (g ->> 0)::uuid AND o.lease_epoch = (g -> 1)::bigint AND o.state || '' = 'leased'
+        WHERE o.id = (g ->> 0)::uuid AND o.lease_epoch = (g -> 1)::bigint AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($2::text, o.leased_by) AND o.dedupe_scope IS DISTINCT FROM 'queued'
         FOR KEY SHARE
     ) AS held

@@ -11,12 +11,12 @@ WITH marked AS (
         compensation_reason = CASE WHEN j.cancel_asked_at IS NOT NULL THEN j.last_error END,
         dedupe_key = CASE WHEN j.dedupe_scope <> 'queued' THEN j.dedupe_key END,
         dedupe_scope = nullif(j.dedupe_scope, 'queued')
-    WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND j.state || '' = 'leased'
+    WHERE j.id = $1::uuid AND j.lease_epoch = $2::bigint AND :unindexed(j.state) = 'leased'
       AND j.leased_by = coalesce($3::text, j.leased_by) AND j.compensates IS NULL
     RETURNING j.compensation_reason
 )
 SELECT marked.compensation_reason AS reason FROM marked
 UNION ALL
 SELECT o.compensation_reason FROM :"schema".open_jobs AS o
-WHERE o.id = $1 AND o.lease_epoch = $2 AND o.state || '' = 'leased' AND o.leased_by = coalesce($3, o.leased_by)
+WHERE o.id = $1 AND o.lease_epoch = $2 AND :unindexed(o.state) = 'leased' AND o.leased_by = coalesce($3, o.leased_by)
   AND NOT EXISTS (SELECT FROM marked)

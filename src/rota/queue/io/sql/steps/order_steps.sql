@@ -11,10 +11,7 @@ WITH held AS MATERIALIZED (
     FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $5::text[], $6::bigint[], $7::bigint[],
                 $8::boolean[]) WITH ORDINALITY AS g(id, epoch, name, number, type, turn, after_turn, abandoned, position)
     CROSS JOIN LATERAL (:step_fence($9)) AS locked
-), unkeyed AS (
-    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
-), written AS (
+), unkeyed AS (:give_up_queued_keys), written AS (
     INSERT INTO :"schema".steps AS s (job_id, name, number, type, state, epoch, started_at, turn, after_turn, abandoned)
     SELECT id, name, number, type, 'waiting', epoch, now, turn, after_turn, abandoned FROM held
     ON CONFLICT (job_id, name) DO UPDATE

@@ -25,15 +25,13 @@ WITH held AS MATERIALIZED (
                               after_turn, xact, notes, missed_turn, position)
     CROSS JOIN LATERAL (
         SELECT o.id, o.dedupe_scope FROM :"schema".open_jobs AS o
-        WHERE o.id = CAST(g.job_id AS uuid) AND o.lease_epoch = g.epoch AND o.state || '' = 'leased'
+        WHERE o.id = CAST(g.job_id AS uuid) AND o.lease_epoch = g.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce(CAST($11 AS text), o.leased_by)
         FOR KEY SHARE
     ) AS locked
 ), unkeyed AS (
-    UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
-    FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
-      -- An older snapshot still shows the key that give_up_key.sql has removed.
-      AND current_setting('transaction_isolation') = 'read committed'
+    -- An older snapshot still shows the key that give_up_key.sql has removed.
+    :give_up_queued_keys AND current_setting('transaction_isolation') = 'read committed'
 ), written AS (
     INSERT INTO :"schema".steps AS s
         (job_id, name, number, type, state, result, tries, error_class, error, epoch, started_at, ended_at, due_at,

@@ -82,7 +82,7 @@ WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
           AND o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.tenant IS NULL
         OFFSET 0) AS found
     WHERE $13 IS NULL AND $14 IS NULL AND ($9 IS NULL OR $9 = CASE
-        WHEN found.run_after <> '9999-01-01 00:00+00' THEN found.run_after <= now()
+        WHEN found.run_after <> :never THEN found.run_after <= now()
         ELSE (SELECT o.set_aside_due IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = found.id) END)
     UNION ALL
     SELECT found.id FROM queued_kinds AS k CROSS JOIN LATERAL (

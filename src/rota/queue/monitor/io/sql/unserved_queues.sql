@@ -17,7 +17,7 @@ SELECT pair.queue, array_agg(DISTINCT pair.kind) AS kinds,
 FROM (SELECT * FROM pair
       UNION ALL
       SELECT job.kind, job.queue, job.parked_at FROM :"schema".passed_over_jobs(now()) AS job WHERE job.queue IS NOT NULL) AS pair
-WHERE pair.run_after <= now() AND pair.kind <> 'kombu.message' AND NOT EXISTS (
+WHERE pair.run_after <= now() AND pair.kind <> :message_kind AND NOT EXISTS (
     SELECT FROM :"schema".servers AS s
     WHERE s.seen_at >= now() - make_interval(secs => $1) AND NOT s.draining AND :claims_from(s, pair.kind, pair.queue))
 GROUP BY pair.queue ORDER BY waited_s DESC LIMIT $2

@@ -1,5 +1,4 @@
 -- Examines the waiting jobs in one snapshot, for rota doctor. See rota.queue.monitor.wait_health.
--- The year 9999 is NEVER of rota.queue.steps.
 -- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 most ids and groups integer,
 --   $3 most jobs whose steps are read, oldest first integer, $4 now timestamptz or null.
 -- Rows: one: jobs bigint, endless, strays and unserved jsonb (arrays of objects), missed uuid[] (oldest first),
@@ -8,7 +7,7 @@
 -- Index: it reads all queued jobs, the steps of those that are suspended, and dependencies_open. Without any
 --   steps and dependencies, it reads no job.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($4::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
+    SELECT coalesce($4::timestamptz, now()) AS now, :never::timestamptz AS never
 ), deferred AS MATERIALIZED (
     SELECT o.id, o.kind, o.run_after, o.lease_epoch FROM :"schema".open_jobs AS o
     WHERE o.state = 'queued' AND o.run_after > (SELECT clock.now FROM clock) AND o.lease_epoch > 0 AND o.key_stage IS NULL

@@ -1,5 +1,4 @@
 -- Returns the steps at which these jobs are suspended, or their `after`, for those that are queued and not due.
--- The year 9999 is NEVER of rota.queue.steps.
 -- Parameters: $1 ids uuid[], $2 now timestamptz or null.
 -- Rows, in the order of each job's steps: job_id, type (of the step, or after), name (for a receive, its topic),
 --   since, due_at, jobs bigint and
@@ -9,7 +8,7 @@
 -- Locks: none.
 -- Index: the primary keys.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($2::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
+    SELECT coalesce($2::timestamptz, now()) AS now, :never::timestamptz AS never
 ), job AS MATERIALIZED (
     SELECT j.* FROM unnest($1::uuid[]) AS given(id) CROSS JOIN clock CROSS JOIN LATERAL (
         SELECT j.id, j.state, j.lease_epoch, j.run_after, j.created_at, j.key_stage

@@ -5,7 +5,7 @@
 -- Index: open_jobs_pkey, runner_jobs_pkey.
 WITH held AS MATERIALIZED (
     SELECT o.id FROM :"schema".open_jobs AS o
-    WHERE o.id = $1 AND o.lease_epoch = $2 AND o.state || '' = 'leased'
+    WHERE o.id = $1 AND o.lease_epoch = $2 AND :unindexed(o.state) = 'leased'
       AND o.lease_until > coalesce($3::timestamptz, clock_timestamp())
     FOR UPDATE
 )

@@ -14,7 +14,7 @@ WITH asked AS MATERIALIZED (
     SELECT asked.id, locked.state, locked.lease_epoch
     FROM asked CROSS JOIN LATERAL (
         SELECT o.state, o.lease_epoch FROM :"schema".open_jobs AS o
-        WHERE o.id = asked.id AND o.place || '' <> 'worker' FOR UPDATE
+        WHERE o.id = asked.id AND :unindexed(o.place) <> 'worker' FOR UPDATE
     ) AS locked
 ), marked AS (
     UPDATE :"schema".open_jobs AS j

@@ -19,7 +19,7 @@ WITH clock AS MATERIALIZED (
 ), execution AS (
     SELECT j.id, j.lease_epoch, j.tries FROM :"schema".jobs AS j
     WHERE j.id = CASE WHEN $8::text ~ '^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$' THEN $8::text::uuid END
-      AND j.place || '' = 'worker'
+      AND :unindexed(j.place) = 'worker'
 ), made AS (
     INSERT INTO :"schema".runner_jobs AS r
         (job_id, idempotency_key, execution_id, execution_job, execution_epoch, runtime_digest, fontset_version,

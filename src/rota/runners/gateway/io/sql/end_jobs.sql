@@ -16,9 +16,9 @@ WITH given AS MATERIALIZED (
          AS g(id, epoch, outcome, error, given_result, failure_class, code, retryable, claimed, fault)
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING given
-    WHERE j.id BETWEEN given.id AND given.id AND j.place || '' <> 'worker'
-      AND (given.epoch IS NULL AND j.state || '' = 'queued'
-           OR j.lease_epoch = given.epoch AND j.state || '' = 'leased')
+    WHERE j.id BETWEEN given.id AND given.id AND :unindexed(j.place) <> 'worker'
+      AND (given.epoch IS NULL AND :unindexed(j.state) = 'queued'
+           OR j.lease_epoch = given.epoch AND :unindexed(j.state) = 'leased')
       AND NOT ($10::boolean AND j.lease_until >= given.now)
     RETURNING j.*, given.outcome, given.error, given.given_result, given.failure_class, given.code, given.retryable,
               given.claimed, given.fault, given.now

@@ -9,7 +9,7 @@ SELECT o.id,
        AND (coalesce(r.engine_until < coalesce($2::timestamptz, now()), false)
             OR r.execution_job IS NOT NULL
                AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS e
-                               WHERE e.id = r.execution_job AND e.state || '' = 'leased'
+                               WHERE e.id = r.execution_job AND :unindexed(e.state) = 'leased'
                                  AND e.lease_epoch = r.execution_epoch)) AS abandoned
 FROM :"schema".runner_jobs AS r JOIN :"schema".open_jobs AS o ON o.id = r.job_id
 WHERE r.execution_id = $1

@@ -13,7 +13,7 @@ WITH clock AS MATERIALIZED (
      ORDER BY o.lease_until LIMIT $2)
     UNION ALL
     (SELECT o.id, 'cancel' FROM :"schema".open_jobs AS o
-     WHERE o.state || '' = 'leased' AND o.place <> 'worker' AND o.cancel_asked_at IS NOT NULL
+     WHERE :unindexed(o.state) = 'leased' AND o.place <> 'worker' AND o.cancel_asked_at IS NOT NULL
        AND o.lease_until >= (SELECT clock.now FROM clock)
        AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $1)
      LIMIT $2)
@@ -23,7 +23,7 @@ WITH clock AS MATERIALIZED (
        AND (o.state = 'queued' OR o.lease_until >= (SELECT clock.now FROM clock))
        AND r.execution_job IS NOT NULL
        AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS e
-                       WHERE e.id = r.execution_job AND e.state || '' = 'leased' AND e.lease_epoch = r.execution_epoch)
+                       WHERE e.id = r.execution_job AND :unindexed(e.state) = 'leased' AND e.lease_epoch = r.execution_epoch)
      LIMIT $2)
 )
 SELECT o.id, o.lease_epoch AS epoch, over.why, o.state, r.one_shot, o.cancel_asked_at IS NOT NULL AS cancel_asked,

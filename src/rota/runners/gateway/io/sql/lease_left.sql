@@ -4,4 +4,4 @@
 -- Locks: none.
 -- Index: open_jobs_pkey.
 SELECT extract(epoch FROM o.lease_until - coalesce($2::timestamptz, now()))::double precision AS left_s
-FROM :"schema".open_jobs AS o WHERE o.id = $1 AND o.state || '' = 'leased'
+FROM :"schema".open_jobs AS o WHERE o.id = $1 AND :unindexed(o.state) = 'leased'

@@ -4,5 +4,5 @@
 -- Locks: the row.
 -- Index: open_jobs_pkey.
 UPDATE :"schema".open_jobs AS j SET progress = $3
-WHERE j.id = $1 AND j.lease_epoch = $2 AND j.state || '' = 'leased'
+WHERE j.id = $1 AND j.lease_epoch = $2 AND :unindexed(j.state) = 'leased'
 RETURNING j.id

@@ -15,7 +15,7 @@ WITH given AS MATERIALIZED (
     SELECT given.*, locked.place, locked.tenant, locked.kind
     FROM given CROSS JOIN LATERAL (
         SELECT o.place, o.tenant, o.kind FROM :"schema".open_jobs AS o
-        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased' AND o.place || '' <> 'worker'
+        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased' AND :unindexed(o.place) <> 'worker'
           AND o.cancel_asked_at IS NULL AND NOT ($7::boolean AND o.lease_until >= given.now)
         FOR UPDATE
     ) AS locked

@@ -13,7 +13,7 @@ WITH given AS MATERIALIZED (
     SELECT given.id
     FROM given CROSS JOIN LATERAL (
         SELECT FROM :"schema".open_jobs AS o
-        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
+        WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = given.holder
           AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
         FOR UPDATE SKIP LOCKED
@@ -31,7 +31,7 @@ SELECT passed.id, NULL
 FROM (SELECT given.* FROM given WHERE given.id NOT IN (SELECT held.id FROM held)) AS passed
 CROSS JOIN LATERAL (
     SELECT FROM :"schema".open_jobs AS o
-    WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND o.state || '' = 'leased'
+    WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND :unindexed(o.state) = 'leased'
       AND o.leased_by = passed.holder
       AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
     LIMIT 1  -- forces one lookup per id; a join might scan the table

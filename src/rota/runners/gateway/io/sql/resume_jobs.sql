@@ -13,7 +13,7 @@ WITH clock AS MATERIALIZED (
     FROM clock CROSS JOIN unnest($1::uuid[], $2::bigint[], $3::text[]) AS g(id, epoch, runner_id)
     CROSS JOIN LATERAL (
         SELECT FROM :"schema".open_jobs AS o
-        WHERE o.id = g.id AND o.lease_epoch = g.epoch AND o.state || '' = 'leased' AND o.leased_by = 'runner:' || g.runner_id
+        WHERE o.id = g.id AND o.lease_epoch = g.epoch AND :unindexed(o.state) = 'leased' AND o.leased_by = 'runner:' || g.runner_id
           AND o.lease_until > coalesce($6::timestamptz, clock_timestamp())
         FOR UPDATE
     ) AS locked
