@@ -14,10 +14,8 @@ CREATE TABLE :"schema".pending_successes (
 -- sake of its settings: by a bitmap, rows would be locked in the order of the heap, and meet a cancel in a deadlock.
 -- Parameters: ids; holder (null: any worker); over_at: null for the database's clock.
 -- Answers: refused: the ids that were not written; batches: those that the others belong to. Null stands for none.
-CREATE FUNCTION :"schema".succeed(ids uuid[], holder text, over_at timestamptz, OUT refused uuid[], OUT batches
-    uuid[])
-    RETURNS record LANGUAGE plpgsql SET enable_bitmapscan TO 'off' SET enable_seqscan TO 'off'
-AS $function$
+CREATE FUNCTION :"schema".succeed(ids uuid[], holder text, over_at timestamptz, OUT refused uuid[], OUT batches uuid[])
+    RETURNS record LANGUAGE plpgsql SET enable_bitmapscan = off SET enable_seqscan = off AS $function$
 DECLARE
     written uuid[];
 BEGIN
@@ -61,11 +59,10 @@ BEGIN
 END $function$;
 
 -- Ends jobs with one commit for each. finish_each.sql describes the parameters.
-CREATE PROCEDURE :"schema".finish_each(IN ids uuid[], IN epochs bigint[], IN outcomes text[], IN errors text[], IN
-    results jsonb[], IN moved jsonb[], IN over_at timestamptz, IN hows text[], IN held_by text, INOUT refused integer[]
-    DEFAULT NULL, INOUT batches uuid[] DEFAULT NULL)
-    LANGUAGE plpgsql
-AS $procedure$
+CREATE PROCEDURE :"schema".finish_each(IN ids uuid[], IN epochs bigint[], IN outcomes text[], IN errors text[],
+    IN results jsonb[], IN moved jsonb[], IN over_at timestamptz, IN hows text[], IN held_by text,
+    INOUT refused integer[] DEFAULT NULL, INOUT batches uuid[] DEFAULT NULL)
+    LANGUAGE plpgsql AS $procedure$
 DECLARE
     bare  boolean := 1 = ALL (epochs) AND num_nonnulls(outcomes, errors, results, moved) = 0;
     usual boolean;
@@ -117,7 +114,7 @@ END $procedure$;
 
 -- Whether this transaction can delete the job's row. If that depends on its snapshot, the row is locked.
 CREATE FUNCTION :"schema".can_move_job(of_job uuid, of_epoch bigint) RETURNS boolean
-    LANGUAGE plpgsql SET enable_seqscan TO 'off' AS $$
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN
         BEGIN
@@ -135,8 +132,8 @@ $$;
 -- FOR UPDATE and changed it, as a sweep, a release and a cancellation do. From then on, the fence is the row in tries:
 -- every release of Rota inserts the same key when it ends the lease with another outcome.
 CREATE FUNCTION :"schema".add_pending_success(of_job uuid, of_epoch bigint, held_by text, result jsonb, notes text,
-                                              jobs :"schema".new_job[], payloads jsonb[])
-    RETURNS TABLE (batch_id uuid) LANGUAGE plpgsql SET enable_seqscan TO 'off' AS $$
+    jobs :"schema".new_job[], payloads jsonb[]) RETURNS TABLE (batch_id uuid)
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     job   record;
     split record;
@@ -183,7 +180,7 @@ END
 $$;
 
 -- Ends the jobs of the pending successes as done. It copies the columns by name.
-CREATE FUNCTION :"schema".apply_successes() RETURNS void LANGUAGE plpgsql SET lock_timeout TO '20ms' AS $$
+CREATE FUNCTION :"schema".apply_successes() RETURNS void LANGUAGE plpgsql SET lock_timeout = '20ms' AS $$
 DECLARE
     success :"schema".pending_successes;
 BEGIN

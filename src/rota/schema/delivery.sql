@@ -359,7 +359,7 @@ BEGIN
     IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), ':"schema".open_jobs', 'INSERT')
     THEN
         note := note || jsonb_build_object('options', to_jsonb(job) - '{payload,run_after,expires_at}'::text[]
-                                                      || jsonb_build_object('needs', job.payload_notes),  -- see notes_of
+                                                      || jsonb_build_object('needs', job.payload_notes),  -- see the fragment notes_of
                                            'payload', job.payload);
     END IF;
     INSERT INTO :"schema".standby_enqueues AS e

@@ -91,10 +91,8 @@ $$;
 
 -- Counts the due jobs of a kind that their tenants may start, up to `room`. `allowed` has the number that each paused or
 -- busy tenant may start. Other tenants may start `tenant_limit` jobs, or any number if that is null.
-CREATE FUNCTION :"schema".count_startable(of_kind text, room bigint, allowed jsonb, tenant_limit bigint, by_turns
-    boolean)
-    RETURNS bigint LANGUAGE plpgsql STABLE
-AS $$
+CREATE FUNCTION :"schema".count_startable(of_kind text, room bigint, allowed jsonb, tenant_limit bigint, by_turns boolean)
+    RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 DECLARE
     -- How many jobs, and how many tenants, are read in vain before the search changes its method or ends.
     misses_max CONSTANT integer := 1000;
@@ -376,11 +374,10 @@ $$;
 -- Returns the number of jobs that are running or could start now, up to `cap`: SELECT rota.demand(role => 'media').
 -- `role` is the role of the workers, or several with commas. docs/operations/autoscaling.md states what counts.
 -- It runs as the schema's owner, so a caller needs no access to the jobs. It writes nothing, and works on a standby.
-CREATE FUNCTION :"schema".demand(kinds text[] DEFAULT NULL, role text DEFAULT NULL, cap integer DEFAULT NULL)
-    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
-        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
-        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
-AS $$
+CREATE FUNCTION :"schema".demand(kinds text[] DEFAULT NULL, role text DEFAULT NULL, cap integer DEFAULT NULL) RETURNS integer
+    LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET enable_sort = off SET enable_incremental_sort = off
+    SET plan_cache_mode = force_generic_plan AS $$
 #variable_conflict use_variable
 DECLARE
     clock  timestamptz := statement_timestamp();
@@ -468,11 +465,10 @@ CREATE TRIGGER capacity_changed AFTER UPDATE ON :"schema".servers
 
 -- Returns how many worker processes of a role it takes to run all jobs that demand counts at once, up to `cap`:
 -- SELECT workers_needed(role => 'media'). Like demand, it needs no access to the jobs and works on a standby.
-CREATE FUNCTION :"schema".workers_needed(role text DEFAULT NULL, cap integer DEFAULT NULL)
-    RETURNS integer LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
-        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET enable_sort TO 'off' SET
-        enable_incremental_sort TO 'off' SET plan_cache_mode TO 'force_generic_plan'
-AS $function$
+CREATE FUNCTION :"schema".workers_needed(role text DEFAULT NULL, cap integer DEFAULT NULL) RETURNS integer
+    LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET enable_sort = off SET enable_incremental_sort = off
+    SET plan_cache_mode = force_generic_plan AS $function$
 #variable_conflict use_variable
 DECLARE
     default_limit CONSTANT integer := 10;

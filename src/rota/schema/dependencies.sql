@@ -51,15 +51,13 @@ CREATE TABLE :"schema".dependency_changes (
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, autovacuum_vacuum_cost_delay = 0);
 
 -- Adds jobs like enqueue_many. Job number after_numbers[n] waits for the job after_ids[n].
-CREATE FUNCTION :"schema".enqueue_many_after(after_numbers integer[], after_ids uuid[], kinds text[], payloads
-    jsonb[], if_failed text[] DEFAULT NULL, priorities integer[] DEFAULT NULL, tenants text[] DEFAULT NULL, dedupe_keys
-    text[] DEFAULT NULL, dedupe_scopes text[] DEFAULT NULL, run_afters timestamptz[] DEFAULT NULL, delays_s double
-    precision[] DEFAULT NULL, max_tries integer[] DEFAULT NULL, traces text[] DEFAULT NULL, parent_ids uuid[] DEFAULT
-    NULL, batch_ids uuid[] DEFAULT NULL, dedupe_windows_s double precision[] DEFAULT NULL, timeouts_s double precision[]
-    DEFAULT NULL, at timestamptz DEFAULT NULL)
-    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET enable_seqscan TO 'off' SET jit TO
-        'off'
-AS $$
+CREATE FUNCTION :"schema".enqueue_many_after(after_numbers integer[], after_ids uuid[], kinds text[], payloads jsonb[],
+    if_failed text[] DEFAULT NULL, priorities integer[] DEFAULT NULL, tenants text[] DEFAULT NULL,
+    dedupe_keys text[] DEFAULT NULL, dedupe_scopes text[] DEFAULT NULL, run_afters timestamptz[] DEFAULT NULL,
+    delays_s double precision[] DEFAULT NULL, max_tries integer[] DEFAULT NULL, traces text[] DEFAULT NULL,
+    parent_ids uuid[] DEFAULT NULL, batch_ids uuid[] DEFAULT NULL, dedupe_windows_s double precision[] DEFAULT NULL,
+    timeouts_s double precision[] DEFAULT NULL, at timestamptz DEFAULT NULL)
+    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 #variable_conflict use_column
 BEGIN
     PERFORM :"schema".check_after(after_numbers, after_ids, if_failed, cardinality(kinds));
@@ -564,10 +562,9 @@ CREATE CONSTRAINT TRIGGER apply_at_commit AFTER INSERT ON :"schema".dependency_c
     EXECUTE FUNCTION :"schema".apply_own_dependency_changes();
 
 -- For a worker's poll. Like the next function, it runs as the owner so that a worker needs no grant for it.
-CREATE FUNCTION :"schema".has_dependency_changes()
-    RETURNS boolean LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
-        enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off'
-AS $$
+CREATE FUNCTION :"schema".has_dependency_changes() RETURNS boolean
+    LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off AS $$
 BEGIN
     PERFORM FROM :"schema".dependency_changes AS c ORDER BY c.xact, c.id LIMIT 1;
     IF NOT FOUND THEN
@@ -578,10 +575,8 @@ END
 $$;
 
 -- Applies the changes that their own transactions have left.
-CREATE FUNCTION :"schema".apply_left_dependency_changes()
-    RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off'
-AS $$
+CREATE FUNCTION :"schema".apply_left_dependency_changes() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     xacts    xid8[];
     ids      bigint[];

@@ -221,10 +221,8 @@ END
 $function$;
 
 -- Counts a failed try that did not fail its job. job_failed counts the others.
-CREATE FUNCTION :"schema".try_failed()
-    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off'
-AS $$
+CREATE FUNCTION :"schema".try_failed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     job record;
 BEGIN

@@ -327,8 +327,7 @@ $function$;
 -- The payload is the JSON array [kind, named, standbys], or only the kind if every worker should claim.
 -- It writes and locks nothing, because the caller's transaction may be long.
 CREATE FUNCTION :"schema".offer_jobs(kind text, queue text, jobs bigint, at timestamptz, sender text DEFAULT NULL)
-    RETURNS void LANGUAGE plpgsql SET plan_cache_mode TO 'force_generic_plan'
-AS $$
+    RETURNS void LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     worker   record;
     previous text[];
@@ -500,14 +499,14 @@ END
 $function$;
 
 -- Adds jobs like add_jobs: element n of each array is job n. A null array means the default for all of its jobs.
-CREATE FUNCTION :"schema".enqueue_many(kinds text[], payloads jsonb[], priorities integer[] DEFAULT NULL, tenants
-    text[] DEFAULT NULL, dedupe_keys text[] DEFAULT NULL, dedupe_scopes text[] DEFAULT NULL, run_afters timestamptz[]
-    DEFAULT NULL, delays_s double precision[] DEFAULT NULL, max_tries integer[] DEFAULT NULL, traces text[] DEFAULT
-    NULL, places text[] DEFAULT NULL, execution_ids text[] DEFAULT NULL, parent_ids uuid[] DEFAULT NULL, batch_ids
-    uuid[] DEFAULT NULL, dedupe_windows_s double precision[] DEFAULT NULL, at timestamptz DEFAULT NULL, timeouts_s
-    double precision[] DEFAULT NULL)
-    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan
-AS $function$
+CREATE FUNCTION :"schema".enqueue_many(kinds text[], payloads jsonb[], priorities integer[] DEFAULT NULL,
+    tenants text[] DEFAULT NULL, dedupe_keys text[] DEFAULT NULL, dedupe_scopes text[] DEFAULT NULL,
+    run_afters timestamptz[] DEFAULT NULL, delays_s double precision[] DEFAULT NULL, max_tries integer[] DEFAULT NULL,
+    traces text[] DEFAULT NULL, places text[] DEFAULT NULL, execution_ids text[] DEFAULT NULL,
+    parent_ids uuid[] DEFAULT NULL, batch_ids uuid[] DEFAULT NULL, dedupe_windows_s double precision[] DEFAULT NULL,
+    at timestamptz DEFAULT NULL, timeouts_s double precision[] DEFAULT NULL)
+    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql
+    SET plan_cache_mode = force_generic_plan AS $function$
 BEGIN
     RETURN QUERY SELECT * FROM :"schema".add_jobs(ARRAY(
         -- The nulls are the attributes from after to key_rate_s.
@@ -711,9 +710,8 @@ $function$;
 
 -- Makes the new jobs among `ids` wait for those jobs.
 CREATE FUNCTION :"schema".hold_after(after_numbers integer[], after_ids uuid[], if_failed text[], ids uuid[],
-    are_new boolean[])
-    RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off' SET jit TO 'off'
-AS $$
+    are_new boolean[]) RETURNS void
+    LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 BEGIN
     UPDATE :"schema".open_jobs AS o
     SET own_run_after = o.run_after, run_after = :never,
@@ -733,8 +731,7 @@ $$;
 -- transaction. The scopes replace, merge and debounce are stored as queued: they say what becomes of the job that holds
 -- the key. Lock order: by the bytes of the key, then by the name of the stored scope, as in rota.queue.key_order.
 CREATE FUNCTION :"schema".add_jobs(jobs :"schema".new_job[], payloads jsonb[], at timestamptz)
-    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET plan_cache_mode TO 'force_generic_plan'
-AS $$
+    RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
 #variable_conflict use_column
 DECLARE
     clock         timestamptz := coalesce(at, now());
@@ -921,10 +918,9 @@ $function$;
 -- Adds a child job, unless its step is already stored, and returns the step. The child's key may be held by an open
 -- transaction, and the timeout keeps that from delaying other steps for long. The step's result is false if the child
 -- is an existing job.
-CREATE FUNCTION :"schema".add_child(
-    of_job uuid, of_epoch bigint, of_name text, of_number integer, options jsonb, payload jsonb, at timestamptz)
-    RETURNS :"schema".steps LANGUAGE plpgsql SET lock_timeout TO '500ms' SET enable_seqscan TO 'off' SET jit TO 'off'
-AS $function$
+CREATE FUNCTION :"schema".add_child(of_job uuid, of_epoch bigint, of_name text, of_number integer, options jsonb,
+    payload jsonb, at timestamptz) RETURNS :"schema".steps
+    LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
     clock  timestamptz := coalesce(at, now());
     child  record;

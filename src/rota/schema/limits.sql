@@ -54,12 +54,11 @@ $$;
 -- If by_turns is null, there are no cursors, and it takes only the jobs in cursor_ids, for claim_chosen.sql.
 -- plpgsql, because each statement of such a function sees what was committed before it began: the claims of a kind with
 -- limits come one after the other by an advisory lock of the transaction, and the second counts what the first took.
-CREATE FUNCTION :"schema".claim_within_limits(kind text, free integer, lease_s double precision, kind_tries
-    integer, lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs
-    integer, rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
-    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[])
-    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql
-AS $$
+CREATE FUNCTION :"schema".claim_within_limits(kind text, free integer, lease_s double precision, kind_tries integer,
+    lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer,
+    rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[]) RETURNS SETOF :"schema".open_jobs
+    LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
     counts     boolean := fleet_limit IS NOT NULL OR tenant_limit IS NOT NULL;

@@ -219,7 +219,8 @@ LANGUAGE sql SET TimeZone = 'UTC' AS $$
     SELECT * FROM :"schema".add_job(
         to_jsonb(s) || jsonb_build_object(
             'tenant', nullif(s.tenant, ''), 'dedupe_key', :"schema".schedule_key(s), 'dedupe_scope', 'open',
-            'needs', s.payload_notes, 'trace', chr(10) || (s.metadata || jsonb_build_object(
+            'needs', s.payload_notes,  -- see the fragment notes_of
+            'trace', chr(10) || (s.metadata || jsonb_build_object(
                 'schedule', jsonb_build_object('name', s.name, 'due_at', coalesce(at, now()))))::text),
         s.payload, at)
 $$;

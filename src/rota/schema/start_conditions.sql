@@ -58,10 +58,8 @@ $$;
 
 -- Stores the start conditions of a job that this transaction has just enqueued without them. put_pass.sql does
 -- that, and so do the producers of Rota 0.3.0, which an upgrade cannot detect.
-CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT
-    NULL)
-    RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
-AS $$
+CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT NULL)
+    RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     c       :"schema".new_job := jsonb_populate_record(NULL:::"schema".new_job, conditions);
     of_kind text;
@@ -96,15 +94,15 @@ $$;
 -- Adds one job with start conditions: enqueue_with('send', '{}', queue => 'urgent', expires_s => 60). The other
 -- parameters are those of enqueue and enqueue_after.
 CREATE FUNCTION :"schema".enqueue_with(kind text, payload jsonb DEFAULT '{}'::jsonb, queue text DEFAULT NULL,
-    expires_at timestamptz DEFAULT NULL, expires_s double precision DEFAULT NULL, order_key text DEFAULT NULL, limit_key
-    text DEFAULT NULL, key_concurrency integer DEFAULT NULL, key_rate_count integer DEFAULT NULL, key_rate_s double
-    precision DEFAULT NULL, priority integer DEFAULT NULL, tenant text DEFAULT NULL, dedupe_key text DEFAULT NULL,
-    dedupe_scope text DEFAULT NULL, run_after timestamptz DEFAULT NULL, delay_s double precision DEFAULT NULL, max_tries
-    integer DEFAULT NULL, trace text DEFAULT NULL, parent_id uuid DEFAULT NULL, dedupe_window_s double precision DEFAULT
-    NULL, timeout_s double precision DEFAULT NULL, after uuid[] DEFAULT NULL, if_failed text DEFAULT 'cancel'::text,
-    metadata jsonb DEFAULT NULL, OUT id uuid, OUT created boolean)
-    RETURNS record LANGUAGE plpgsql
-AS $function$
+    expires_at timestamptz DEFAULT NULL, expires_s double precision DEFAULT NULL, order_key text DEFAULT NULL,
+    limit_key text DEFAULT NULL, key_concurrency integer DEFAULT NULL, key_rate_count integer DEFAULT NULL,
+    key_rate_s double precision DEFAULT NULL, priority integer DEFAULT NULL, tenant text DEFAULT NULL,
+    dedupe_key text DEFAULT NULL, dedupe_scope text DEFAULT NULL, run_after timestamptz DEFAULT NULL,
+    delay_s double precision DEFAULT NULL, max_tries integer DEFAULT NULL, trace text DEFAULT NULL,
+    parent_id uuid DEFAULT NULL, dedupe_window_s double precision DEFAULT NULL, timeout_s double precision DEFAULT NULL,
+    after uuid[] DEFAULT NULL, if_failed text DEFAULT 'cancel'::text, metadata jsonb DEFAULT NULL, OUT id uuid,
+    OUT created boolean) RETURNS record
+    LANGUAGE plpgsql AS $function$
 BEGIN
     IF jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 8192 THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -124,10 +122,8 @@ END
 $function$;
 
 -- Like count_startable, for the jobs that name one of these queues (null: any).
-CREATE FUNCTION :"schema".count_in_queues(of_kind text, queues text[], room bigint, allowed jsonb, tenant_limit
-    bigint)
-    RETURNS bigint LANGUAGE plpgsql STABLE
-AS $$
+CREATE FUNCTION :"schema".count_in_queues(of_kind text, queues text[], room bigint, allowed jsonb, tenant_limit bigint)
+    RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN
     queues := ARRAY(SELECT name
                     FROM unnest(coalesce(queues, ARRAY(SELECT q.queue FROM :"schema".named_queues(of_kind) AS q))) AS name
@@ -149,10 +145,8 @@ END
 $$;
 
 -- A job with a key has ended or was deleted. One that has failed holds its order key, unless it is a run of a pass.
-CREATE FUNCTION :"schema".keyed_job_ended()
-    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off'
-AS $$
+CREATE FUNCTION :"schema".keyed_job_ended() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
     blocks   boolean;
     stopping text;
@@ -181,10 +175,8 @@ CREATE TRIGGER keyed_job_ended AFTER DELETE ON :"schema".open_jobs FOR EACH ROW
     WHEN (coalesce(OLD.order_key, OLD.limit_key) IS NOT NULL) EXECUTE FUNCTION :"schema".keyed_job_ended();
 
 -- A job that is parked or admitted was claimed, requeued or changed. Unless it is running, it must be examined again.
-CREATE FUNCTION :"schema".keyed_job_changed()
-    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off'
-AS $$
+CREATE FUNCTION :"schema".keyed_job_changed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 BEGIN
     IF NEW.state = 'leased' THEN
         IF OLD.state = 'queued' AND NEW.key_rate_s IS NOT NULL THEN

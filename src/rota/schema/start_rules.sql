@@ -164,9 +164,9 @@ $$;
 -- A step reads `stride` entries, up to the next tenant with a cursor, and stops at the first due one. The stride grows
 -- while tenants have a few future jobs each. A step that `leaps` lets the index skip future jobs, which is ten times
 -- faster. Nothing bounds how many it skips, so that is only for an index of up to 8 MiB, or about 100,000 jobs.
-CREATE FUNCTION :"schema".next_tenants(
-    of_kind text, whose text, last text, most bigint, clock timestamptz, cursor_tenants text[]
-) RETURNS text[] LANGUAGE plpgsql SET enable_sort TO 'off' AS $$
+CREATE FUNCTION :"schema".next_tenants(of_kind text, whose text, last text, most bigint, clock timestamptz,
+    cursor_tenants text[]) RETURNS text[]
+    LANGUAGE plpgsql SET enable_sort = off AS $$
 #variable_conflict use_variable
 BEGIN
     RETURN ARRAY(
@@ -206,11 +206,10 @@ $$;
 -- Locks the first `most` due jobs of a kind, and returns their ids or null. With `by_turns`, it takes only the jobs
 -- without a tenant, which have no index of their own: it looks for them among the first thousand. A job that passes its
 -- tenant's pause or is `awaited` counts as one without a tenant.
-CREATE FUNCTION :"schema".lock_in_order(of_kind text, most bigint, by_turns boolean, paused text[], awaited
-    uuid[], lowest integer, clock timestamptz, cursor_tenants text[], cursor_priorities integer[], cursor_times
-    timestamptz[], cursor_ids uuid[], queues text[], guests text[])
-    RETURNS uuid[] LANGUAGE plpgsql
-AS $$
+CREATE FUNCTION :"schema".lock_in_order(of_kind text, most bigint, by_turns boolean, paused text[], awaited uuid[],
+    lowest integer, clock timestamptz, cursor_tenants text[], cursor_priorities integer[], cursor_times timestamptz[],
+    cursor_ids uuid[], queues text[], guests text[]) RETURNS uuid[]
+    LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
     pausers uuid[] := CASE WHEN paused <> '{}' THEN :"schema".pausing_jobs() END;

@@ -145,10 +145,9 @@ $function$;
 
 -- Applies up to `rows_max` changes and, if these were all, adds the jobs that ended from `since` until before `upto`.
 -- Returns whether they were all. One statement does both, so that the changes and the jobs are of one snapshot.
-CREATE FUNCTION :"schema".add_to_rollup(since timestamptz, upto timestamptz, rows_max integer)
-    RETURNS boolean LANGUAGE plpgsql SET enable_seqscan TO 'on' SET plan_cache_mode TO 'force_custom_plan' SET jit TO
-        'off' SET work_mem TO '64MB'
-AS $$
+CREATE FUNCTION :"schema".add_to_rollup(since timestamptz, upto timestamptz, rows_max integer) RETURNS boolean
+    LANGUAGE plpgsql SET enable_seqscan = on SET plan_cache_mode = force_custom_plan SET jit = off
+    SET work_mem = '64MB' AS $$
 DECLARE
     -- Where each chart begins: 60 minutes, 24 hours and 28 quarter days, including the current one.
     hour_from timestamptz := date_bin('1 minute', now(), 'epoch') - interval '59 minutes';
@@ -288,10 +287,9 @@ $function$;
 
 -- Counts the queued jobs into queued_counts, unless the last count is recent or another session is counting. A count
 -- is reused for 50 times as long as it took, from 2 to 60 seconds, which keeps counting near 2% of one core.
-CREATE FUNCTION :"schema".count_queued()
-    RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off' SET work_mem TO '64MB'
-AS $$
+CREATE FUNCTION :"schema".count_queued() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
+    SET work_mem = '64MB' AS $$
 DECLARE
     began timestamptz := clock_timestamp();
 BEGIN

@@ -122,7 +122,7 @@
       AND o.leased_by = coalesce({holder}::text, o.leased_by)
     FOR KEY SHARE
 
--- Takes the queued-scope key from each job in the table held, which has stored a step. See give_up_key.sql.
+-- Removes the queued-scope key of each job in the table held. record_steps.sql explains why.
 :give_up_queued_keys =
     UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
     FROM held WHERE j.id BETWEEN held.id AND held.id AND held.dedupe_scope = 'queued'
