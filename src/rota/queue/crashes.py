@@ -29,7 +29,7 @@ NOT_REPEATED: Final = "The job was interrupted after it had started, and at_most
 
 @dataclass(slots=True)
 class CrashRecord:
-    """The columns of an open job that schema/jobs.sql describes."""
+    """The columns of an open job that schema/job_tables.sql describes."""
 
     crashes: int = 0
     solo_crashes: int = 0

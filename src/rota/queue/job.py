@@ -241,7 +241,7 @@ class NewJob(Struct, frozen=True, gc=False):
     runs_after_failure: bool = False
     conditions: Conditions | None = None
     _needs: str | None = None  # Unused. It keeps the positions of the released arguments.
-    # The columns tenant_from, execution_id, baggage and payload_notes, which schema/jobs.sql describes.
+    # The columns tenant_from, execution_id, baggage and payload_notes, which schema/job_tables.sql describes.
     _tenant_from: JobId | None = None
     _execution_id: str | None = None
     _baggage: str | None = None

@@ -178,7 +178,7 @@ def values_of(job: NewJob) -> dict[str, Any]:
     values = {name: value for name, value in zip(_FIELDS, structs.astuple(job), strict=False) if value is not None}
     del values["payload"]
     if job._payload_notes is not None:
-        values["needs"] = values.pop("payload_notes")
+        values["needs"] = values.pop("payload_notes")  # see notes_of in io/postgres/fragments.sql
     if not job.after:
         values.pop("after", None)
     if values.pop("runs_after_failure", None):

@@ -289,7 +289,7 @@ BEGIN
     SELECT coalesce(v.fleet_limit, l.fleet) AS fleet, l.tenant, coalesce(v.rate_count, l.rate_count) AS rate_count,
            coalesce(v.rate_s, l.rate_s) AS rate_s
     INTO kind
-    -- The 60 seconds are LIVE_S of rota.queue.servers.
+    -- The 60 seconds are LIVE_S of rota.queue.fleet.servers.
     FROM (SELECT w.limits FROM :"schema".servers AS w
           WHERE w.seen_at >= now() - interval '60 seconds' AND NOT w.draining AND :claims_from(w, of_kind, of_queue)
           LIMIT 1) AS s

@@ -15,7 +15,7 @@ CREATE TABLE :"schema".declared_kinds (
 CREATE TABLE :"schema".role_capacities (
     roles               text[]      NOT NULL,  -- from role_names
     kinds               jsonb       NOT NULL,  -- as in servers.kinds: the limit of each kind
-    concurrency         integer     NOT NULL,  -- this and the rest as in rota.queue.capacity_report
+    concurrency         integer     NOT NULL,  -- this and the rest as in rota.queue.fleet.capacity_report
     concurrency_kinds   text[]      NOT NULL,
     cpus                integer     NOT NULL,
     cpu_kinds           text[]      NOT NULL,
@@ -199,7 +199,7 @@ CREATE FUNCTION :"schema".live_fleet(clock timestamptz, OUT workers jsonb, OUT d
     LANGUAGE plpgsql STABLE AS $$
 BEGIN
     workers := '[]';
-    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.servers.
+    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.fleet.servers.
     IF NOT pg_is_in_recovery() THEN
         SELECT coalesce(jsonb_agg(jsonb_build_object('roles', string_to_array(s.role, ', '), 'kinds', s.kinds,
                                                      'limits', s.limits) ORDER BY s.started_at DESC), '[]')
@@ -489,7 +489,7 @@ BEGIN
         RETURN 0;
     END IF;
 
-    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.servers.
+    -- A standby cannot read an unlogged table. The 60 seconds are LIVE_S of rota.queue.fleet.servers.
     IF NOT pg_is_in_recovery() THEN
         SELECT c.* INTO worker
         FROM (SELECT s.role, s.kinds, s.facts FROM :"schema".servers AS s

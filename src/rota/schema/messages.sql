@@ -70,7 +70,7 @@ CREATE TRIGGER messages_follow AFTER DELETE ON :"schema".ended_jobs REFERENCING 
     FOR EACH STATEMENT EXECUTE FUNCTION :"schema".delete_messages();
 
 -- Returns why a job that would have this many unread messages or signals, of this size, cannot take them, or null.
--- The limits are those of rota.queue.signals.
+-- The limits are those of rota.queue.arguments.signals.
 CREATE FUNCTION :"schema".unread_problem(what text, unread bigint, bytes bigint)
 RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT CASE WHEN unread > 10000 THEN 'the job already has 10,000 ' || what || ', which is the limit'

@@ -94,7 +94,7 @@ RETURNS :"schema".schedules LANGUAGE sql AS $$
     SELECT * FROM :"schema".put_schedule(given, payload, at, false)
 $$;
 
--- Whether a cron expression has the syntax that rota.queue.cron accepts, with values in range and a day that exists.
+-- Whether a cron expression has the syntax that rota.queue.declarations.cron accepts, with values in range and a day that exists.
 CREATE FUNCTION :"schema".cron_ok(line text) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     -- One value of second, minute, hour, day, month and weekday.

@@ -9,6 +9,8 @@ from rota.io.postgres.database import fill_in
 from rota.io.postgres.migration_sql import LAST_ARCHIVED
 from tests.pages import ROOT
 
+JOB_TABLES = ("open_jobs", "ended_jobs")
+
 
 def test_the_last_migration_states_the_checksum_of_the_routines():
     """Without a new migration, no database of the last release would get a changed routine."""
@@ -40,8 +42,17 @@ def test_a_statement_ends_at_a_semicolon_outside_quotes_and_comments():
     assert [(each.name, each.text) for each in parsed] == list(zip("af", statements, strict=True))
 
 
-def test_the_architecture_page_lists_every_trigger():
-    triggers = {trigger.name for trigger in schema_source.definitions("TRIGGER")}
+def test_every_column_and_trigger_of_the_job_tables_is_explained():
+    comments = " ".join(re.findall(r"(?m)^--.*", (schema_source.FOLDER / "job_tables.sql").read_text()))
+    (table,) = (each for each in schema_source.definitions("TABLE") if each.name == "open_jobs")
+    names = set(re.findall(r"(?m)^    (\w+) +[a-z]", table.text)) - {"CONSTRAINT"}
+    assert {"id", "key_xact"} < names
+    names |= {trigger.name for trigger in schema_source.definitions("TRIGGER") if trigger.table in JOB_TABLES}
+    assert names - set(re.findall(r"\w+", comments)) == set()
+
+
+def test_the_architecture_page_lists_every_other_trigger():
+    tables = {trigger.name: trigger.table for trigger in schema_source.definitions("TRIGGER")}
     section = (ROOT / "docs/ARCHITECTURE.md").read_text().partition("### Triggers")[2].partition("\n#")[0]
-    first_column = "".join(re.findall(r"(?m)^\|[^|]+", section))
-    assert sorted(re.findall(r"`(\w+)`", first_column)) == sorted(triggers)
+    listed = set(re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|[^|]+", section))))
+    assert {name for name, table in tables.items() if table not in JOB_TABLES} <= listed <= tables.keys()

@@ -1,6 +1,6 @@
 -- Stores the bindings of Celery's queues and the old brokers of its workers, and finds the expired results of rpc://.
 -- oldest program: 74
--- routines: 0902a4719b
+-- routines: d5ba337039
 
 CREATE INDEX celery_messages_expiry ON :"schema".celery_messages (expires_at);
 
