@@ -153,8 +153,7 @@ $$;
 -- key moves on to wait for that.
 CREATE FUNCTION :"schema".give_turns(keys text[], a :"schema".admission, OUT kinds text[], OUT due_at timestamptz,
                                     OUT limit_keys text[])
-    RETURNS record LANGUAGE plpgsql
-AS $$
+    RETURNS record LANGUAGE plpgsql AS $$
 BEGIN
     WITH first AS MATERIALIZED (
         SELECT k.key, (SELECT o.ctid FROM :"schema".open_jobs AS o WHERE o.ctid = head.row_id AND o.key_stage = 'order'
@@ -450,8 +449,7 @@ $$;
 CREATE FUNCTION :"schema".admit(at timestamptz, keeps_places boolean, OUT kinds text[], OUT due_at timestamptz,
                            OUT work_at timestamptz, OUT expires boolean)
     LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off
-        SET plan_cache_mode = force_generic_plan
-AS $$
+        SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     most CONSTANT integer := 1000;
     a          :"schema".admission;

@@ -39,8 +39,7 @@ END $function$;
 -- a completion, so this leaves out a locked row, and a job whose end affects other jobs. As a strict function, it costs
 -- nothing in a claim without completions.
 CREATE FUNCTION :"schema".succeed_with_claim(ids uuid[], results jsonb[], holder text, OUT written uuid[])
-    RETURNS uuid[] LANGUAGE plpgsql STRICT
-AS $function$
+    RETURNS uuid[] LANGUAGE plpgsql STRICT AS $function$
 BEGIN
     WITH ended AS (
         DELETE FROM :"schema".open_jobs AS j

@@ -47,8 +47,7 @@ $$;
 
 -- The first `most` due jobs of a kind that name no queue, in the order of claims. An empty tenant becomes null.
 CREATE FUNCTION :"schema".first_due(of_kind text, most bigint)
-    RETURNS TABLE(id uuid, tenant text) LANGUAGE sql STABLE
-AS $$
+    RETURNS TABLE(id uuid, tenant text) LANGUAGE sql STABLE AS $$
     SELECT due.id, nullif(due.tenant, '')
     FROM :"schema".queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
         SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
@@ -63,8 +62,7 @@ $$;
 -- BETWEEN keeps the tenant in the ORDER BY, which only open_jobs_turn provides. With =, the planner may filter
 -- open_jobs_next instead if one tenant has most of the jobs.
 CREATE FUNCTION :"schema".count_due_of_tenant(of_kind text, of_tenant text, most bigint)
-    RETURNS bigint LANGUAGE plpgsql STABLE
-AS $$
+    RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 DECLARE
     level bigint := 2147483648;
     first timestamptz;

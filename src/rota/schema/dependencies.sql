@@ -440,8 +440,7 @@ $function$;
 -- Cancels those of these jobs whose `after` has a job that did not succeed, and lets those start that wait for none.
 -- The row of the job serializes the transactions that end the last jobs of its `after`.
 CREATE FUNCTION :"schema".start_or_cancel_dependents(ids uuid[], clock timestamptz, at timestamptz)
-    RETURNS void LANGUAGE plpgsql
-AS $$
+    RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     held  uuid[];
     kinds text[];

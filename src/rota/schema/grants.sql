@@ -5,8 +5,7 @@
 -- A marker is a rule without which a worker, a gateway or the console cannot run.
 CREATE FUNCTION :"schema".grant_rules()
     RETURNS TABLE(since integer, is_marker boolean, held text, source text, given text, targets text[])
-    LANGUAGE sql IMMUTABLE
-AS $$
+    LANGUAGE sql IMMUTABLE AS $$
     VALUES (15, true,  'INSERT',  'servers',         NULL,      '{steps}'::text[]),
            (15, false, 'SELECT',  'tries',           NULL,      '{job_errors, error_counts, steps, step_generations}'),
            (15, false, 'SELECT',  'ended_jobs',      NULL,      '{steps, step_generations}'),
@@ -47,8 +46,7 @@ $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.
 CREATE FUNCTION :"schema".grants_on(object text, of_privilege text)
-    RETURNS TABLE(role name, privilege text) LANGUAGE sql STABLE
-AS $$
+    RETURNS TABLE(role name, privilege text) LANGUAGE sql STABLE AS $$
     SELECT CASE a.grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(a.grantee) END, a.privilege_type
     FROM (SELECT relacl, relowner, relnamespace FROM pg_class WHERE relname = object::name
           UNION ALL
@@ -124,8 +122,7 @@ $$;
 -- Each process calls this when it starts, because a project may make its old grants after its last migration.
 -- It completes only the roles from which the caller has its privileges. A superuser would count as a member of all.
 CREATE FUNCTION :"schema".complete_grants() RETURNS void
-    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
-AS $$
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
     caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 BEGIN
@@ -140,8 +137,7 @@ GRANT EXECUTE ON FUNCTION :"schema".complete_grants TO PUBLIC;
 
 -- The same for a worker whose administrator has revoked all functions from PUBLIC: a trigger needs no grant.
 CREATE FUNCTION :"schema".grants_requested() RETURNS trigger
-    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $$
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     PERFORM :"schema".complete_grants();
     RETURN NULL;

@@ -158,8 +158,7 @@ $$;
 -- workers. A transaction that skips a notification shares an advisory lock, and the worker that has muted the kind
 -- polls until the lock is free (needs_polling.sql).
 CREATE FUNCTION :"schema".wake(kinds text[], at timestamptz DEFAULT NULL)
-    RETURNS void LANGUAGE plpgsql
-AS $$
+    RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     skipped text[];
 BEGIN
@@ -421,8 +420,7 @@ $function$;
 
 -- Notifies the workers of jobs that name a queue, because a worker that has muted a kind polls only its own queues.
 CREATE FUNCTION :"schema".wake_queues(kinds text[])
-    RETURNS void LANGUAGE plpgsql STRICT
-AS $$
+    RETURNS void LANGUAGE plpgsql STRICT AS $$
 BEGIN
     PERFORM :"schema".offer_jobs(kind, NULL, 1, now()) FROM :"schema".waiting AS w CROSS JOIN unnest(w.muted) AS kind
     WHERE kind = ANY (wake_queues.kinds) AND w.muted_until > clock_timestamp();

@@ -39,8 +39,7 @@ $function$;
 
 -- The schedules that wait for a worker and whose run could start, for demand. A broken one counts once an hour.
 CREATE FUNCTION :"schema".due_schedules()
-    RETURNS TABLE(kind text, queue text) LANGUAGE sql STABLE
-AS $$
+    RETURNS TABLE(kind text, queue text) LANGUAGE sql STABLE AS $$
     SELECT s.kind, s.queue FROM :"schema".schedules AS s
     WHERE NOT s.paused AND coalesce(s.retry_at, s.due_at, s.timing_set_at) <= statement_timestamp()
       AND (s.error IS NULL OR s.retry_at <= statement_timestamp() - interval '1 hour')

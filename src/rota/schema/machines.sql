@@ -80,8 +80,7 @@ $$;
 
 -- Returns true to one caller when a resting machine's trial is due. A trial without an outcome lapses after 10 minutes.
 CREATE FUNCTION :"schema".begin_machine_trial(of_pool text, of_service text, of_machine text, at timestamptz)
-    RETURNS boolean LANGUAGE plpgsql
-AS $$
+    RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
     UPDATE :"schema".failing_machines SET trials = trials + 1, trial_at = at + interval '10 minutes'
     WHERE (pool, service, machine) = (of_pool, of_service, of_machine)

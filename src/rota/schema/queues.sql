@@ -107,8 +107,7 @@ $$;
 -- `guests` only for the jobs that name one of these. `paused` is from paused_queues. It is inlined, and CASE keeps the
 -- planner from expecting few rows.
 CREATE FUNCTION :"schema".may_claim(job :"schema".open_jobs, at timestamptz, queues text[], guests text[], paused text[])
-    RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
+    RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT CASE WHEN job.expires_at <= at AND job.started_at IS NULL THEN false
                 WHEN job.key_stage IS NULL AND coalesce(job.order_key, job.limit_key) IS NOT NULL THEN false
                 WHEN :"schema".in_paused_queue(job.kind, job.queue, paused) THEN false
@@ -206,8 +205,7 @@ $$;
 
 -- A job that gets a new start time, queue or tenant is not set aside any more.
 CREATE FUNCTION :"schema".set_aside_job_moved()
-    RETURNS trigger LANGUAGE plpgsql
-AS $$
+    RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF (NEW.run_after, NEW.queue, NEW.tenant) IS DISTINCT FROM (OLD.run_after, OLD.queue, OLD.tenant) THEN
         NEW.run_after := coalesce(nullif(NEW.run_after, OLD.run_after), OLD.set_aside_due);

@@ -36,8 +36,7 @@ $$;
 -- Deals with the earlier sessions of a worker's job that asks for another. None of them stands for the job any more.
 -- A retry avoids the runner on which the same work was interrupted, as by a timeout, because that runner may hang.
 CREATE FUNCTION :"schema".supersede_sessions(caller uuid, caller_tries integer, job_type text, of_work text, at timestamptz)
-    RETURNS void LANGUAGE plpgsql
-AS $$
+    RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     UPDATE :"schema".runner_jobs SET unserved_at = NULL WHERE execution_id = caller::text AND (unserved_at IS NULL) IS FALSE;
     PERFORM :"schema".machine_failed('runner', job_type, r.runner_id, r.execution_id, 'interrupted', '', at)

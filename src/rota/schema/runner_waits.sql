@@ -36,8 +36,7 @@ WHERE CASE WHEN s.unserved_at IS NULL THEN true
 -- Ends the minute (NO_RUNNER_WAIT_S) for which NoRunner has postponed a job or a step, once an idle runner would take
 -- its session. A delay that the program has chosen stays. A gateway may not write steps itself.
 CREATE FUNCTION :"schema".wake_session_callers() RETURNS void
-    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
-AS $$
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
     no_runner constant text := 'No runner%took this%';  -- the messages of no_runner in runners/client/targets.py
     job record;

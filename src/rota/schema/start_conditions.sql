@@ -37,8 +37,7 @@ CREATE INDEX key_holds_key ON :"schema".key_holds (key, type, reason, until) WHE
 -- when that cursor ends.
 CREATE FUNCTION :"schema".conditions_due_at()
     RETURNS timestamptz LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off
-        SET plan_cache_mode = force_generic_plan
-AS $$
+        SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
     RETURN (
         SELECT nullif(least(

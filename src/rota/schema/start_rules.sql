@@ -3,8 +3,7 @@
 
 -- The pauses that are in force.
 CREATE FUNCTION :"schema".active_pauses(at timestamptz)
-    RETURNS SETOF :"schema".pauses LANGUAGE sql STABLE
-AS $$
+    RETURNS SETOF :"schema".pauses LANGUAGE sql STABLE AS $$
     SELECT * FROM :"schema".pauses AS p WHERE p.until IS NULL OR p.until > at
     UNION ALL
     -- Unlike a list of columns, this stays valid when `pauses` gets another one.
@@ -250,8 +249,7 @@ $$;
 CREATE FUNCTION :"schema".lock_of_tenants(of_kind text, most bigint, tenants text[], share bigint, allowed bigint,
     running jsonb, paused text[], lowest integer, clock timestamptz, cursor_tenants text[], cursor_priorities integer[],
     cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], OUT ids uuid[], OUT more text[])
-    RETURNS record LANGUAGE plpgsql
-AS $$
+    RETURNS record LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
     paused_queues text[] := :"schema".paused_queues(clock);
@@ -285,8 +283,7 @@ $$;
 -- Of the newest hundred jobs that were added within so many seconds and are due: the highest priority, and that of each
 -- kind. An id begins with its time in milliseconds. Of a kind's entries in the object, the last one counts.
 CREATE FUNCTION :"schema".arrivals(age_s double precision, OUT priority integer, OUT kinds json)
-    RETURNS record LANGUAGE plpgsql STABLE STRICT
-AS $$
+    RETURNS record LANGUAGE plpgsql STABLE STRICT AS $$
 DECLARE
     since uuid := rpad(lpad(to_hex(((date_part('epoch', now()) - age_s) * 1000)::bigint), 12, '0'), 32, '0');
 BEGIN
@@ -302,8 +299,7 @@ $$;
 CREATE FUNCTION :"schema".refill(queues text[], guests text[], kinds text[], groups integer[], leases_s double precision[],
     kind_tries integer[], once boolean[], requested text[], most integer[], lowest integer[], places integer, holder text,
     number bigint, arrived integer)
-    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql
-AS $$
+    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
 DECLARE
     ids uuid[];
 BEGIN

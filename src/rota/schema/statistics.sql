@@ -325,8 +325,7 @@ $$;
 -- Why a queued job is not due: retrying, suspended or scheduled. Null for any other job. All counts, filters and lists
 -- use this definition. It reads only the job's row and is inlined, so it adds little to a scan.
 CREATE FUNCTION :"schema".substate(job :"schema".open_jobs, at timestamptz)
-    RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
+    RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT CASE WHEN job.run_after <= at OR job.state <> 'queued' THEN NULL
                 WHEN job.run_after = :never THEN 'suspended'
                 -- A duplicate that replaces the job clears its error.
@@ -338,8 +337,7 @@ $$;
 
 -- Whether one of the steps at which a job is being suspended waits for its next try.
 CREATE FUNCTION :"schema".retries_a_step(of_job uuid, names jsonb)
-    RETURNS boolean LANGUAGE plpgsql STABLE
-AS $$
+    RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 DECLARE
     of_name text;
 BEGIN

@@ -403,8 +403,7 @@ $$;
 -- timeout ends only if it is named.
 CREATE FUNCTION :"schema".check_wake()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
-    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
-AS $$
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     job_state text := (SELECT j.state FROM :"schema".jobs AS j WHERE j.id = NEW.job_id);
 BEGIN
@@ -485,8 +484,7 @@ $$;
 -- Notifies the workers of a signal, message, wake-up or ended join for which a run waits in memory. watch_steps.sql
 -- writes the same row, so one of the two sees the other.
 CREATE FUNCTION :"schema".announce_step()
-    RETURNS trigger LANGUAGE plpgsql
-AS $$
+    RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_notify(:'channel', '?' || NEW.job_id) WHERE :"schema".may_notify();
     RETURN NULL;
