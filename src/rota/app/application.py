@@ -45,7 +45,7 @@ from rota.settings import Settings
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.handlers.job_options import KindOptions, check_names
-from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
 
 if TYPE_CHECKING:
@@ -179,7 +179,7 @@ class App(Declarations):
     def _router(self) -> "Router":
         from rota.queue.client.io.routing import Router
 
-        return Router(lambda: self.settings, decode=self._registry.decode_result)
+        return Router(lambda: self.settings, decode=self._registry.decode_result, start_wait=start_connection_wait)
 
     @lazy_attribute
     def _database_backend(self) -> "DatabaseBackend":

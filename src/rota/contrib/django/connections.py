@@ -24,7 +24,7 @@ from rota.io import sync_bridge
 from rota.io.postgres import shortage
 from rota.io.postgres.error_classes import is_at_limit
 from rota.worker.io.execution import threads
-from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 
 
 def with_connection_cleanup(function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
@@ -188,7 +188,7 @@ def _manage_new_connections() -> None:
     @functools.wraps(connect)
     def connect_when_free(connection: Any, conn_params: Any) -> Any:
         let_jobs_wait(connection, conn_params)
-        job = shortage.start_wait()
+        job = start_connection_wait()
         while True:
             try:
                 return connect(connection, conn_params)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from rota.io.logs.log import get_logger
 from rota.io.postgres import shortage
+from rota.worker.io.execution.current import start_connection_wait
 
 GROW_DEFAULT_AFTER_S: Final = 1.0
 """How long a job waits for a pool whose size the project has not chosen."""
@@ -34,7 +35,7 @@ def let_jobs_wait(connection: Any, params: dict[str, Any]) -> None:
 def _get(pool: Any, timeout: float | None = None, *, is_chosen: bool, probe: Callable[[], None]) -> Any:
     from psycopg_pool import PoolTimeout, TooManyRequests  # noqa: PLC0415 - optional
 
-    if timeout is not None or (job := shortage.start_wait()) is None:
+    if timeout is not None or (job := start_connection_wait()) is None:
         return type(pool).getconn(pool, timeout)
     patience_s = min(GROW_CHOSEN_AFTER_S if is_chosen else GROW_DEFAULT_AFTER_S, shortage.TIMEOUT_SHARE * job.timeout_s)
     grown_at = probed_at = time.monotonic()

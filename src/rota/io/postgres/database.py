@@ -387,17 +387,17 @@ class Database:
     Args:
         target: The database.
         size: The maximum number of connections.
-        for_jobs: Whether handlers use this pool, as they do the app's. They wait if the server is at its limit.
+        start_wait: For a pool that handlers use, as they do the app's. They wait if the server is at its limit.
 
     Attributes:
         proxied: Whether each statement runs in a transaction, for its timeouts. The latest connection decides.
     """
 
-    def __init__(self, target: Target, *, size: int = 4, for_jobs: bool = False) -> None:
+    def __init__(self, target: Target, *, size: int = 4, start_wait: shortage.StartWait | None = None) -> None:
         self.target = target
         self.size = size
         self.proxied = target.pooler != "none"
-        self._for_jobs = for_jobs
+        self._start_wait = start_wait
         self._lender: Lender | None = None
         self._keep_alive: asyncio.TimerHandle | None = None
         """Set from the first connection until `stop`."""
@@ -412,12 +412,12 @@ class Database:
         timeout_s = CONNECT_TIMEOUT_S
         with contextlib.suppress(OSError, ValueError, SettingsError):  # Connecting reports an invalid address.
             timeout_s = total_timeout_s(resolve(self.target.dsn), default_s=CONNECT_TIMEOUT_S)
-        opened_by_job = shortage.start_wait() is not None
+        opened_by_job = self._start_wait is not None and self._start_wait() is not None
         return Lender(
             size=self.size,
             timeout_s=timeout_s,
-            keeps_one=lambda: not (self._for_jobs and (served.only_jobs or opened_by_job)),
-            for_jobs=self._for_jobs,
+            keeps_one=lambda: not (self._start_wait and (served.only_jobs or opened_by_job)),
+            start_wait=self._start_wait,
             connect=lambda *_, **options: open_connection(self.target, _SESSION_SETTINGS, **options),
             connection_class=TimedConnection,
             command_timeout=COMMAND_TIMEOUT_S,

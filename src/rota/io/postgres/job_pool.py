@@ -24,6 +24,7 @@ from rota.io.postgres.hosts import skipping_timeout_s
 from rota.io.postgres.job_connection import JobConnection
 from rota.io.postgres.parameters import resolve
 from rota.io.postgres.pool import AllInUse, Lender
+from rota.io.postgres.shortage import StartWait
 
 WAIT_S: Final = 5.0
 """How long a handler waits if the pool is full, and for a new connection, without the time to skip dead hosts."""
@@ -52,9 +53,10 @@ class JobPool:
         target: The database.
         size: The maximum number of connections.
         reuse: Whether to keep a returned connection open for the next caller.
+        start_wait: Lets a job wait while the server is at its limit.
     """
 
-    def __init__(self, target: Target, *, size: int, reuse: bool = True) -> None:
+    def __init__(self, target: Target, *, size: int, reuse: bool = True, start_wait: StartWait = lambda: None) -> None:
         self._target = target
         self._size = size
         self._reuse = reuse
@@ -64,7 +66,7 @@ class JobPool:
             size=size,
             timeout_s=self._connect_s,
             keeps_one=lambda: False,
-            for_jobs=True,
+            start_wait=start_wait,
             # Startup parameters are the values that RESET ALL restores.
             connect=lambda *_, **options: open_connection(named, SESSION_TIMEOUTS, **options),
             connection_class=JobConnection,

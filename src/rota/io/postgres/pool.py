@@ -21,6 +21,7 @@ from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.postgres import shortage
 from rota.io.postgres.error_classes import is_at_limit
+from rota.io.postgres.shortage import StartWait
 
 IDLE_S: Final = 2.0
 """A spare connection is closed between one and two of these intervals after its last use."""
@@ -56,7 +57,7 @@ class Lender:
         size: The maximum number of connections.
         timeout_s: How long it may take to open a connection, and by default to wait for one or to reset one.
         keeps_one: Returns whether the last connection stays open while it is idle.
-        for_jobs: Whether a job that calls `lend` waits while the server is at its limit. See `shortage`.
+        start_wait: Lets a job that calls `lend` wait while the server is at its limit. None if no job calls it.
         **options: The arguments of `asyncpg.create_pool` that open and reset a connection.
 
     Attributes:
@@ -65,12 +66,19 @@ class Lender:
     """
 
     def __init__(
-        self, *, size: int, timeout_s: float, keeps_one: Callable[[], bool], for_jobs: bool, **options: Any
+        self,
+        *,
+        size: int,
+        timeout_s: float,
+        keeps_one: Callable[[], bool],
+        start_wait: StartWait | None,
+        **options: Any,
     ) -> None:
         self._size = size
         self._timeout_s = timeout_s
         self._keeps_one = keeps_one
-        self._for_jobs = for_jobs
+        self._for_jobs = start_wait is not None
+        self._start_wait = start_wait or (lambda: None)
         self._options = options
         self.loop = asyncio.get_running_loop()
         self.idle: list[Connection] = []
@@ -183,9 +191,6 @@ class Lender:
                 self._drop(conn)
             for task in self._releases:
                 task.cancel()
-
-    def _start_wait(self) -> shortage.JobWait | None:
-        return shortage.start_wait() if self._for_jobs else None
 
     def _pop_idle(self) -> Connection | None:
         while self.idle:

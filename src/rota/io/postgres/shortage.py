@@ -55,6 +55,10 @@ class JobWait:
             raise NoFreeConnection(f"The database has no free connection: {refusal}", after_s=RETRY_S) from refusal
 
 
+StartWait = Callable[[], JobWait | None]
+"""Returns a wait for the calling job, or None outside a job."""
+
+
 class _Process:
     refused_at = -inf
 
@@ -68,11 +72,3 @@ def record_refusal() -> float:
     """Records a refusal, and returns the time until the next attempt. It is random, so that processes take turns."""
     _Process.refused_at = lease_clock()
     return random.uniform(0.1, 1) * RETRY_S  # noqa: S311 - jitter
-
-
-def _outside_a_job() -> JobWait | None:
-    return None
-
-
-start_wait: Callable[[], JobWait | None] = _outside_a_job
-"""Returns a wait for the calling job, or None outside a job. `rota.worker.io.execution.current` sets it."""

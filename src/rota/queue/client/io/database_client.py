@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres import redirect
 from rota.io.postgres.database import Database, Target
+from rota.io.postgres.shortage import StartWait
 from rota.queue.client.io.backend import DatabaseBackend
 from rota.queue.client.io.results import Decode
 from rota.settings import Settings, path_of
@@ -22,12 +23,15 @@ class DatabaseClient:
         name: The database's key in the setting `databases`, or None for the database of the setting `dsn`.
         settings: Returns the app's settings.
         decode: Converts a stored result.
+        start_wait: Lets a job wait while the server is at its connection limit.
     """
 
-    def __init__(self, name: str | None, settings: Callable[[], Settings], *, decode: Decode) -> None:
+    def __init__(
+        self, name: str | None, settings: Callable[[], Settings], *, decode: Decode, start_wait: StartWait
+    ) -> None:
         self._name = name
         self._settings = settings
-        self._pools = LoopLocal(lambda: Database(self.target(), size=settings().pool_size, for_jobs=True))
+        self._pools = LoopLocal(lambda: Database(self.target(), size=settings().pool_size, start_wait=start_wait))
         self._embedded: EmbeddedPostgres | None = None
         self.backend = DatabaseBackend(self.pool, target=self.target, schema=lambda: settings().schema, decode=decode)
 

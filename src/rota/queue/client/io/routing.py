@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
 from rota.io import sync_bridge
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
+from rota.io.postgres.shortage import StartWait
 from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
@@ -42,6 +44,7 @@ class Router:
     Args:
         settings: Returns the app's settings.
         decode: Converts a stored result.
+        start_wait: Lets a job wait while a server is at its connection limit.
 
     Attributes:
         unnamed: The client for the setting `dsn`. It also runs statements on a caller's connection, which needs only
@@ -49,14 +52,14 @@ class Router:
         database_of: The application's function from a tenant to the name of its database, if it has one.
     """
 
-    def __init__(self, settings: Callable[[], Settings], *, decode: Decode) -> None:
+    def __init__(self, settings: Callable[[], Settings], *, decode: Decode, start_wait: StartWait) -> None:
         self._settings = settings
-        self._decode = decode
+        self._new_client = partial(DatabaseClient, settings=settings, decode=decode, start_wait=start_wait)
         self._clients: dict[str, DatabaseClient] = {}
         self._has_warned = False
         self._inherited: str | None = None
         self._cancelled: set[asyncio.Task[Any]] = set()
-        self.unnamed = DatabaseClient(None, settings, decode=decode)
+        self.unnamed = self._new_client(None)
         self.database_of: Callable[[str], str] | None = None
 
     # Choosing a database
@@ -86,7 +89,7 @@ class Router:
         if name not in self._clients:
             settings = self._settings()
             settings.check_databases()
-            client = DatabaseClient(check_name(name, settings.databases), self._settings, decode=self._decode)
+            client = self._new_client(check_name(name, settings.databases))
             # Threads that arrive here together must get the same client.
             self._clients.setdefault(name, client)
         return self._clients[name]

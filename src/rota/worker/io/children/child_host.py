@@ -51,6 +51,7 @@ from rota.worker.io.children.child_logs import ChildLogs
 from rota.worker.io.children.child_steps import ChildSteps
 from rota.worker.io.children.child_times import INTERRUPT, ChildTimes
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD
+from rota.worker.io.execution.current import start_connection_wait
 from rota.worker.io.execution.host import Host, Written
 from rota.worker.io.hooks.in_child import ChildHooks
 from rota.worker.io.hooks.state import ActiveHooks
@@ -213,7 +214,8 @@ class ChildHost(Host):
 
     def _new_job_pool(self) -> JobPool:
         assert self.database is not None, "a worker names its database in its first message"
-        return JobPool(Target(self.database.dsn, pooler=self.database.pooler), size=self.database.pool_size)
+        target = Target(self.database.dsn, pooler=self.database.pooler)
+        return JobPool(target, size=self.database.pool_size, start_wait=start_connection_wait)
 
     def step_services(self, job: ClaimedJob) -> ChildSteps:
         """Returns what the run's steps need."""

@@ -37,7 +37,8 @@ def current() -> "Context":
     return context
 
 
-def _start_connection_wait() -> shortage.JobWait | None:
+def start_connection_wait() -> shortage.JobWait | None:
+    """See `shortage.StartWait`."""
     context = CURRENT.get()
     # A direct call of a task and the in-memory queue have no holder.
     if context is None or (host := context._host).holder is None:
@@ -55,5 +56,4 @@ def _encode_payload(payload: Any) -> str | None:
     return None if context is None or not context.id.int else context._encode_own_payload(payload)
 
 
-shortage.start_wait = _start_connection_wait
 outcomes.encode_payload = _encode_payload

@@ -54,7 +54,7 @@ from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
 from rota.worker.io.execution.context import Context
-from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.execution.database_steps import SharedSteps
 from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Written
@@ -158,7 +158,7 @@ class Executor:
         self._tracer: tracing.Tracer | None = None
         self.reports: dict[Lease, FailureReport] = {}
         target = store.database.target
-        job_pools = LoopLocal(lambda: JobPool(target, size=job_pool_size))
+        job_pools = LoopLocal(lambda: JobPool(target, size=job_pool_size, start_wait=start_connection_wait))
         writer = StepWriter(store.steps.write, held_rows=store.held_rows, random=random)
         self._streams = StreamWriter(store.streams.append, lose=self.lose, random=random)
         self._admission = Admission(handlers, store, moves=moves_suspects)
