@@ -217,8 +217,6 @@ class SchemaError(DatabaseError):
     Run `rota migrate up` if the schema is missing or older. Upgrade Rota if the schema is too new.
     """
 
-    _advice = "Run: rota migrate up"  # Django's app names its own command.
-
 
 class EmbeddedError(RotaError):
     """The embedded PostgreSQL cannot be started, or its data folder cannot be used. The message says what to do."""

@@ -50,7 +50,7 @@ def test_each_module_has_a_docstring() -> None:
 
 def test_only_settings_reads_the_environment() -> None:
     """The other files only pass a framework's setup and Django's test database on to child processes."""
-    allowed = {"loading.py", "redirect.py", "isolation.py", "preload.py", "program.py"}
+    allowed = {"loading.py", "framework.py", "isolation.py", "preload.py", "program.py"}
     offenders = [
         name_of(path)
         for path in files(MODULES, where=lambda path: path.name not in allowed)

@@ -11,14 +11,14 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
 from rota.errors import DatabaseError, EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
 from rota.io import at_exit, tracing  # noqa: F401 - `at_exit` must precede the program's exit hooks
-from rota.io.postgres import served
+from rota.io.postgres import framework, served
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.after import After, IfFailed
 from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
@@ -149,9 +149,6 @@ class App(Declarations):
     Attributes:
         sync: Blocking versions of the methods, for code without asyncio: `app.sync.enqueue(...)`.
     """
-
-    _join_transaction: "ClassVar[Callable[[Backend], Backend] | None]" = None
-    """A framework's wrapper for the backend of an enqueue or a signal, which supplies its open transaction."""
 
     def __init__(
         self,
@@ -394,9 +391,8 @@ class App(Declarations):
     @property
     def _sender(self) -> "Backend":
         """The backend for signals, messages and wakes, whose job may be in a framework's open transaction."""
-        if App._join_transaction is None or self._replacement is not None:
-            return self._backend
-        return App._join_transaction(self._backend)
+        join = framework.current.join_transaction
+        return self._backend if join is None or self._replacement is not None else join(self._backend)
 
     async def store(self) -> "Store":
         """Returns the low-level job store, for tools. Applications do not normally need it."""
@@ -517,8 +513,8 @@ class App(Declarations):
         if inherits and backend is self._router and self.settings.databases:
             backend = self._router.inheriting(tenant)
         jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
-        if App._join_transaction is not None and self._replacement is None:
-            backend = App._join_transaction(backend)
+        if (join := framework.current.join_transaction) is not None and self._replacement is None:
+            backend = join(backend)
         is_wrapped = is_replay or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
         return self._with_middleware(backend) if is_wrapped else backend, jobs
 

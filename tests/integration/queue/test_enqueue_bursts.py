@@ -18,7 +18,7 @@ import pytest
 
 import rota
 from rota.io import sync_bridge
-from rota.io.postgres import bursts, database, direct, redirect
+from rota.io.postgres import bursts, database, direct, framework
 from rota.io.postgres.direct import DirectConnection
 from rota.queue.job import NewJob
 from tests.faults.proxy import Proxy
@@ -217,7 +217,8 @@ def test_a_caller_in_an_event_loop_uses_the_pool(bursting, sent_directly):
 
 def test_a_switch_to_a_test_database_is_followed(bursting, monkeypatch, migrated_dsn, dsn, psql):
     app = bursting()
-    monkeypatch.setattr(redirect, "current", SimpleNamespace(dsn=lambda _name: dsn, before_use=lambda: True))
+    redirect = SimpleNamespace(dsn=lambda _name: dsn, before_use=lambda: True)
+    monkeypatch.setattr(framework, "current", framework.Framework(redirect=redirect))
     with pytest.raises(rota.SchemaError):
         app.sync.enqueue("mail")
     assert psql(migrated_dsn, JOBS) == "0"

@@ -13,7 +13,7 @@ from rota.console.replica.io.reader import Replica
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
-from rota.io.postgres import redirect
+from rota.io.postgres import framework
 from rota.io.postgres.database import Database
 
 CHECK_S: Final = 1.0
@@ -59,7 +59,7 @@ class DatabaseState(LoopState):
         self._started = True
         for task in self._background:
             self.spawn(task(self.app))
-        if (dsn := replica_dsn(self.app.settings)) and not redirect.dsn():
+        if (dsn := replica_dsn(self.app.settings)) and not framework.test_dsn():
             self.replica = Replica(self.app, dsn, self)
             self.spawn(self.replica.watch())
 

@@ -14,9 +14,10 @@ from celery import _state
 
 from rota.app import App
 from rota.contrib.celery.address import Address, Options, place_of, read
-from rota.errors import DatabaseAway, SchemaError, SettingsError
+from rota.errors import DatabaseAway, SettingsError
 from rota.formats.dsn import is_broker_url
 from rota.io.importing import import_app
+from rota.io.postgres import framework
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.job import NewJob, throttle_key
@@ -73,7 +74,8 @@ class Broker:
 
         isolation.install()
         if isolation.DATABASES.is_redirected() and not conf.is_installed():
-            SchemaError._advice = 'Add "rota.contrib.django" to INSTALLED_APPS, so that a test database has the tables.'
+            advice = 'Add "rota.contrib.django" to INSTALLED_APPS, so that a test database has the tables.'
+            framework.register(migration_advice=advice)
         return project.DjangoApp(dsn=dsn)
 
     def transaction(self) -> Any:

@@ -10,7 +10,8 @@ from django.db.models.signals import post_migrate, pre_migrate
 from rota.contrib.django import cleanup, conf, isolation, queries, tables
 from rota.contrib.django.management import overrides
 from rota.contrib.django.router import JobRouter
-from rota.errors import SchemaError, SettingsError
+from rota.errors import SettingsError
+from rota.io.postgres import framework
 
 
 class RotaConfig(AppConfig):
@@ -26,7 +27,7 @@ class RotaConfig(AppConfig):
         if not any(isinstance(installed, JobRouter) for installed in router.routers):
             router.routers.insert(0, JobRouter())
         with suppress(SettingsError):  # The first use reports an invalid ROTA_DATABASES.
-            SchemaError._advice = _migration_advice()
+            framework.register(migration_advice=_migration_advice())
         overrides.keep_jobs_whole()
         connection_created.connect(queries.end_with_process)
         isolation.DATABASES.record_real_names()

@@ -16,7 +16,7 @@ from rota.contrib.django import conf
 from rota.contrib.django.dsn import project_dsn
 from rota.errors import SettingsError
 from rota.io import private_api
-from rota.io.postgres import redirect
+from rota.io.postgres import framework
 
 VARIABLE: Final = "_ROTA_DJANGO_TEST_DATABASES"
 """Passes the test databases to child processes, such as workers: JSON of {alias: [real name, test name]}."""
@@ -28,7 +28,7 @@ _FOR_CELERY: Final = (
 
 
 class TestDatabases:
-    """The Django test databases of this process. It implements `rota.io.postgres.redirect.Redirect`.
+    """The Django test databases of this process. It implements `rota.io.postgres.framework.Redirect`.
 
     Attributes:
         uses: Incremented whenever an app may have written to the test database on one of Rota's own connections.
@@ -93,11 +93,11 @@ class TestDatabases:
         if not self.is_redirected():
             os.environ.pop(VARIABLE, None)
             for name in (None, *conf.several()):
-                os.environ.pop(redirect.variable(name), None)
+                os.environ.pop(framework.test_variable(name), None)
             return
         if connections[conf.alias()].vendor == "postgresql":
             for name in (None, *conf.several()):
-                os.environ[redirect.variable(name)] = self.address(name)
+                os.environ[framework.test_variable(name)] = self.address(name)
         names = {alias: [real, _name_of(alias)] for alias, real in self._real_names.items()}
         os.environ[VARIABLE] = json.dumps(names)
 
@@ -133,4 +133,4 @@ DATABASES: Final = TestDatabases()
 
 def install() -> None:
     """Makes every rota.App of this process follow Django's test database."""
-    redirect.current = DATABASES
+    framework.register(redirect=DATABASES)

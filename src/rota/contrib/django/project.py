@@ -20,6 +20,7 @@ from rota.contrib.django.dsn import project_databases
 from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.importing import import_app
+from rota.io.postgres import framework
 from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
@@ -66,8 +67,7 @@ def _join_transaction(backend: Any) -> Any:
     return AtomicBackend(backend)
 
 
-# On the base class, so that the setting also covers a plain `rota.App()`.
-App._join_transaction = _join_transaction
+framework.register(join_transaction=_join_transaction)
 
 
 class DjangoApp(App):

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from rota.io import eventlet_support, gevent_support
-from rota.io.postgres import redirect
+from rota.io.postgres import framework
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
 from rota.io.timeouts import is_set_within
@@ -30,7 +30,7 @@ def may_run_directly() -> bool:
     A thread cannot run two event loops, gevent must schedule other greenlets during the wait, and only the pool follows
     a switch to a test database.
     """
-    return asyncio._get_running_loop() is None and not gevent_support.is_patched() and not redirect.before_use()
+    return asyncio._get_running_loop() is None and not gevent_support.is_patched() and not framework.before_use()
 
 
 class Bursts:

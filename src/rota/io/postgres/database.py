@@ -26,7 +26,7 @@ import asyncpg
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
 from rota.formats import dsn as dsns
 from rota.io.net.roots import missing_roots_hint
-from rota.io.postgres import fragments, served, shortage, startup
+from rota.io.postgres import fragments, framework, served, shortage, startup
 from rota.io.postgres.dual_errors import also_as
 from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_server_condition, is_unavailable
 from rota.io.postgres.hosts import connect_to_any, declined_tls, total_timeout_s
@@ -157,7 +157,7 @@ class Target:
         """The sentence that says how to create or upgrade this schema."""
         if dsns.is_broker_url(self.dsn):
             return "Run: rota migrate up --dsn URL, with this rota:// URL. To use another schema, add ?schema=NAME."
-        return SchemaError._advice
+        return framework.current.migration_advice
 
 
 async def connect(target: Target) -> Connection:

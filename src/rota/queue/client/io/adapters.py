@@ -17,6 +17,7 @@ from typing import Any, Final, cast
 from uuid import UUID
 
 from rota.errors import EnqueueError, SchemaError
+from rota.io.postgres import framework
 from rota.queue.client.placeholders import by_name, named, numbered
 
 Row = Mapping[str, Any]
@@ -111,7 +112,7 @@ def translate_error(error: BaseException, *, schema: str) -> EnqueueError | Sche
     if state in _MISSING and re.search(rf"\b{re.escape(schema)}\b", message):
         return SchemaError(
             f"The schema {schema!r} in the database of this connection is missing or incomplete: {message}. "
-            f"{SchemaError._advice}"
+            f"{framework.current.migration_advice}"
         )
     return None
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from rota.io.loop_local import LoopLocal
-from rota.io.postgres import redirect
+from rota.io.postgres import framework
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.shortage import StartWait
 from rota.queue.client.io.backend import DatabaseBackend
@@ -37,7 +37,7 @@ class DatabaseClient:
 
     def target(self) -> Target:
         """Returns the database's address, and starts it if it is embedded."""
-        settings, name, test_dsn = self._settings(), self._name, redirect.dsn(self._name)
+        settings, name, test_dsn = self._settings(), self._name, framework.test_dsn(self._name)
         dsn = test_dsn or (settings.require_dsn() if name is None else settings.databases[name])
         if dsn.startswith(EMBEDDED):
             if self._embedded is None:
@@ -50,7 +50,7 @@ class DatabaseClient:
 
     async def pool(self) -> Database:
         """Returns the pool of the running event loop, and opens it on first use."""
-        if redirect.before_use() and self._pools.get().target != self.target():
+        if framework.before_use() and self._pools.get().target != self.target():
             # The pool was opened before the test database took over.
             await self._pools.stop()
         pool = self._pools.get()

@@ -1,0 +1,70 @@
+"""What a framework changes for every app of this process, and the one place where it registers that.
+
+Once Django is set up, a plain `rota.App()` follows its test database and its transactions, wherever it was created.
+"""
+
+import os
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple, Protocol
+
+VARIABLE: Final = "_ROTA_TEST_DSN"
+"""Passes the test database to child processes that do not load the framework, such as `rota worker`."""
+
+
+class Redirect(Protocol):
+    """A framework that creates test databases."""
+
+    def dsn(self, name: str | None) -> str | None:
+        """Returns the DSN that replaces that of the database with this name, or None to keep that."""
+        ...
+
+    def before_use(self) -> bool:
+        """Runs before each use of an app's pool, so it must be fast outside of tests.
+
+        Returns:
+            Whether tests are running. If they are, an open pool may belong to the wrong database.
+
+        Raises:
+            SettingsError: Tests are running without a test database.
+        """
+        ...
+
+
+class Framework(NamedTuple):
+    """The defaults apply without a framework.
+
+    Attributes:
+        redirect: Sends apps to the test database while tests run.
+        join_transaction: Wraps the backend of an enqueue or a signal, and supplies the open transaction.
+        migration_advice: The sentence of a `SchemaError` that says how to create or upgrade the schema.
+    """
+
+    redirect: Redirect | None = None
+    join_transaction: Callable[[Any], Any] | None = None
+    migration_advice: str = "Run: rota migrate up"
+
+
+current = Framework()
+
+
+def register(**parts: Any) -> None:
+    """Replaces these attributes of `current` for the rest of the process."""
+    global current  # noqa: PLW0603
+    current = current._replace(**parts)
+
+
+def test_variable(name: str | None) -> str:
+    """Returns `VARIABLE` for one of several named databases."""
+    return VARIABLE if name is None else f"{VARIABLE}_{name.upper()}"
+
+
+def test_dsn(name: str | None = None) -> str | None:
+    """Returns the DSN of the test database while tests run, and None otherwise."""
+    if current.redirect is None:
+        return os.environ.get(test_variable(name), os.environ.get(VARIABLE))
+    return current.redirect.dsn(name)
+
+
+def before_use() -> bool:
+    """See `Redirect.before_use`."""
+    return current.redirect is not None and current.redirect.before_use()
