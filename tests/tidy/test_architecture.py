@@ -1,4 +1,4 @@
-"""The table of start rules in the architecture page names code that exists."""
+"""The tour and the table of start rules in the architecture page name code that exists."""
 
 import re
 
@@ -22,3 +22,9 @@ def test_each_start_rule_names_its_code() -> None:
     assert cells
     names = [name.strip(" `") for cell in cells for name in cell.split(",")]
     assert_none("Start rules whose code does not exist", [name for name in names if not exists(name)])
+
+
+def test_the_tour_has_at_most_twelve_files_which_exist() -> None:
+    names = re.findall(r"(?m)^\d+\. `(\S+)`", (ROOT / "docs/ARCHITECTURE.md").read_text())
+    assert 0 < len(names) <= 12
+    assert_none("Files of the tour that do not exist", [name for name in names if not exists(name)])
