@@ -107,7 +107,7 @@ CREATE INDEX open_jobs_lease ON :"schema".open_jobs (lease_until) WHERE state = 
 
 -- ## Options and progress
 --   timeout_s                  The time limit of each try.
---   trace, baggage             The W3C trace context of the enqueue. The job's metadata is JSON on the second line of `trace`.
+--   trace, baggage             The W3C context of the enqueue. The job's metadata is JSON on the second line of `trace`.
 --   payload_notes              What the payload's JSON cannot show: see queue/payloads/note.py.
 --   progress, heartbeat_at     The last ctx.progress, and its time. A heartbeat_at one microsecond before started_at marks
 --                              a prefetched job, which may not have started: see prefetch.sql.

@@ -2,12 +2,12 @@
 
 -- The timers and notes of the admission, which is the function admit. It deletes a row at the time `until`, and then
 -- examines the row's key. A row without a reason is only such a timer. Completions only add rows, so none waits for another.
---
+-- A null key stands for all limit keys.
 --   type      key           reason             Until then
 --   order     an order key  failed             The failed job job_id blocks the key, until it is retried, skipped or deleted.
 --                           stopping           A cancelled job may still be running, so the next one waits.
---   limit     a limit key   stopping           The same job counts against the key's concurrency.
---             (null: all)   started            A start counts against the key's rate.
+--   limit     a limit key   stopping           Such a job still counts against the key's concurrency.
+--                           started            A start counts against the key's rate.
 --                           backoff            No job of the key starts: see hold_key.
 --   contest   a limit key   limit              A parked job may deserve an admitted job's slot: see assign_places.
 --   cursor    a key         order or limit     Scans of the key start at a stored position: see save_key_cursors.
