@@ -64,6 +64,16 @@ TASKS = """
         finally:
             note()
 
+    @app.task(timeout_s=2, max_tries=1)
+    def procedure():
+        connections["other"].cursor().callproc("pg_sleep", [600])
+
+    @app.task(timeout_s=2, max_tries=1)
+    def own_wrapper():
+        with connections["other"].execute_wrapper(lambda execute, *args: execute(*args)):
+            cursor = connections["other"].cursor()
+        cursor.execute("SELECT pg_sleep(600)")
+
     @app.task(timeout_s=2, **TWICE)
     async def awaiting():
         try:
@@ -129,6 +139,10 @@ TASKS = """
         app.background = asyncio.create_task(asyncio.to_thread(note, 1.5))
         await asyncio.sleep(0.1)
 
+    @app.task
+    def direct():
+        return query("SELECT 1")
+
     @app.task(lease_s=2, **TWICE)
     def stalled():
         return update()
@@ -165,8 +179,9 @@ def start(site, *kinds, **environ):
 
 
 def test_the_retry_after_a_timeout_gets_the_lock_and_cleanup_can_query(site):
-    start(site, "plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "gathered", "autocommit")
-    assert site.outcomes() == [*[("done", 1)] * 7, ("failed", None)]
+    retried = ("plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "gathered")
+    start(site, *retried, "autocommit", "procedure", "own_wrapper")
+    assert site.outcomes() == [*[("done", 1)] * 7, *[("failed", None)] * 3]
     assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("autocommit",), ("awaiting",), ("plain",)]
     assert site.sql(f"SELECT query {SLEEPING}") == []
 
@@ -190,6 +205,19 @@ def test_a_stuck_query_under_a_shield_ends_later(site):
     start(site, "shielded", IMPATIENT="1")
     assert site.outcomes() == [("done", None)]
     site.wait_until(f"count(*) = 0 {SLEEPING}")
+
+
+def test_a_process_without_a_worker_keeps_djangos_functions(site):
+    unpatched = """
+        import sys
+        from django.db.backends.utils import CursorWrapper
+        other = connections["other"]
+        functions = lambda: [*vars(type(other)).values(), *vars(CursorWrapper).values(), *other.execute_wrappers]
+        before = functions()
+        assert direct() == 1
+        assert functions() == before and "django.core.management.commands.dumpdata" not in sys.modules
+    """
+    site.run(unpatched)
 
 
 def test_the_query_of_a_killed_child_ends(site):

@@ -20,7 +20,7 @@ from django.db.backends.signals import connection_created
 
 from rota.contrib.django import queries
 from rota.contrib.django.pool import let_jobs_wait
-from rota.io import sync_bridge
+from rota.io import patches, sync_bridge
 from rota.io.postgres import shortage
 from rota.io.postgres.error_classes import is_at_limit
 from rota.worker.io.execution import threads
@@ -167,24 +167,41 @@ _USED: Final[dict[int, set[Any]]] = {}
 """The connections that each running job has used, by the identity of its context. They may have its session state."""
 
 
-@functools.cache
 def _manage_new_connections() -> None:
-    """Wraps two methods of the backend, for which Django has no hook. Outside a job, nothing changes."""
+    _connect_signals()
+    if (context := CURRENT.get()) is None or queries.can_be_stopped(context):
+        _patch_backend()
+
+
+@functools.cache
+def _connect_signals() -> None:
     connection_created.connect(_on_connected)
     connection_created.connect(queries.end_with_process)
-    queries.install()
     sync_bridge.WHILE_BLOCKED.append(_while_blocked)
+
+
+@functools.cache
+def _patch_backend() -> None:
+    """Patches the class, because each thread of a job creates its own instance. Outside a job, nothing changes."""
     try:
         from django.db.backends.postgresql.base import DatabaseWrapper  # noqa: PLC0415 - it needs a driver
     except ImproperlyConfigured:
         return
-    connect, create_cursor = DatabaseWrapper.get_new_connection, DatabaseWrapper.create_cursor
+    patches.install(DatabaseWrapper, "get_new_connection", _waiting, reason="let a job wait for a free connection")
+    patches.install(DatabaseWrapper, "create_cursor", _recording, reason="find the connections that a job uses")
+    queries.install(DatabaseWrapper)
 
-    @functools.wraps(create_cursor)
-    def create_recorded_cursor(connection: Any, name: str | None = None) -> Any:
+
+def _recording(create: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(create)
+    def create_cursor(connection: Any, name: str | None = None) -> Any:
         _record_use(connection)
-        return create_cursor(connection, name)
+        return create(connection, name)
 
+    return create_cursor
+
+
+def _waiting(connect: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(connect)
     def connect_when_free(connection: Any, conn_params: Any) -> Any:
         let_jobs_wait(connection, conn_params)
@@ -197,8 +214,7 @@ def _manage_new_connections() -> None:
                     raise
                 _wait(job, error)
 
-    DatabaseWrapper.get_new_connection = connect_when_free
-    DatabaseWrapper.create_cursor = create_recorded_cursor
+    return connect_when_free
 
 
 def _wait(job: shortage.JobWait, refusal: Exception) -> None:
@@ -211,6 +227,7 @@ def _wait(job: shortage.JobWait, refusal: Exception) -> None:
 def _record_use(connection: Any) -> None:
     if (used := _USED.get(id(CURRENT.get()))) is not None:
         used.add(connection)
+    queries.follow(connection)
 
 
 def _on_connected(connection: Any, **_: Any) -> None:

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
+from rota.io import patches
 from rota.io.logs.log import get_logger
 from rota.io.postgres import shortage
 from rota.worker.io.execution.current import start_connection_wait
@@ -29,7 +30,8 @@ def let_jobs_wait(connection: Any, params: dict[str, Any]) -> None:
         return
     options, driver = connection.settings_dict["OPTIONS"]["pool"], connection.Database
     is_chosen = options is not True and bool({"min_size", "max_size"} & set(options))
-    pool.getconn = functools.partial(_get, pool, is_chosen=is_chosen, probe=lambda: driver.connect(**params).close())
+    get = functools.partial(_get, pool, is_chosen=is_chosen, probe=lambda: driver.connect(**params).close())
+    patches.install(pool, "getconn", lambda _: get, reason="let a job wait for Django's pool", takes=["timeout"])
 
 
 def _get(pool: Any, timeout: float | None = None, *, is_chosen: bool, probe: Callable[[], None]) -> Any:

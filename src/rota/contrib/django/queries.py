@@ -7,18 +7,19 @@ handler cannot run while psycopg2 waits for the server.
 """
 
 import asyncio
-import functools
 import os
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import cache, partial, wraps
 from math import inf
 from typing import Any, Final
 
 from django.db import Error, OperationalError
 from django.db.backends.utils import CursorWrapper
 
+from rota.io import patches
 from rota.model.lease import Loss
 from rota.steps.io.step_try import CURRENT_STEP, step_should_stop
 from rota.steps.io.threads import abandonment
@@ -96,12 +97,16 @@ _QUERIES: Final[dict[Any, _Query]] = {}
 """By the driver's connection."""
 
 
+def can_be_stopped(context: Any) -> bool:
+    """Returns False for a direct call, which has neither a worker nor a timeout."""
+    return context._host.holder is not None or context._host.timeout is not None
+
+
 @contextmanager
 def watching() -> Iterator[None]:
     """Tracks the queries that the current job starts during this block. A step shares the run of its handler."""
     context = CURRENT.get()
-    # A direct call has neither a worker nor a timeout to stop it.
-    if context is None or id(context) in _RUNS or (context._host.holder is None and context._host.timeout is None):
+    if context is None or id(context) in _RUNS or not can_be_stopped(context):
         yield
         return
     run = _RUNS[id(context)] = _Run(context._host)
@@ -118,11 +123,32 @@ def watching() -> Iterator[None]:
         _RUNS.pop(id(context), None)
 
 
-def install() -> None:
-    """Wraps the methods of Django's cursors. An `execute_wrapper` would miss the fetches of `QuerySet.iterator`."""
-    CursorWrapper.fetchmany = lambda cursor, *args, **kwargs: cursor.__getattr__("fetchmany")(*args, **kwargs)
-    for name in ("execute", "executemany", "callproc", "fetchmany"):
-        setattr(CursorWrapper, name, _cancellable(getattr(CursorWrapper, name)))
+def follow(connection: Any) -> None:
+    """Tracks the statements of a connection from its first use by a job."""
+    wrappers = connection.execute_wrappers
+    if _execute not in wrappers and id(CURRENT.get()) in _RUNS and connection.vendor == "postgresql":
+        # Not last, because an open `with connection.execute_wrapper(…)` removes the last one.
+        wrappers.insert(0, _execute)
+
+
+def install(backend: type) -> None:
+    """Tracks the queries that bypass an `execute_wrapper`. Only a server-side cursor waits for the server to fetch."""
+
+    def track_fetches(create: Callable[[Any], Any]) -> Callable[[Any], Any]:
+        @wraps(create)
+        def chunked_cursor(connection: Any) -> Any:
+            cursor = create(connection)
+            patches.install(cursor, "fetchmany", lambda fetch: partial(_track, connection, fetch), reason=fetches)
+            return cursor
+
+        return chunked_cursor
+
+    def track_calls(call: Callable[..., Any]) -> Callable[..., Any]:
+        return wraps(call)(lambda cursor, *args, **kwargs: _track(cursor.db, call, cursor, *args, **kwargs))
+
+    fetches = "cancel a stopped job's QuerySet.iterator()"
+    patches.install(backend, "chunked_cursor", track_fetches, reason=fetches)
+    patches.install(CursorWrapper, "callproc", track_calls, reason="cancel a stopped job's procedure call")
     if hasattr(os, "register_at_fork"):
         for forget in (_RUNS.clear, _QUERIES.clear, _watcher.cache_clear):
             os.register_at_fork(after_in_child=forget)
@@ -140,41 +166,42 @@ def end_with_process(connection: Any, **_signal: Any) -> None:
             )
 
 
-def _cancellable(method: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(method)
-    def call(cursor: Any, *args: Any, **kwargs: Any) -> Any:
-        run = _RUNS.get(id(CURRENT.get()))
-        driver = cursor.db.connection if run is not None and cursor.db.vendor == "postgresql" else None
-        # An `execute_wrapper` may run a query inside another one.
-        if run is None or (host := run.host) is None or driver is None or driver in _QUERIES:
-            return method(cursor, *args, **kwargs)
-        query = _Query(run, host)
-        try:
-            _QUERIES[driver] = query
-            _watcher().set()
-            return method(cursor, *args, **kwargs)
-        except BaseException as error:
-            if query.is_cancelled and isinstance(error, OperationalError):
-                # These record that the caller knows, so what it returns afterwards is not a result.
-                is_recorded = step_should_stop() | (run.host is not None and host.should_stop())
-                # A step that nothing has stopped would store an incomplete result if it caught the error.
-                cancelled = QueryCancelled if is_recorded or CURRENT_STEP.get() is None else asyncio.CancelledError
-                raise cancelled("The query was cancelled, because its job or step must stop") from error
-            is_active = hasattr(driver, "pgconn") and driver.pgconn.transaction_status == _ACTIVE
-            if is_active and not isinstance(error, Error):
-                # A timeout's signal has interrupted psycopg 3. The handler's cleanup needs the connection.
-                _cancel(driver)
-                while driver.pgconn.get_result() is not None:
-                    pass
-            raise
-        finally:
-            with query.lock:
-                _QUERIES.pop(driver, None)
-
-    return call
+def _execute(execute: Callable[..., Any], sql: Any, params: Any, many: bool, context: dict[str, Any]) -> Any:
+    return _track(context["connection"], execute, sql, params, many, context)
 
 
-@functools.cache
+def _track(connection: Any, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    run = _RUNS.get(id(CURRENT.get()))
+    driver = connection.connection if run is not None and connection.vendor == "postgresql" else None
+    # An `execute_wrapper` may run a query inside another one.
+    if run is None or (host := run.host) is None or driver is None or driver in _QUERIES:
+        return method(*args, **kwargs)
+    query = _Query(run, host)
+    try:
+        _QUERIES[driver] = query
+        if not (wake_up := _watcher()).is_set():
+            wake_up.set()
+        return method(*args, **kwargs)
+    except BaseException as error:
+        if query.is_cancelled and isinstance(error, OperationalError):
+            # These record that the caller knows, so what it returns afterwards is not a result.
+            is_recorded = step_should_stop() | (run.host is not None and host.should_stop())
+            # A step that nothing has stopped would store an incomplete result if it caught the error.
+            cancelled = QueryCancelled if is_recorded or CURRENT_STEP.get() is None else asyncio.CancelledError
+            raise cancelled("The query was cancelled, because its job or step must stop") from error
+        is_active = hasattr(driver, "pgconn") and driver.pgconn.transaction_status == _ACTIVE
+        if is_active and not isinstance(error, Error):
+            # A timeout's signal has interrupted psycopg 3. The handler's cleanup needs the connection.
+            _cancel(driver)
+            while driver.pgconn.get_result() is not None:
+                pass
+        raise
+    finally:
+        with query.lock:
+            _QUERIES.pop(driver, None)
+
+
+@cache
 def _watcher() -> threading.Event:
     """Starts the thread, and returns the event that wakes it."""
     wake_up = threading.Event()
