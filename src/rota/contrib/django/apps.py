@@ -8,7 +8,6 @@ from django.db.backends.signals import connection_created
 from django.db.models.signals import post_migrate, pre_migrate
 
 from rota.contrib.django import cleanup, conf, isolation, queries, tables
-from rota.contrib.django.management import overrides
 from rota.contrib.django.router import JobRouter
 from rota.errors import SettingsError
 from rota.io.postgres import framework
@@ -23,12 +22,11 @@ class RotaConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Installs the router, and the hooks for dumps, for the connections of jobs and for tests."""
+        """Installs the router, and the hooks for the connections of jobs and for tests."""
         if not any(isinstance(installed, JobRouter) for installed in router.routers):
             router.routers.insert(0, JobRouter())
         with suppress(SettingsError):  # The first use reports an invalid ROTA_DATABASES.
             framework.register(migration_advice=_migration_advice())
-        overrides.keep_jobs_whole()
         connection_created.connect(queries.end_with_process)
         isolation.DATABASES.record_real_names()
         isolation.install()

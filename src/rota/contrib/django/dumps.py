@@ -3,16 +3,15 @@
 The columns come from the catalogue, so a new one needs no change here. Each value is the text that PostgreSQL prints.
 """
 
+import inspect
 from collections import defaultdict
 from collections.abc import Container
-from contextvars import ContextVar
 from typing import Any, Final
 
 from msgspec import Struct
 
 from rota.contrib.django import conf
 
-DUMPING: Final = ContextVar("rota_dumping", default=False)
 Row = dict[str, Any]
 
 RELATED: Final = {
@@ -43,6 +42,17 @@ class Dump(Struct, frozen=True):
     related: dict[str, list[Row]] = {}
     batch_jobs: int | None = None
     uncommitted: bool = False
+
+
+def calling_command(name: str, method: str) -> Any:
+    """Returns the instance of Django's command `name` whose method is among the callers, or None.
+
+    Django has no hook in these commands, and a project may run them without loading Rota's subclasses.
+    """
+    frame, wanted = inspect.currentframe(), (f"django.core.management.commands.{name}", method)
+    while frame is not None and (frame.f_globals.get("__name__"), frame.f_code.co_name) != wanted:
+        frame = frame.f_back
+    return frame and frame.f_locals["self"]
 
 
 def columns_of(connection: Any) -> dict[str, dict[str, str]]:

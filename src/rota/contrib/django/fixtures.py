@@ -3,11 +3,11 @@
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
-from contextvars import ContextVar
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 import msgspec
+from django.db import connections
 
 from rota.contrib.django import conf
 from rota.contrib.django.dumps import RELATED, Dump, Row, columns_of
@@ -18,8 +18,26 @@ from rota.queue.job import ENDED
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import NEVER
 
-COLLECTED: Final[ContextVar[list[Any] | None]] = ContextVar("rota_collected", default=None)
-"""The jobs that `loaddata` has read. They are restored together, because a job can wait for a later one."""
+
+class _Collected:
+    """The jobs that `loaddata` has read. They are restored together, because a job can wait for a later one."""
+
+    def __init__(self, command: Any) -> None:
+        self._command = command
+        self.jobs: list[Any] = []
+
+    def save_deferred_fields(self, using: str) -> None:
+        """Django calls this in the command's transaction, after the last fixture."""
+        for message in restore(self.jobs, connections[using]):
+            self._command.stderr.write(message)
+
+
+def defer(job: Any, command: Any) -> None:
+    """Restores a job when `loaddata` resolves its forward references."""
+    deferred = command.objs_with_deferred_fields
+    if not (deferred and isinstance(deferred[0], _Collected)):
+        deferred.insert(0, _Collected(command))
+    deferred[0].jobs.append(job)
 
 
 def restore(jobs: Iterable[Any], connection: Any) -> list[str]:

@@ -33,7 +33,7 @@ class DumpField(models.TextField):
 
     def select_format(self, compiler: Any, sql: str, params: Any) -> tuple[str, Any]:
         """Returns the SQL to select in place of a column."""
-        if not dumps.DUMPING.get():
+        if dumps.calling_command("dumpdata", "handle") is None:
             return "NULL::text", params
         return dumps.dump_sql(compiler.connection, fields={field.name for field in self.model._meta.fields}), params
 
@@ -117,8 +117,8 @@ class Job(models.Model):
         update_fields: Any = None,
     ) -> bool:
         """Restores a job for `loaddata`, which bypasses `save`."""
-        if (collected := fixtures.COLLECTED.get()) is not None:
-            collected.append(self)
+        if (command := dumps.calling_command("loaddata", "loaddata")) is not None:
+            fixtures.defer(self, command)
         else:
             with transaction.atomic(using):
                 for message in fixtures.restore([self], connections[using]):

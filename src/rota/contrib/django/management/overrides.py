@@ -1,15 +1,10 @@
 """Adds Rota's part to Django's data commands, without hiding a project's own versions of them."""
 
-import functools
 from pathlib import Path
 from typing import Any
 
 from django.apps import apps
 from django.core.management import find_commands, load_command_class
-from django.core.management.commands import dumpdata, loaddata
-from django.db import connections
-
-from rota.contrib.django import dumps, fixtures
 
 
 class Override:
@@ -26,28 +21,3 @@ class Override:
                         other = type("Command", (cls, other), {"__module__": other.__module__})
                     return other(*args, **options)
         return super().__new__(cls)
-
-
-@functools.cache
-def keep_jobs_whole() -> None:
-    """Wraps Django's own `dumpdata` and `loaddata`, so that no command that builds on them loses a part of a job."""
-    dump, load = dumpdata.Command.handle, loaddata.Command.loaddata
-
-    def dump_whole_jobs(command: Any, *labels: str, **options: Any) -> Any:
-        token = dumps.DUMPING.set(True)
-        try:
-            return dump(command, *labels, **options)
-        finally:
-            dumps.DUMPING.reset(token)
-
-    def load_jobs_together(command: Any, fixture_labels: Any) -> None:
-        jobs: list[Any] = []
-        token = fixtures.COLLECTED.set(jobs)
-        try:
-            load(command, fixture_labels)
-        finally:
-            fixtures.COLLECTED.reset(token)
-        for message in fixtures.restore(jobs, connections[command.using]) if jobs else ():
-            command.stderr.write(message)
-
-    dumpdata.Command.handle, loaddata.Command.loaddata = dump_whole_jobs, load_jobs_together

@@ -6,4 +6,4 @@ from rota.contrib.django.management.overrides import Override
 
 
 class Command(Override, loaddata.Command):
-    """Exists for projects that subclass it. `keep_jobs_whole` adds Rota's part to Django's own command."""
+    """Exists for projects that subclass it. The model `Job` adds Rota's part, also to Django's own command."""
