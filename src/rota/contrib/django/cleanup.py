@@ -15,7 +15,7 @@ from django.db.backends.base.creation import BaseDatabaseCreation
 from rota.contrib.django import conf, tables
 from rota.contrib.django.connections import close_shared_connections
 from rota.contrib.django.isolation import DATABASES
-from rota.io import private_api
+from rota.io import patches, private_api
 
 
 def prepare(**_signal: Any) -> None:
@@ -76,9 +76,12 @@ def _wrap_test_classes() -> None:
         close_shared_connections()
         destroy(self, *args, **options)
 
-    BaseDatabaseCreation.destroy_test_db = destroy_test_db
-    TestCase._enter_atomics, TestCase._rollback_atomics = classmethod(enter_atomics), classmethod(rollback_atomics)
-    TransactionTestCase.setUpClass, TransactionTestCase._fixture_teardown = classmethod(set_up), fixture_teardown
+    install = functools.partial(patches.install, reason="keep the jobs of a test in its database, and remove them")
+    install(BaseDatabaseCreation, "destroy_test_db", lambda _: destroy_test_db)
+    install(TestCase, "_enter_atomics", lambda _: classmethod(enter_atomics))
+    install(TestCase, "_rollback_atomics", lambda _: classmethod(rollback_atomics))
+    install(TransactionTestCase, "setUpClass", lambda _: classmethod(set_up))
+    install(TransactionTestCase, "_fixture_teardown", lambda _: fixture_teardown)
 
 
 def _next_transaction_id() -> Any:

@@ -7,6 +7,7 @@ from django.db import connections
 
 from rota.contrib.django import tables
 from rota.contrib.django.management.overrides import Override
+from rota.io import patches
 
 
 class Command(Override, flush.Command):
@@ -15,10 +16,13 @@ class Command(Override, flush.Command):
     def handle(self, *args: str, **options: Any) -> Any:
         """Adds Rota's statements to Django's, after its confirmation and in its transaction."""
         connection = connections[options["database"]]
-        execute = connection.ops.execute_sql_flush
+
+        def with_jobs(execute: Any) -> Any:
+            return lambda statements: execute([*statements, *tables.flush_sql(connection)])
+
         # Django sends no signal for a flush, and post_migrate cannot tell one from a migration.
-        connection.ops.execute_sql_flush = lambda statements: execute([*statements, *tables.flush_sql(connection)])
+        undo = patches.install(connection.ops, "execute_sql_flush", with_jobs, reason="flush its tables with Django's")
         try:
             return super().handle(*args, **options)
         finally:
-            connection.ops.execute_sql_flush = execute
+            undo()
