@@ -44,6 +44,11 @@ class Channel(virtual.Channel):
     on_settled: Callable[[str, bool | None], None] | None = None
     _is_sending = False
 
+    def __init__(self, *args: Any, **options: Any) -> None:
+        self._queue_of: dict[str, str] = {}
+        """By consumer tag."""
+        super().__init__(*args, **options)
+
     @property
     def _broker(self) -> Broker:
         broker: Broker = self.connection.broker
@@ -182,7 +187,7 @@ class Channel(virtual.Channel):
 
     # Consuming
 
-    def basic_consume(self, queue: str, no_ack: bool, *args: Any, **options: Any) -> None:
+    def basic_consume(self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **options: Any) -> None:
         """Subscribes to events, replies or a queue. A worker's commands and tasks come from its sidecar instead."""
         bindings, is_plain = list(self.state.queue_bindings(queue)), False
         if events := [one for one in bindings if _has_events(one.exchange)]:
@@ -200,12 +205,12 @@ class Channel(virtual.Channel):
                 from rota.contrib.celery.receiving import QueueInbox  # noqa: PLC0415 - slow to load
 
                 self.connection.add_inbox(queue, QueueInbox(queue, partial(self._take_for_consumer, queue, no_ack)))
-        super().basic_consume(queue, no_ack or not is_plain, *args, **options)
+        super().basic_consume(queue, no_ack or not is_plain, callback, consumer_tag, **options)
+        self._queue_of[consumer_tag] = queue
 
     def basic_cancel(self, consumer_tag: str) -> None:
         """Ends a subscription."""
-        if consumer_tag in self._consumers:
-            queue = self._tag_to_queue[consumer_tag]
+        if (queue := self._queue_of.pop(consumer_tag, None)) is not None:
             self.connection.bindings.release(queue)
             if inbox := self.connection.inboxes.pop(queue, None):
                 inbox.close()
@@ -232,7 +237,7 @@ class Channel(virtual.Channel):
     @property
     def consumed(self) -> list[str]:
         """The queues that have a consumer."""
-        return list(self._active_queues)
+        return list(self._queue_of.values())
 
     def deliver(self, envelope: Envelope, queue: str) -> None:
         """Calls the consumer of a queue."""

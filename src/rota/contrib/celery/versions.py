@@ -20,6 +20,7 @@ OF_ALL: Final = {
     "kombu.transport.virtual:Transport": "_deliver",
 }
 OF_WORKERS: Final = {
+    "celery.app.utils:Settings": "_to_keys",
     "celery.app.trace": "setup_worker_optimizations trace_task",
     "celery.beat:Scheduler": "apply_async apply_entry",
     "celery.worker.request:Request": "_announce_revoked _context _terminate_on_ack "
