@@ -159,6 +159,6 @@ class Forwarder:
                 return None
             case report:
                 run.started = True
-                # A task without `acks_late` is on its last try.
-                job = structs.replace(run.job, max_tries=0) if start and start.once else run.job
+                is_last_try = start is not None and start.once  # A task without `acks_late` never starts again.
+                job = structs.replace(run.job, max_tries=run.job.tries) if is_last_try else run.job
                 return transitions.settle_child(job, kind=run.handler.kind, ended=report, random=self._random)
