@@ -20,6 +20,7 @@ from kombu.utils.encoding import bytes_to_str, ensure_bytes
 from rota.contrib.celery import address
 from rota.contrib.celery.broker import Broker, broker_of_results, sent_once
 from rota.errors import DatabaseAway
+from rota.io import patches
 from rota.reflection.lazy_attribute import lazy_attribute
 
 POLL_S_MIN: Final = 0.002
@@ -39,7 +40,10 @@ class Backend(KeyValueStoreBackend):
     def __init__(self, *args: Any, url: str | None = None, **options: Any) -> None:
         super().__init__(*args, url=url, **options)
         # `get()` calls this before any method of the backend. Each Celery app has its own subclass.
-        self.app.AsyncResult._maybe_reraise_parent_error = _raise_earlier_error
+        reason = "keep the timeout of get() during an outage"
+        patches.install(
+            self.app.AsyncResult, "_maybe_reraise_parent_error", lambda _: _raise_earlier_error, reason=reason
+        )
 
     @lazy_attribute
     def _broker(self) -> Broker:

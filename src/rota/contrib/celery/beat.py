@@ -7,7 +7,7 @@ from the workers for as long as it runs, because its scheduler may be named only
 import functools
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -18,6 +18,7 @@ from celery.beat import PersistentScheduler, Scheduler
 
 from rota.contrib.celery.broker import broker_of, sent_once, uses_rota
 from rota.errors import RotaError
+from rota.io import patches
 from rota.io.logs.log import get_logger
 
 RENEW_S: Final = 3.0
@@ -90,8 +91,10 @@ def _is_due(schedule: Any, last_run_at: datetime) -> Any:
 @functools.cache
 def coordinate_with_workers() -> None:
     """Makes a scheduler of `celery beat` hold its entries, and skip the runs that a worker sent while it was down."""
-    send = Scheduler.apply_async
+    patches.install(Scheduler, "apply_async", _coordinated, reason="send each scheduled run once", takes=["entry"])
 
+
+def _coordinated(send: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(send)
     def apply_async(scheduler: Any, entry: Any, *args: Any, **options: Any) -> Any:
         shared = None if isinstance(scheduler, SharedScheduler) else _take_entries(scheduler.app)
@@ -103,8 +106,13 @@ def coordinate_with_workers() -> None:
         with shared.sending(row):
             return send(scheduler, entry, *args, **options)
 
-    Scheduler.apply_async = apply_async
-    signals.beat_init.connect(lambda sender, **_: _take_entries(sender.app), weak=False, dispatch_uid=__package__)
+    return apply_async
+
+
+@signals.beat_init.connect(dispatch_uid=__package__)
+def _on_beat_init(sender: Any, **_: Any) -> None:
+    coordinate_with_workers()
+    _take_entries(sender.app)
 
 
 @functools.cache

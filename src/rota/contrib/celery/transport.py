@@ -48,7 +48,8 @@ class Transport(virtual.Transport):
         self._is_polling = False
         self.wait: Callable[[float], bool | None] = time.sleep
         """Passes the time between two polls. A worker delivers tasks instead, and returns True."""
-        if "celery.beat" in sys.modules:
+        # `celery --quiet beat` loads its transport only after `beat_init`. A worker has imported both modules itself.
+        if "celery.beat" in sys.modules and f"{__package__}.beat" not in sys.modules:
             from rota.contrib.celery import beat  # noqa: PLC0415 - only for a process that may be celery beat
 
             beat.coordinate_with_workers()

@@ -21,6 +21,7 @@ from rota.contrib.celery.consumer import in_pool, protocol
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout
+from rota.io import patches
 from rota.worker.completions.transitions import report_of
 
 START_WAIT_SHARE: Final = 0.1
@@ -54,7 +55,9 @@ class Deliveries:
         self._accept = prepare_accept_content(self._celery.conf.accept_content)
         self._open: dict[str, _Delivery] = {}
         self._call_soon, self._shutting_down = consumer.call_soon, False
-        self._apply, self._pool.apply_async = self._pool.apply_async, self._submit
+        self._apply, self._drop = self._pool.apply_async, consumer.on_decode_error
+        patches.install(self._pool, "apply_async", lambda _: self._submit, reason="record each task's start and end")
+        patches.install(consumer, "on_decode_error", lambda _: self._on_decode_error, reason="fail an invalid message")
         in_pool.APPS[link.address] = self._celery
         signals.task_revoked.connect(self._on_revoked, dispatch_uid=link.address)
 
@@ -93,10 +96,10 @@ class Deliveries:
         else:
             end()
 
-    def on_decode_error(self, log_it: Callable[..., None], message: Any, error: Exception) -> None:
+    def _on_decode_error(self, message: Any, error: Exception) -> None:
         """Fails a job whose message Celery is about to acknowledge and drop."""
         self._end([message.delivery_tag], Ended(internal_error=in_pool.final_report(error)))
-        log_it(message, error)
+        self._drop(message, error)
 
     def stop(self, tag: str) -> None:
         """Interrupts a task, if its pool can. `reports` tells Celery when the job has ended."""

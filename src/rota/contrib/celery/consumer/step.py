@@ -50,7 +50,6 @@ class Rota(bootsteps.StartStopStep):
         self._mailbox = mailbox.get_queue(consumer.hostname).name
         self._link = link = Link(self._broker.app.settings, node=consumer.hostname, exchange=exchange)
         self._deliveries = Deliveries(consumer, self._broker, link)
-        consumer.on_decode_error = partial(self._deliveries.on_decode_error, consumer.on_decode_error)
         self._channel: Any = None
         self._wanted: object = None
         self._queues: dict[str, str] = {}
