@@ -16,6 +16,7 @@ from rota.errors import StepError
 from rota.queue.steps import StepType
 from rota.steps import idle
 from rota.steps.idle import Evict, Work
+from rota.steps.io.asyncio_check import check_asyncio
 from rota.steps.io.call import Call
 from rota.steps.io.idler import POLL_S, Idler
 from rota.steps.io.receive_order import oldest_receive
@@ -61,6 +62,7 @@ class Scheduler:
         self, services: StepServices, suspend: Callable[[Evict | None], None], sleep: SleepFor, *,
         threads: Collection[object], is_in_transaction: Callable[[], bool],
     ) -> None:  # fmt: skip
+        check_asyncio()
         self.idler: Idler | None = None
         self._step_threads = threads
         self._is_in_transaction = is_in_transaction

@@ -3,6 +3,8 @@
 A handler runs on the worker's event loop and may do any I/O, so this inspects what each task awaits. A task that waits
 only for other tasks of the handler is idle. Anything unknown counts as work, which keeps the run in
 memory. That costs no slot and no timeout (see `rota.steps.idle`), so there is no need to recognize any library.
+
+`asyncio_check` tests the internals of asyncio that this relies on.
 """
 
 import asyncio
@@ -13,16 +15,14 @@ from itertools import takewhile
 from types import CellType, FrameType, MethodType
 from typing import Any, Final, NamedTuple, cast
 
-from rota.io import private_api
 from rota.steps.idle import Work
 
 RACES: Final = "rota.steps.io.first"
 """The one module of Rota that starts and awaits tasks on behalf of the handler."""
+_LIKE_HANDLERS: Final = (RACES, "rota.steps.io.asyncio_check", "rota.demo.")
 _TRIES: Final = "rota.steps.io.step_try"
 """The timeouts below `run` in this module belong to a step, and not to the handler."""
 _COMMANDS: Final = ("rota.slots.", "rota.runners.", "rota.io.run_command")
-
-private_api.require(asyncio.Task, "_fut_waiter", "_callbacks")
 
 Task = asyncio.Task[Any]
 
@@ -118,7 +118,7 @@ class Activity:
 
 def is_internal(module: str) -> bool:
     """Returns whether a module starts and awaits tasks for Rota's own purposes."""
-    return module.startswith("rota.") and module != RACES and not module.startswith("rota.demo.")
+    return module.startswith("rota.") and not module.startswith(_LIKE_HANDLERS)
 
 
 def lineage(task: Task | None, created: Mapping[Task, Origin]) -> Iterator[Task]:
@@ -254,7 +254,8 @@ def _has_callback(future: Any, prefix: str) -> bool:
 
 def _chain(coroutine: Any) -> Iterator[Any]:
     """Yields a suspended coroutine and those that it awaits, the innermost last."""
-    while _frame(coroutine) is not None:
+    # A future has a frame only if it is implemented in Python, as under nest_asyncio.
+    while (frame := _frame(coroutine)) is not None and frame.f_globals.get("__name__") != "asyncio.futures":
         yield coroutine
         coroutine = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
 
