@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, ClassVar, Final, Literal, Protocol, TypedDict, TypeVar
+from typing import Any, Final, Literal, Protocol, TypedDict, TypeVar
 from uuid import uuid4
 
 from rota.errors import SettingsError
@@ -193,8 +193,6 @@ class OpResult:
     """The base class of the results of ops."""
 
     __slots__ = ("_from_runner",)
-    _any_local: ClassVar[bool] = False
-    """Whether this process has marked a result as local. Until then, no step has to search its result for marks."""
 
     @property
     def from_runner(self) -> bool:
@@ -206,14 +204,20 @@ class OpResult:
 
 
 R = TypeVar("R", bound=OpResult)
+_ORIGINS: Final[set[bool]] = set()
+"""The values of `from_runner` that this process has set."""
 
 
 def marked(result: R, from_runner: bool) -> R:
     """Sets the origin of a new result, and returns the result."""
     object.__setattr__(result, "_from_runner", from_runner)
-    if not from_runner:
-        OpResult._any_local = True
+    _ORIGINS.add(from_runner)
     return result
+
+
+def any_marked_local() -> bool:
+    """Returns whether this process has marked a result as local. Until then, no step has to search for marks."""
+    return False in _ORIGINS
 
 
 @dataclass(frozen=True, slots=True)

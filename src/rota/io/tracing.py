@@ -36,6 +36,8 @@ EXPORTER: Final = "rota-spans"
 
 Attributes = Mapping[str, str | int]
 _SYSTEM: Final = {"messaging.system": "rota", "messaging.system.name": "rota"}
+_TRACERS: Final[dict[int, "Tracer"]] = {}
+"""By the identity of their provider. OpenTelemetry allows one for each process, but tests replace it."""
 
 
 def current() -> str | None:
@@ -95,9 +97,8 @@ def tracer() -> "Tracer | None":
     provider = trace.get_tracer_provider()
     if isinstance(provider, trace.ProxyTracerProvider):
         return None
-    if Tracer.latest is None or Tracer.latest.provider is not provider:
-        Tracer.latest = Tracer(trace, provider)
-    return Tracer.latest
+    # The tracer keeps its provider alive, so no other can get that ID.
+    return _TRACERS.get(id(provider)) or _TRACERS.setdefault(id(provider), Tracer(trace, provider))
 
 
 class Tracer:
@@ -108,10 +109,8 @@ class Tracer:
         provider: The application's tracer provider.
     """
 
-    latest: "Tracer | None" = None
-
     def __init__(self, trace: ModuleType, provider: Any) -> None:
-        self.provider = provider
+        self._provider = provider
         self._trace = trace
         self._tracer = provider.get_tracer("rota")
 

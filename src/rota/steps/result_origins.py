@@ -6,7 +6,7 @@ Only results that this machine has produced are noted. Without a note, a result 
 from collections.abc import Iterator, Sequence, Set
 from typing import Any, Final
 
-from rota.interfaces.sessions import OpResult, marked
+from rota.interfaces.sessions import OpResult, any_marked_local, marked
 from rota.queue.payloads.differences import parts
 
 _ALL: Final = "*"
@@ -14,7 +14,7 @@ _ALL: Final = "*"
 
 def has_local_results(value: Any) -> bool:
     """Returns whether a value contains an op result of this machine. It is not searched unless one has been made."""
-    return OpResult._any_local and any(not result.from_runner for _, result in _results_in(value))
+    return any_marked_local() and any(not result.from_runner for _, result in _results_in(value))
 
 
 def local_paths(value: Any, got: Any) -> list[str]:

@@ -54,11 +54,17 @@ class ServerProcess:
     reap: Callable[[], object]
 
 
-class Prepared:
-    """What `fork_server.start` has left for the next worker: a server, or the reason why there is none."""
+_PREPARED: Final[list[ServerProcess | str]] = []
 
-    server: ServerProcess | None = None
-    unsafe: str | None = None
+
+def prepare(outcome: ServerProcess | str) -> None:
+    """Leaves the fork of this process for its next worker, or the reason why this process cannot be forked."""
+    _PREPARED[:] = [outcome]
+
+
+def take_prepared() -> ServerProcess | str | None:
+    """Returns what `prepare` has left, once."""
+    return _PREPARED.pop() if _PREPARED else None
 
 
 class Fork:
@@ -214,8 +220,10 @@ class ForkClient:
 
     def __init__(self, *, fork: ForkMode) -> None:
         self._mode = fork
-        self._prepared, Prepared.server = Prepared.server, None
-        self._unsafe = Prepared.unsafe if fork else TURNED_OFF
+        prepared = take_prepared()
+        self._prepared = prepared if isinstance(prepared, ServerProcess) else None
+        unsafe = prepared if isinstance(prepared, str) else None
+        self._unsafe = unsafe if fork else TURNED_OFF
         self._explained = False
         self._servers: list[_Server] = []
         """The current server comes last, after the dead ones that still have children."""

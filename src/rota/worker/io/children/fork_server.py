@@ -24,7 +24,7 @@ from rota.worker.children.child_forks import ForkMessage, Program, Serving, fork
 from rota.worker.children.child_messages import READ_BYTES
 from rota.worker.completions import transitions
 from rota.worker.io.children import child_loader
-from rota.worker.io.children.fork_client import Prepared, ServerProcess
+from rota.worker.io.children.fork_client import ServerProcess, prepare, take_prepared
 from rota.worker.io.children.fork_loop import ForkLoop, then_exit
 
 
@@ -37,8 +37,8 @@ def start(mode: ForkMode, *, close: Iterable[int] = ()) -> None:
         mode: The setting `fork`.
         close: The file descriptors that the server must not keep open.
     """
-    Prepared.unsafe = why_unsafe(mode)
-    if Prepared.unsafe is not None:
+    if (unsafe := why_unsafe(mode)) is not None:
+        prepare(unsafe)
         return
     worker = os.getpid()
     ours, theirs = socket.socketpair()
@@ -56,13 +56,12 @@ def start(mode: ForkMode, *, close: Iterable[int] = ()) -> None:
                 with open(os.devnull, "rb") as empty:
                     os.dup2(empty.fileno(), 0)
                 ForkLoop(theirs, worker=worker, fresh=False).run()
-    Prepared.server = ServerProcess(pid, ours, partial(os.waitpid, pid, 0))
+    prepare(ServerProcess(pid, ours, partial(os.waitpid, pid, 0)))
 
 
 def stop_if_unused() -> None:
     """Kills the server of `start` unless a worker has taken it. The supervisor would report it as an orphan."""
-    server, Prepared.server = Prepared.server, None
-    if server is not None:
+    if isinstance(server := take_prepared(), ServerProcess):
         kill_tree(server.pid)
         server.control.close()
         with contextlib.suppress(ChildProcessError):
