@@ -27,7 +27,7 @@ from rota.worker.completions.time_limit import time_limit_of
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.handler_tasks import track_tasks
+from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
 from rota.worker.io.execution.idle_runs import QUERY_S, IdleRuns
@@ -117,12 +117,13 @@ class StepServer(Server):
         handler = host.handler
         payload = handler.decode(run.job.payload)
         context = Context(run.job, payload, host=host)
-        track_tasks()
         CURRENT.set(context)
         returned = error = None
         try:
             start = partial(host.with_steps, partial(handler.call, context, payload))
-            returned = await (start() if run.job.timeout_s is None else self._with_timeout(run, host, start))
+            with using_loop():
+                track_tasks()
+                returned = await (start() if run.job.timeout_s is None else self._with_timeout(run, host, start))
         except BaseException as raised:
             error = raised
         self._tasks.pop(run)

@@ -49,7 +49,7 @@ from rota.worker.io.execution.context import (
     Context,
 )
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.handler_tasks import track_tasks
+from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -297,8 +297,9 @@ async def _unfrozen(run: Awaitable[Any]) -> Any:
 
 
 async def _tracked(start: Callable[[], Awaitable[Any]]) -> Any:
-    track_tasks()
-    return await start()
+    with using_loop():
+        track_tasks()
+        return await start()
 
 
 async def run_handler(

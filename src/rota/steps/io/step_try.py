@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
-from rota.io import tracing
+from rota.io import patches, tracing
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
@@ -32,7 +32,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
-from rota.steps.io.threads import StepThreads, start_watched
+from rota.steps.io.threads import Abandonment, StepThreads, start_watched
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
@@ -103,26 +103,30 @@ def step_should_stop() -> bool:
     return True
 
 
-def watch_executors(loop: asyncio.AbstractEventLoop) -> None:
+def watch_executors(loop: asyncio.AbstractEventLoop) -> patches.Undo:
     """Watches the threads of `asyncio.to_thread` and `run_in_executor`, for their steps and for `abandonment`.
 
     Replacing the default executor instead would discard one that the application has set.
     """
-    original = loop.run_in_executor
 
-    def run_in_executor(executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+    def run_in_executor(original: Callable[..., Any], executor: Any, func: Callable[..., Any], *args: Any) -> Any:
         # Other executors may pickle the function.
         if not (executor is None or type(executor) is ThreadPoolExecutor):
             return original(executor, func, *args)
+        if (current := CURRENT_STEP.get()) is None:
+            return Abandonment().start(partial(original, executor), partial(func, *args))
         future, ended = start_watched(partial(original, executor), partial(func, *args))
-        if (current := CURRENT_STEP.get()) is not None:
-            current._threads.started(ended, loop)
-            current._delegated[ended] = future
-            ended.add_done_callback(current._delegated.pop)
+        current._threads.started(ended, loop)
+        current._delegated[ended] = future
+        ended.add_done_callback(current._delegated.pop)
         return future
 
-    with suppress(AttributeError):
-        loop.run_in_executor = run_in_executor  # type: ignore[method-assign,assignment]
+    if not hasattr(loop, "__dict__"):  # A loop that is written in C may take no attributes.
+        return lambda: None
+    return patches.install(
+        loop, "run_in_executor", lambda original: partial(run_in_executor, original),
+        reason="wait for the threads of a cancelled step",
+    )  # fmt: skip
 
 
 class StepCall(Struct):

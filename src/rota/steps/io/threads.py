@@ -37,6 +37,8 @@ CANCELLED_WAIT_S: Final = 120.0
 """The longest time for which later steps wait for a cancelled try."""
 _THREAD: Final = threading.local()
 
+Start = Callable[[Callable[[], Any]], asyncio.Future[Any]]
+
 log = get_logger("rota.worker")
 
 
@@ -202,29 +204,46 @@ class StepThreads:
         await self._branches.clock.wait_until(lambda: all(map(Future.done, ended)), blocking=blocking, most_s=most_s)
 
 
-def start_watched(
-    start: Callable[[Callable[[], Any]], asyncio.Future[Any]], function: Callable[[], Any]
-) -> tuple[asyncio.Future[Any], Future[None]]:
+class Abandonment:
+    """Shows a function in a pool whether its caller has stopped waiting."""
+
+    _future: asyncio.Future[Any] | None = None
+
+    def start(self, start: Start, function: Callable[[], Any]) -> asyncio.Future[Any]:
+        """Passes the function to the pool, and returns the pool's future."""
+        self._future = start(partial(self._call, function))
+        return self._future
+
+    def is_set(self) -> bool:
+        """Returns whether the pool's future has been cancelled."""
+        return self._future is not None and self._future.done()
+
+    def _call(self, function: Callable[[], Any]) -> Any:
+        _THREAD.abandonment = self
+        try:
+            return function()
+        finally:
+            _THREAD.abandonment = None
+
+
+def start_watched(start: Start, function: Callable[[], Any]) -> tuple[asyncio.Future[Any], Future[None]]:
     """Passes a function to a pool. Returns the pool's future, and one that a cancellation cannot end early."""
-    ended, abandoned = Future[None](), threading.Event()
+    ended = Future[None]()
 
     def watched() -> Any:
         if not ended.set_running_or_notify_cancel():
             return None
-        _THREAD.abandoned = abandoned
         try:
             return function()
         finally:
-            _THREAD.abandoned = None
             ended.set_result(None)
 
-    future = start(watched)
+    future = Abandonment().start(start, watched)
     # The pool may never call the function.
     future.add_done_callback(lambda _: ended.cancel())
-    future.add_done_callback(lambda _: abandoned.set())
     return future, ended
 
 
-def abandonment() -> threading.Event | None:
-    """In a function of `start_watched`, returns the event that is set when the pool's future is cancelled."""
-    return getattr(_THREAD, "abandoned", None)
+def abandonment() -> Abandonment | None:
+    """Returns the `Abandonment` that has started the calling function, if any."""
+    return getattr(_THREAD, "abandonment", None)

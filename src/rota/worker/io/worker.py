@@ -77,6 +77,7 @@ from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
+from rota.worker.io.execution.handler_tasks import using_loop
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.memory_sampler import MemorySampler
 from rota.worker.io.execution.threads import DefaultExecutor
@@ -525,6 +526,7 @@ class Worker:
             with (
                 self._claim_loop.waiting_handlers.listening(owns_process=self._options.ends_process),
                 waits.listening(),
+                using_loop(),
             ):
                 await self._work(waits)
         finally:

@@ -7,7 +7,7 @@ from contextvars import Context as Variables
 from typing import Any
 
 from rota.io.postgres.pool import close_idle_connections
-from rota.worker.io.execution.handler_tasks import track_tasks
+from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
 from rota.worker.io.execution.try_timeout import Ended, TryTimeout
 
 
@@ -37,12 +37,13 @@ class ChildCoroutines:
             task.get_loop().call_soon_threadsafe(task.cancel)
 
     async def _run(self, start: Callable[[], Awaitable[Any]], timeout: TryTimeout | None) -> Ended:
-        track_tasks()
         self._task = asyncio.current_task()
         try:
             if self._stopping.is_set():
                 return None, asyncio.CancelledError()
-            return await (start() if timeout is None else timeout.wait(start, owns_thread=True)), None
+            with using_loop():
+                track_tasks()
+                return await (start() if timeout is None else timeout.wait(start, owns_thread=True)), None
         except BaseException as error:
             # A task would drop the traceback of a cancellation.
             return None, error

@@ -69,7 +69,7 @@ class BlockedLoopGuard:
         """Releases the timer and the signal."""
         if self._timer is not None:
             self._timer.close()
-            if threading.current_thread() is threading.main_thread():
+            if threading.current_thread() is threading.main_thread() and signal.getsignal(SIGNAL) == self._on_signal:
                 signal.signal(SIGNAL, signal.SIG_DFL)
 
     def _on_check(self) -> None:
@@ -120,3 +120,9 @@ def _in_shared_code(frame: FrameType | None) -> bool:
 
 
 GUARDS: Final = LoopLocal(BlockedLoopGuard)
+
+
+async def release_signal() -> None:
+    """Stops the guard of the running loop, unless it watches a try of another worker. The next try starts a new one."""
+    if (guard := GUARDS.of(asyncio.get_running_loop())) is not None and not guard._tries:
+        await GUARDS.stop()

@@ -53,6 +53,7 @@ from rota.worker.handlers.handler import Handler
 from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
+from rota.worker.io.execution.blocked_loop import release_signal
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.execution.database_steps import SharedSteps
@@ -346,6 +347,7 @@ class Executor:
         self._steps.extra_threads.close()
         await self._steps.writer.close()
         await self._streams.close()
+        await release_signal()
 
     # Called from the heartbeat thread
 
