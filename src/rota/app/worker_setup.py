@@ -12,8 +12,7 @@ from rota.app.declarations import Declarations
 from rota.interfaces.commands import ExecServers
 from rota.interfaces.sessions import Sessions
 from rota.io.logs.log import get_logger
-from rota.io.postgres import served
-from rota.io.postgres.database import Target
+from rota.io.postgres.database import Target, keep_no_idle_connection
 from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
 from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
@@ -62,7 +61,8 @@ def new_worker(
     settings = app.settings
     for advice in unread_settings():
         log.warning("some settings are not read", advice=advice)
-    served.only_jobs |= ends_process
+    if ends_process:
+        keep_no_idle_connection()
     # A consumer delivers webhooks whatever its queues. With theirs among them, it would claim that queue's tasks too.
     webhook_settings = replace(settings, queue=(WEBHOOK_QUEUE,)) if consumer else settings
     worker = Worker(

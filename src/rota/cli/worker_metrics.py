@@ -13,7 +13,7 @@ from rota.app import App
 from rota.cli.each_database import covered
 from rota.io.health.state import Health
 from rota.io.logs import log
-from rota.io.postgres import served
+from rota.io.postgres.database import keep_no_idle_connection
 from rota.model.metrics import Family, labelled
 from rota.queue.io.machines import MachineStore
 from rota.queue.io.store import Store
@@ -82,7 +82,7 @@ async def serve_metrics(
     from rota.io.net.prometheus import MetricsServer  # noqa: PLC0415
 
     # A supervisor must not keep a connection between two scrapes.
-    served.only_jobs = True
+    keep_no_idle_connection()
     settings = app.settings
     if isinstance(read_stats, Mapping):
         metrics = {name: _queue_metrics(app.on(name), read) for name, read in read_stats.items()}

@@ -4,7 +4,7 @@ Any other return value is the job's result, and any other exception is a failed 
 `rota.worker.completions.transitions` converts each of them into a database write.
 """
 
-from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import FrozenInstanceError, dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
@@ -21,8 +21,8 @@ _EXCEPTION_ATTRIBUTES: Final = frozenset(
 """The attributes that `contextlib` and others assign while an exception propagates."""
 _ENCODED: Final = "_encoded_payload"
 
-encode_payload: Callable[[Any], str | None] = lambda _payload: None  # noqa: E731 - `execution/current.py` replaces it
-"""Returns the JSON text of a new payload for the running job, or None outside a job."""
+CONTEXT: Final[ContextVar[Any]] = ContextVar("rota_context", default=None)
+"""The `Context` of the running job, which encodes the payload of `Again`. Higher layers know it as `CURRENT`."""
 
 
 class Yielded(BaseException):
@@ -156,7 +156,10 @@ class Again(_Raisable):
     def __post_init__(self) -> None:
         _check_wait(self)
         if _has_payload(self):
-            vars(self)[_ENCODED] = encode_payload(self.payload)
+            context = CONTEXT.get()
+            # The arguments of a direct call, whose ID is zero, are not checked.
+            is_job = context is not None and context.id.int
+            vars(self)[_ENCODED] = context._encode_own_payload(self.payload) if is_job else None
 
 
 def _has_payload(again: Again) -> bool:

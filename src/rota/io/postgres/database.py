@@ -26,7 +26,7 @@ import asyncpg
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
 from rota.formats import dsn as dsns
 from rota.io.net.roots import missing_roots_hint
-from rota.io.postgres import fragments, framework, served, shortage, startup
+from rota.io.postgres import fragments, framework, shortage, startup
 from rota.io.postgres.dual_errors import also_as
 from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_server_condition, is_unavailable
 from rota.io.postgres.hosts import connect_to_any, declined_tls, total_timeout_s
@@ -381,6 +381,15 @@ async def _is_standby(conn: Connection) -> bool:
         return False
 
 
+class _Process:
+    closes_idle = False
+
+
+def keep_no_idle_connection() -> None:
+    """Lets the pools of all apps close their last connection, in a process that exists for a worker or a supervisor."""
+    _Process.closes_idle = True
+
+
 class Database:
     """A pool of connections to one database. `start` and `stop` may be called repeatedly and in any order.
 
@@ -416,7 +425,7 @@ class Database:
         return Lender(
             size=self.size,
             timeout_s=timeout_s,
-            keeps_one=lambda: not (self._start_wait and (served.only_jobs or opened_by_job)),
+            keeps_one=lambda: not (self._start_wait and (_Process.closes_idle or opened_by_job)),
             start_wait=self._start_wait,
             connect=lambda *_, **options: open_connection(self.target, _SESSION_SETTINGS, **options),
             connection_class=TimedConnection,

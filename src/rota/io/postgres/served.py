@@ -7,8 +7,6 @@ BY_JOB: Final[ContextVar[str | None]] = ContextVar("rota_database", default=None
 """Set in the context variables of each job, because one process may run workers for several databases."""
 by_process: str | None = None
 """Set in a worker's child process, where it also holds for threads that do not inherit context variables."""
-only_jobs = False
-"""Whether this process exists to run a worker, so that the app's pools need not keep an idle connection."""
 
 
 def name() -> str | None:

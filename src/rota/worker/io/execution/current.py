@@ -2,7 +2,7 @@
 
 from contextvars import ContextVar
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from rota.errors import RotaError
 from rota.io.postgres import shortage
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 else:
     Context = lazy_type("rota.worker.io.execution.context", "Context")
 
-CURRENT: Final[ContextVar["Context | None"]] = ContextVar("rota_context", default=None)
+CURRENT: Final[ContextVar["Context | None"]] = outcomes.CONTEXT
 """The context of the job that runs here. Whatever calls a handler sets it in the job's own context variables."""
 
 
@@ -48,12 +48,3 @@ def start_connection_wait() -> shortage.JobWait | None:
         may_repeat=context.job.max_tries > 1 and not host.handler.kind.at_most_once,
         timeout_s=inf if host.timeout is None else host.timeout.left_s,
     )
-
-
-def _encode_payload(payload: Any) -> str | None:
-    context = CURRENT.get()
-    # The arguments of a direct call, whose ID is zero, are not checked.
-    return None if context is None or not context.id.int else context._encode_own_payload(payload)
-
-
-outcomes.encode_payload = _encode_payload
