@@ -84,11 +84,11 @@ def check_asyncio() -> None:
     try:
         for name, (wait, expected) in _WAITS.items():
             if (found := Context().run(_observe, loop, wait)) != expected:
-                raise ValueError(f"expected {sorted(expected)}, found {sorted(found)}")
+                raise ValueError(f"{name} should show {sorted(expected)}, but shows {sorted(found)}")
     except Exception as error:
         raise SettingsError(
             f"Durable steps cannot run on Python {platform.python_version()}: Rota does not understand its "
-            f"asyncio.{name} ({error}). Upgrade Rota, or use an earlier Python."
+            f"asyncio ({error}). Upgrade Rota, or use an earlier Python."
         ) from error
     finally:
         asyncio._set_running_loop(outer)
