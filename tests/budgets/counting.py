@@ -52,12 +52,12 @@ def count(server: Server, name: str) -> Work:
                 producer.execute(BACKLOG, (workload.kinds, workload.jobs))
         buffers = buffers_read(observer, dsn)
         wal_bytes = value(observer, WAL_BYTES)
-        calls, statements = run_program(name, dsn)
+        calls, statements, files = run_program(name, dsn)
         wal_bytes = value(observer, WAL_BYTES) - wal_bytes
         buffers = buffers_read(observer, dsn) - buffers
         states = observer.execute("SELECT state, count(*) FROM rota.jobs GROUP BY 1").fetchall()
     assert states == [("done" if workload.backlog else "queued", workload.jobs)], states
-    return Work(*(float(f"{total / workload.units:.4g}") for total in (calls, statements, buffers, wal_bytes)))
+    return Work(*(float(f"{total / workload.units:.4g}") for total in (calls, statements, buffers, wal_bytes)), files)
 
 
 def run_program(name: str, dsn: str) -> list[int]:

@@ -1,4 +1,4 @@
-"""Runs the workload that its argument names, and prints the numbers of Python calls and statements."""
+"""Runs the workload that its argument names, and prints the numbers of Python calls, statements and files."""
 
 import asyncio
 import contextlib
@@ -15,20 +15,26 @@ SETTINGS = {"ROTA_POLL_S": "60"}
 """Each workload ends before the second poll."""
 INLINED = {"<listcomp>", "<setcomp>", "<dictcomp>"}
 """These are calls only in Python 3.11."""
+WARM_STATEMENTS = 10
+"""Files count only after so many statements, when the imports of the first use are over."""
+RACING = {"rota.worker.io.leases.heartbeat", "rota.worker.io.leases.watchdog"}
+"""Whether a claim enters these files depends on when the heartbeat thread has run."""
 FLUSH_S = 0.1
 """Virtual time in which a worker writes its last completions."""
 
 
 @contextlib.contextmanager
 def counting(clock: VirtualTime) -> Iterator[None]:
-    """Counts the calls of Python functions to and from Rota. Those within libraries depend on their versions."""
-    calls, statements = 0, clock.statements
+    """Counts the calls to and from Rota, and the files that they enter. Those within libraries depend on versions."""
+    calls, statements, modules = 0, clock.statements, set()
 
     def in_rota(frame) -> bool:
         return frame.f_globals.get("__name__", "").startswith("rota.")
 
     def count(frame, _event, _argument) -> None:
         nonlocal calls
+        if clock.statements > statements + WARM_STATEMENTS:
+            modules.add(frame.f_globals.get("__name__", ""))
         calls += frame.f_code.co_name not in INLINED and (in_rota(frame) or in_rota(frame.f_back))
 
     clock.skips = True
@@ -38,12 +44,14 @@ def counting(clock: VirtualTime) -> Iterator[None]:
     finally:
         sys.settrace(None)
         clock.skips = False
-    print(calls, clock.statements - statements)
+    print(calls, clock.statements - statements, sum(name.startswith("rota.") for name in modules - RACING))
 
 
 async def run(workload: Workload, clock: VirtualTime) -> None:
     import rota  # It must find the virtual clocks.
+    from rota.steps.io.asyncio_check import check_asyncio
 
+    check_asyncio()  # It runs once in a process, and is no part of a step's cost.
     os.environ.update(SETTINGS, ROTA_CONCURRENCY=str(workload.slots))
     app = rota.App()
     left, drained = workload.jobs, asyncio.Event()

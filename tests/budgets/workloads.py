@@ -10,19 +10,21 @@ class Work(NamedTuple):
     statements: float
     buffers: float
     wal_bytes: float
+    files: float
+    """How many of Rota's modules the workload runs through. It is not divided."""
 
 
 RECORDED = {
-    "enqueue": Work(calls=83.75, statements=1.0, buffers=4.22, wal_bytes=410.0),
-    "plain job": Work(calls=34.22, statements=0.036, buffers=27.37, wal_bytes=956.4),
-    "job among 200 kinds": Work(calls=81.35, statements=0.084, buffers=33.74, wal_bytes=991.0),
-    "refill among 100 kinds": Work(calls=419.1, statements=1.036, buffers=61.74, wal_bytes=1069.0),
-    "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6),
+    "enqueue": Work(calls=81.07, statements=1.0, buffers=4.22, wal_bytes=410.0, files=22),
+    "plain job": Work(calls=33.69, statements=0.036, buffers=27.37, wal_bytes=956.4, files=42),
+    "job among 200 kinds": Work(calls=80.19, statements=0.084, buffers=33.74, wal_bytes=991.0, files=44),
+    "refill among 100 kinds": Work(calls=417.0, statements=1.036, buffers=61.74, wal_bytes=1069.0, files=43),
+    "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6, files=58),
 }
 """The counts on Python 3.11 and PostgreSQL 15."""
 ROOM = 0.03
 """The share by which a count may exceed the recorded one. It covers the versions of Python and PostgreSQL."""
-LOWEST = Work(calls=0.9, statements=0.9, buffers=0.6, wal_bytes=0.9)
+LOWEST = Work(calls=0.9, statements=0.9, buffers=0.6, wal_bytes=0.9, files=0.9)
 """A count below this share must be recorded too, or it would hide the next loss. PostgreSQL 18 reads fewer buffers."""
 
 

@@ -4,6 +4,7 @@ A decorator validates and records its arguments. They are combined with the sett
 handlers can be imported without any settings. This module opens no connections: `App` adds those.
 """
 
+import sys
 import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -546,7 +547,7 @@ class Declarations(HookDecorators):
             self._registry.resolve(kind), payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
             delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
             metadata=metadata, queue=queue, expires=expires, order_key=order_key, key_limit=key_limit,
-            trace=tracing.current(),
+            trace=tracing.current() if tracing.API in sys.modules else None,
         )  # fmt: skip
 
     def _follow_up(self, then: NewJob | tuple[KindOrHandler, Any]) -> NewJob:

@@ -46,7 +46,7 @@ class Allocator:
     """The kinds that won a place and could not use it, because of a fleet-wide limit or a row lock."""
     _searching: bool = False
     """Whether such a place is still empty. Skipped kinds then wait until the others have had a chance."""
-    _ceilings: dict[str, int] = field(default_factory=dict)
+    ceilings: dict[str, int] = field(default_factory=dict)
     """The priority that a kind's last claim got, if its tenant limit or its round-robin passed over a higher one."""
 
     def wanted(self, *, enough: int, without: Collection[str] = ()) -> int:
@@ -62,12 +62,11 @@ class Allocator:
     def competes(self) -> bool:
         """Returns whether the due jobs could use up the budget, so that the priorities of all its kinds matter."""
         places = self.slots.places
-        return len(self.slots.sharing) > 1 and self.wanted(enough=places) >= places
+        return self.wanted(enough=places) >= places
 
     def reconsider(self, kinds: Collection[str]) -> None:
         """Records that these kinds may have new jobs, of any tenant."""
-        if self._ceilings:
-            self._ceilings = {name: ceiling for name, ceiling in self._ceilings.items() if name not in kinds}
+        self.ceilings = {name: ceiling for name, ceiling in self.ceilings.items() if name not in kinds}
 
     def claim(self, *, without: Collection[str], may_shorten: bool, now: float) -> Claim:
         """Returns the claim for the free places. Between surveys, it includes only the best kinds."""
@@ -80,8 +79,8 @@ class Allocator:
         if is_fresh:
             names = [name for name in names if name in highest]
         requests = self._best(names, places + SPARE_KINDS) if is_fresh and may_shorten else slots.requests(names)
-        if self._ceilings:
-            requests = [structs.replace(one, ceiling=self._ceilings.get(one.kind)) for one in requests]
+        if self.ceilings:
+            requests = [structs.replace(one, ceiling=self.ceilings.get(one.kind)) for one in requests]
         if len(slots.cpu_bound) > 1:
             requests = self._within_cpus(requests, places)
         arrivals_s = now - self._looked_at + ARRIVAL_S if is_fresh and not self._gave_way else None
@@ -141,7 +140,7 @@ class Allocator:
             self._looked_at = sent_at
         for name, own in jobs.items():
             if self.slots.kinds[name].limits.by_turns and own[-1].priority < reply.priorities.get(name, -inf):
-                self._ceilings[name] = own[-1].priority
+                self.ceilings[name] = own[-1].priority
         return skipped
 
     def record_arrivals(self, priorities: Mapping[str, int]) -> None:

@@ -115,7 +115,8 @@ class Planner:
                 self._notified(event.kinds, event.part, now)
             case events.BecameDue():
                 self._mark_due(event.kinds)
-                self._prefetch_gate.behind(now)
+                if slots.budget.spare:
+                    self._prefetch_gate.behind(now)
             case events.TimerFired():
                 self._timer_fired(now)
             case events.Polled():
@@ -184,7 +185,8 @@ class Planner:
 
     def _mark_due(self, kinds: Collection[str]) -> None:
         self._due.mark(kinds)
-        self._allocator.reconsider(kinds)
+        if self._allocator.ceilings:
+            self._allocator.reconsider(kinds)
         self._at_once = True
 
     # Planning
@@ -208,7 +210,7 @@ class Planner:
         slots, due = self.slots, self._due.highest
         if self._claim_failed:
             yield Disown([job.id for job in self.prefetcher.jobs()])
-        competing = slots.sharing if self._allocator.competes() else frozenset()
+        competing = slots.sharing if len(slots.sharing) > 1 and self._allocator.competes() else frozenset()
         self.prefetcher.hold_back(competing if competing and not self._may_prefetch() else frozenset())
         if competing and (claim := self._shared_claim(self._sent_at)):
             yield claim
@@ -304,7 +306,7 @@ class Planner:
             kinds = [kind for kind in kinds if not self._is_idle_for(kind)]
         if kinds:
             self._mark_due(kinds)
-            if part in ("anyone", "named", "full"):
+            if self.slots.budget.spare and part in ("anyone", "named", "full"):
                 self._prefetch_gate.behind(now)
 
     def _is_idle_for(self, kind: str) -> bool:

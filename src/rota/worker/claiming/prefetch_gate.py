@@ -16,6 +16,8 @@ CHECK_EVERY_S: Final = 0.1
 class PrefetchGate:
     """Allows claims beyond the pool's size only while jobs are waiting and no other worker is idle.
 
+    Only a worker whose budget has spare places may use it.
+
     Attributes:
         check_at: When to check for idle workers.
     """
@@ -26,7 +28,7 @@ class PrefetchGate:
 
     def behind(self, now: float) -> None:
         """Records that more jobs may be due than the worker has slots for."""
-        if self.slots.budget.spare and not self.slots.uses_spare:
+        if not self.slots.uses_spare:
             self.check_at = min(self.check_at, max(now + CHECK_AFTER_S, self._checked_at + CHECK_EVERY_S))
 
     def claimed(self, *, caught_up: bool, now: float) -> None:

@@ -99,7 +99,9 @@ class Refills:
         took_s = now - sent_at
         if claim.refill is None:
             self._surveyed_at, self._survey_s = now, took_s
-            self.survey_at = -inf if None in [job._queue for job in reply.jobs] else inf
+            # A claim by queue misses the jobs that name no queue, so the next claim must be a survey too.
+            found_job_without_queue = None in [job._queue for job in reply.jobs]
+            self.survey_at = -inf if found_job_without_queue else inf
             return
         self._slow_refills = self._slow_refills + 1 if took_s > max(SLOW_S, 2 * self._survey_s) else 0
         if self._slow_refills >= SLOW_SCANS:

@@ -63,12 +63,6 @@ def with_recovery_time(handler: Handler, recovery_s: float | None) -> Handler:
     return replace(handler, kind=replace(kind, lease_s=recovery_s, heartbeat_s=heartbeat_s, stall_s=kind.lease_s))
 
 
-def quiet_time_of(job: ClaimedJob, kind: KindSettings) -> float:
-    """Returns how long a job's lease is renewed without progress: for a task, until its timeout, if it has one."""
-    has_timeout = job.timeout_s is not None or kind.timeout_s is not None
-    return kind.stall_s + (time_limit_of(job, kind).timeout_s if kind.quiet_s and has_timeout else kind.quiet_s)
-
-
 def refuse_timeout(job: ClaimedJob, handler: Handler) -> Finish | None:
     """Returns the completion that fails a job whose own timeout could not stop its handler, or None if it may run."""
     if job.timeout_s is None or (reason := why_no_timeout(handler.function, isolation=handler.kind.isolation)) is None:

@@ -75,9 +75,7 @@ def is_single(write: Write) -> TypeGuard[Finish]:
 
 def may_block(write: Write) -> bool:
     """Returns whether this write may block on a key that another transaction holds."""
-    if write.keyed:
-        return True
-    return isinstance(write, Finish) and has_keys(write.follow_ups)
+    return write.keyed or (isinstance(write, Finish) and bool(write.follow_ups) and has_keys(write.follow_ups))
 
 
 def _is_lock_timeout(error: BaseException) -> bool:

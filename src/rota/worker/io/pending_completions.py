@@ -100,7 +100,8 @@ class PendingCompletions:
         self._completer.add(writes, more_soon=more_soon or self._claim_loop.planner.completes_soon(ends))
         if returned:
             self._claim_loop.claimer.returned(returned)
-        self._claim_loop.waiting_handlers.forget_ended()
+        if self._claim_loop.waiting_handlers.polled:
+            self._claim_loop.waiting_handlers.forget_ended()
         self._claim_loop.handle(Ended(ends))
 
     def _give_back_prefetched(self, jobs: list[ClaimedJob]) -> None:

@@ -29,9 +29,4 @@ class Store(Claims, Leases, Completions, WakeUps, Enqueueing, Jobs, Keys, Histor
         holder: If given, only this holder's leases can be renewed or completed. An epoch alone does not always identify
             a lease: after a restore, or a failover to a lagging standby, the same epoch can be issued a second time.
         served: The queues whose jobs the claims and polls see.
-
-    Attributes:
-        schedules: The stored schedules.
-        steps: The steps and signals of jobs.
-        streams: The items that jobs emit.
     """

@@ -7,6 +7,7 @@ from rota.queue.io.schedules import SqlSchedules
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.steps import SqlSteps
 from rota.queue.io.streams import SqlStreams
+from rota.reflection.lazy_attribute import lazy_attribute
 
 
 class StorePart:
@@ -17,9 +18,21 @@ class StorePart:
         self.database = database
         self.holder = holder
         self._sql = queue_statements(database)
-        self.schedules = SqlSchedules(self._sql)
-        self.steps = SqlSteps(self._sql, holder)
-        self.streams = SqlStreams(self._sql, holder)
+
+    @lazy_attribute
+    def schedules(self) -> SqlSchedules:
+        """The stored schedules."""
+        return SqlSchedules(self._sql)
+
+    @lazy_attribute
+    def steps(self) -> SqlSteps:
+        """The steps and signals of jobs."""
+        return SqlSteps(self._sql, self.holder)
+
+    @lazy_attribute
+    def streams(self) -> SqlStreams:
+        """The items that jobs emit."""
+        return SqlStreams(self._sql, self.holder)
 
     @property
     def _served(self) -> tuple[tuple[str, ...] | None, tuple[str, ...] | None]:

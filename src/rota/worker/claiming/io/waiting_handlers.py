@@ -28,7 +28,8 @@ class WaitingHandlers:
         self._slots = slots
         self._kind_of = kind_of
         self._on_change = on_change
-        self._polled: dict[JobId, set[UUID]] = {}
+        self.polled: dict[JobId, set[UUID]] = {}
+        """For each run that has waited, the jobs and batches whose state it polls."""
         self._waits: dict[JobId, set[UUID]] = {}
         self._unattributed: set[UUID] = set()
         """The blocking calls in threads that handlers have started without their context variables."""
@@ -48,16 +49,15 @@ class WaitingHandlers:
 
     def forget_ended(self) -> None:
         """Takes back the places that were lent by runs which have ended."""
-        if self._polled:
-            for job_id in [job_id for job_id in self._polled if self._kind_of(job_id) is None]:
-                del self._polled[job_id], self._waits[job_id]
-            self._count()
+        for job_id in [job_id for job_id in self.polled if self._kind_of(job_id) is None]:
+            del self.polled[job_id], self._waits[job_id]
+        self._count()
 
     def _record(self, job_id: JobId | None, wait_id: UUID, event: waiting.Event) -> None:
         if job_id is None:
             waits, polled = self._unattributed, set[UUID]()
         elif self._kind_of(job_id) in self._slots.sharing:
-            waits, polled = self._waits.setdefault(job_id, set()), self._polled.setdefault(job_id, set())
+            waits, polled = self._waits.setdefault(job_id, set()), self.polled.setdefault(job_id, set())
         else:
             return
         if event == "over":

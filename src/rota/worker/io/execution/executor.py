@@ -46,7 +46,7 @@ from rota.worker.children.child_messages import JobDatabase, RunEnded
 from rota.worker.completions import transitions
 from rota.worker.completions.progress import with_first_try_wait
 from rota.worker.completions.raised import postponement, raised_outcome
-from rota.worker.completions.time_limit import KILLED, quiet_time_of, refuse_timeout, time_limit_of
+from rota.worker.completions.time_limit import KILLED, refuse_timeout, time_limit_of
 from rota.worker.completions.tracebacks import class_name, format_traceback, handler_frames
 from rota.worker.completions.transitions import RENEW_SHARE, Write
 from rota.worker.handlers.handler import Handler
@@ -525,7 +525,8 @@ class Executor:
             now = lease_clock()
             if run.started:
                 ended_at = held.mark_ended(now=now)
-                self._log_writer.close(lease)
+                if self._log_writer.logs:
+                    self._log_writer.close(lease)
                 if held.deadline == 0.0:
                     self._on_lost(lease, ended_at)
             else:
@@ -577,7 +578,7 @@ class Executor:
             held.report_start(now=now)
         run.started = True
         if handler.kind.quiet_s or handler.kind.stall_s:
-            held.quiet_s = quiet_time_of(job, handler.kind)
+            held.quiet_s = handler.kind.stall_s + handler.kind.quiet_s
         run.span = None if self._tracer is None else begin_span(self._tracer, job, handler.kind)
         if sentry.SDK in sys.modules:
             run.report = report_for(job)
@@ -586,6 +587,8 @@ class Executor:
                 log.error("job cannot have a timeout", job_id=str(job.id), kind=job.kind, error=refused.error)
                 return refused
             run.timeout = TryTimeout(time_limit_of(job, handler.kind))
+            if handler.kind.quiet_s:  # A task's lease is renewed without progress until its timeout.
+                held.quiet_s = handler.kind.stall_s + run.timeout.limit.timeout_s
             if moved or handler.runs_in_child(job):
                 return await self._child_outcome(run)
         elif moved or handler.in_child:

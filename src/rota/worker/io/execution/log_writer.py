@@ -46,7 +46,8 @@ class LogWriter:
         self._store = store
         self._random = random
         self._lock = threading.Lock()
-        self._logs: dict[Lease, JobLog] = {}
+        self.logs: dict[Lease, JobLog] = {}
+        """The open logs. Most runs log nothing."""
         self._pending: deque[LogEntry] = deque(maxlen=PENDING_MAX)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._has_work = asyncio.Event()
@@ -54,9 +55,9 @@ class LogWriter:
     def add(self, lease: Lease, level: str, event: str, fields: dict[str, Any]) -> None:
         """Buffers a record from a handler that runs in this process."""
         with self._lock:
-            job_log = self._logs.get(lease)
+            job_log = self.logs.get(lease)
             if job_log is None:
-                job_log = self._logs[lease] = JobLog(lease)
+                job_log = self.logs[lease] = JobLog(lease)
             entry = job_log.record(level, event, fields, now=lease_clock())
         if entry is not None:
             self.add_entry(entry)
@@ -74,10 +75,10 @@ class LogWriter:
                 self._loop = None
 
     def close(self, lease: Lease) -> None:
-        """Closes the log of a run that has ended. Most runs have logged nothing."""
-        if self._logs and lease in self._logs:
+        """Closes the log of a run that has ended."""
+        if lease in self.logs:
             with self._lock:
-                entry = self._logs.pop(lease).close(now=lease_clock())
+                entry = self.logs.pop(lease).close(now=lease_clock())
             if entry is not None:
                 self.add_entry(entry)
 
