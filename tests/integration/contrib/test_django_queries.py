@@ -66,13 +66,17 @@ TASKS = """
 
     @app.task(timeout_s=2, max_tries=1)
     def procedure():
-        connections["other"].cursor().callproc("pg_sleep", [600])
+        try:
+            connections["other"].cursor().callproc("pg_sleep", [600])
+        finally:
+            note()
 
-    @app.task(timeout_s=2, max_tries=1)
+    @app.task(max_tries=1)
     def own_wrapper():
-        with connections["other"].execute_wrapper(lambda execute, *args: execute(*args)):
-            cursor = connections["other"].cursor()
-        cursor.execute("SELECT pg_sleep(600)")
+        with contextlib.closing(connections.create_connection("other")) as new:
+            with new.execute_wrapper(print):
+                new.cursor()
+            return int(print not in new.execute_wrappers)
 
     @app.task(timeout_s=2, **TWICE)
     async def awaiting():
@@ -140,8 +144,8 @@ TASKS = """
         await asyncio.sleep(0.1)
 
     @app.task
-    def direct():
-        return query("SELECT 1")
+    async def direct():
+        return await rota.current().step("query", query, "SELECT 1")
 
     @app.task(lease_s=2, **TWICE)
     def stalled():
@@ -180,9 +184,9 @@ def start(site, *kinds, **environ):
 
 def test_the_retry_after_a_timeout_gets_the_lock_and_cleanup_can_query(site):
     retried = ("plain", "awaiting", "isolated", "own_timeout", "plain_step", "async_step", "gathered")
-    start(site, *retried, "autocommit", "procedure", "own_wrapper")
-    assert site.outcomes() == [*[("done", 1)] * 7, *[("failed", None)] * 3]
-    assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("autocommit",), ("awaiting",), ("plain",)]
+    start(site, *retried, "own_wrapper", "autocommit", "procedure")
+    assert site.outcomes() == [*[("done", 1)] * 8, *[("failed", None)] * 2]
+    assert site.sql("SELECT kind FROM notes ORDER BY 1") == [("autocommit",), ("awaiting",), ("plain",), ("procedure",)]
     assert site.sql(f"SELECT query {SLEEPING}") == []
 
 
@@ -214,7 +218,7 @@ def test_a_process_without_a_worker_keeps_djangos_functions(site):
         other = connections["other"]
         functions = lambda: [*vars(type(other)).values(), *vars(CursorWrapper).values(), *other.execute_wrappers]
         before = functions()
-        assert direct() == 1
+        assert asyncio.run(direct()) == 1
         assert functions() == before and "django.core.management.commands.dumpdata" not in sys.modules
     """
     site.run(unpatched)
