@@ -1,5 +1,6 @@
 """A task sees exactly the patches that docs/reference/patches.md lists for its kind of program."""
 
+import ast
 import json
 import re
 import shutil
@@ -10,7 +11,7 @@ import pytest
 
 from tests.compat.releases import Site
 from tests.integration.programs import until
-from tests.pages import ROOT
+from tests.pages import ROOT, SOURCE
 
 PAGE = (ROOT / "docs/reference/patches.md").read_text()
 OWN_OPEN = {"bz2._builtin_open", "tarfile.bltn_open", "tokenize._builtin_open"}
@@ -129,3 +130,37 @@ def test_without_an_exit_hook_a_child_still_deletes_its_temporary_folders(site):
     site.worker("--max-jobs-per-child=1")
     ((_, folder),) = site.outcomes()
     until(lambda: not (site.folder / folder).exists(), "the folder is gone")
+
+
+DJANGO_SETTINGS = """
+from psycopg.conninfo import conninfo_to_dict
+
+SECRET_KEY, INSTALLED_APPS = "test", ["django.contrib.contenttypes", "rota.contrib.django"]
+OPTIONS = conninfo_to_dict(os.environ["ROTA_DSN"])
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": OPTIONS.pop("dbname"), "OPTIONS": OPTIONS}}
+"""
+
+
+@pytest.mark.ci
+def test_django_is_patched_only_once_a_job_runs(site):
+    site.write(DJANGO_SETTINGS, name="conf.py", header="import os\n")
+    site.write(
+        TASKS, header="import django; django.setup()\nfrom rota.contrib.django import make_app\napp = make_app()\n"
+    )
+    site.environ["DJANGO_SETTINGS_MODULE"] = "conf"
+    assert site.run("print(replaced())") == "[]"
+    site.worker()
+    expected = listed("In every worker", "In a worker with Django") - {"loop.run_in_executor", "getconn", "fetchmany"}
+    for patches in seen(site, "thread", "child"):
+        assert {".".join(name.split(".")[-2:]) for name in patches} == expected
+
+
+def test_the_page_names_each_patch_in_the_source():
+    names = {
+        call.args[1].value
+        for path in SOURCE.rglob("*.py") if "patches.install" in (text := path.read_text())
+        for call in ast.walk(ast.parse(text))
+        if isinstance(call, ast.Call) and ast.unparse(call.func) in ("patches.install", "install")
+        and isinstance(call.args[1], ast.Constant)
+    }  # fmt: skip
+    assert names and {name for name in names if not re.search(rf"[`.]{name}`", PAGE)} == set()
