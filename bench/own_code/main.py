@@ -56,8 +56,9 @@ class Project:
         async with self._running(worker, self._settings("rota.contrib.django")):
             for place in PLACES:
                 results[place] = await self._result(place, names)
+            others = load.share(since)
         return [
-            Sample(f"{name}.{place}", value, load.share(since))
+            Sample(f"{name}.{place}", value, others)
             for place, result in results.items() for name, value in json.loads(result).items()
         ]  # fmt: skip
 
@@ -75,6 +76,9 @@ async def measure_all(project: Project, names: list[str], results: Rounds) -> No
     await project.run("django", "migrate", apps=["rota.contrib.django"])
     for number in range(1, results.count + 1):
         await results.run(number, partial(project.measure, names, results.load))
+    # The speed of a shared CPU changes for seconds at a time, so only the fastest rounds can be compared.
+    slowest_first = sorted(results.samples, key=lambda sample: -sample.value)
+    results.samples = list({sample.key: sample for sample in slowest_first}.values())
 
 
 def main(args: Sequence[str]) -> int:
