@@ -46,9 +46,9 @@ def test_a_function_that_the_library_lacks_is_named(name, takes):
 def test_an_observer_that_a_module_has_kept_behaves_like_the_original():
     module, calls = SimpleNamespace(__name__="module", parse=int.__call__), []
     undo = observers.before(module, "parse", calls.append, reason="count")
-    keeper = type("Keeper", (), {"parse": module.parse})()
+    importer = type("Importer", (), {"parse": module.parse})()
     with pytest.raises(ValueError, match="invalid literal") as raised:
-        keeper.parse("x")
+        importer.parse("x")
     assert [frame.filename for frame in traceback.extract_tb(raised.tb)] == [__file__]
     undo()
-    assert (keeper.parse("1"), calls) == (1, ["x"])
+    assert (importer.parse("1"), calls) == (1, ["x"])

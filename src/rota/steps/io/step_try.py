@@ -124,9 +124,11 @@ def watch_executors(loop: asyncio.AbstractEventLoop) -> patches.Undo:
     if not hasattr(loop, "__dict__"):  # A loop that is written in C may take no attributes.
         return lambda: None
     return patches.install(
-        loop, "run_in_executor", lambda original: partial(run_in_executor, original),
+        loop,
+        "run_in_executor",
+        lambda original: partial(run_in_executor, original),
         reason="wait for the threads of a cancelled step",
-    )  # fmt: skip
+    )
 
 
 class StepCall(Struct):

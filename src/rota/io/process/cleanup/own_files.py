@@ -23,9 +23,19 @@ from rota.io.process.cleanup import observers
 PATHS_MAX: Final = 1000
 """How many of the first paths are remembered, and at least how many of the latest."""
 DELETE_NOTHING: Final = (
-    "rota", "logging", "weakref", "multiprocessing.util", "billiard", "certifi", "colorama", "opentelemetry",
-    "sentry_sdk", "urllib3", "django.dispatch", "celery.utils.dispatch",
-)  # fmt: skip
+    "rota",
+    "logging",
+    "weakref",
+    "multiprocessing.util",
+    "billiard",
+    "certifi",
+    "colorama",
+    "opentelemetry",
+    "sentry_sdk",
+    "urllib3",
+    "django.dispatch",
+    "celery.utils.dispatch",
+)
 """The modules whose exit hooks and finalizers delete no file of another process."""
 
 _created: Final[list[str]] = []
@@ -110,9 +120,10 @@ def deleting_hooks() -> set[int]:
             functions[id(finalizer)] = alive[1]
     harmless = tuple(f"{name}." for name in DELETE_NOTHING)
     return {
-        key for key, function in functions.items()
+        key
+        for key, function in functions.items()
         if function != at_exit.HOOKS.close and not f"{getattr(function, '__module__', '')}.".startswith(harmless)
-    }  # fmt: skip
+    }
 
 
 def _add(path: str, _exclusive: bool) -> None:

@@ -106,9 +106,10 @@ class ImportWatch:
         yield next((doubt for path, doubt in self._created.items() if os.path.lexists(path)), None)
         yield "opened an archive or a compressed file for writing" if buffered_files.has_unfinished() else None
         modules = [
-            module for name, module in list(sys.modules.items())
+            module
+            for name, module in list(sys.modules.items())
             if name not in self._earlier_modules and type(module) is ModuleType and _is_of_program(module)
-        ]  # fmt: skip
+        ]
         yield self.generators.doubt(self.objects, lambda: _constants([*self._seeding_code, *map(_code_of, modules)]))
         if variable := clock_values.find(modules, since=self._began_at):
             yield f"made a name from the time, in {variable}"
