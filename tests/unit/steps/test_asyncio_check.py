@@ -1,6 +1,8 @@
 """Durable steps refuse a Python whose asyncio Rota does not understand."""
 
 import asyncio
+import subprocess
+import sys
 from unittest.mock import AsyncMock
 
 import pytest
@@ -40,3 +42,27 @@ async def test_only_a_job_with_steps_fails_on_an_unknown_asyncio(monkeypatch, ha
         status = await app.status(job)
     assert status.state == ("failed" if has_steps else "done")
     assert ("Durable steps cannot run on Python 3." in (status.error or "")) == has_steps
+
+
+PYTHON_TASKS = """
+import asyncio
+
+asyncio.Task = asyncio.tasks.Task = asyncio.tasks._PyTask
+asyncio.Future = asyncio.futures.Future = asyncio.futures._PyFuture
+import rota.testing
+
+app = rota.App(settings=rota.Settings())
+
+@app.task
+async def work():
+    return await rota.current().step("one", lambda: 42)
+
+with rota.testing.in_memory(app) as queue:
+    work.enqueue()
+    print(*(run.error or run.result for run in queue.sync.drain()))
+"""
+
+
+def test_a_step_runs_with_the_tasks_that_nest_asyncio_installs():
+    """From Python 3.14 on, `asyncio.current_task` does not see them."""
+    assert subprocess.check_output([sys.executable, "-c", PYTHON_TASKS], text=True, timeout=60) == "42\n"

@@ -71,6 +71,8 @@ _WAITS: Final[dict[str, tuple[Callable[[Task], Awaitable[Any]], set[str]]]] = {
     "timeout": (_in_timeout, {"idle", "awaits step", "timer", "cancels"}),
 }
 """The ways in which a handler waits beside a task that is parked at a step, and what must be found out about each."""
+_NEED_CURRENT_TASK: Final = ("TaskGroup", "wait_for", "timeout")
+"""Under nest_asyncio on Python 3.14 there is no current task. These then fail, so no handler waits in them."""
 
 
 @cache
@@ -82,7 +84,10 @@ def check_asyncio() -> None:
         tasks._leave_task(caller.get_loop(), caller)
     asyncio._set_running_loop(loop := _Loop())
     try:
+        unusable = () if Context().run(_has_current_task, loop) else _NEED_CURRENT_TASK
         for name, (wait, expected) in _WAITS.items():
+            if name in unusable:
+                continue
             if (found := Context().run(_observe, loop, wait)) != expected:
                 raise ValueError(f"{name} should show {sorted(expected)}, but shows {sorted(found)}")
     except Exception as error:
@@ -97,15 +102,29 @@ def check_asyncio() -> None:
         loop.close()
 
 
+def _has_current_task(loop: _Loop) -> bool:
+    async def ask() -> bool:
+        return tasks.current_task() is not None
+
+    task = asyncio.Task(ask(), loop=loop)
+    loop.settle()
+    return task.result()
+
+
 def _observe(loop: _Loop, wait: Callable[[Task], Awaitable[Any]]) -> set[str]:
     step = asyncio.Task(_await(loop.create_future), loop=loop)
     handler = asyncio.Task(_await(wait, step), loop=loop)
     try:
         loop.settle()
         activity = task_activity(
-            handler, None, handler_awaits=None, created={step: Origin(handler, False)}, callers=[step], parked=[step],
+            handler,
+            None,
+            handler_awaits=None,
+            created={step: Origin(handler, False)},
+            callers=[step],
+            parked=[step],
             has_parked_threads=True,
-        )  # fmt: skip
+        )
         facts = {
             "idle": activity.work is Work.NONE,
             "awaits step": activity.waits_for(handler, [step]),
