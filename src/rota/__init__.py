@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from rota.app import App
+    from rota.app.blueprint import Blueprint
     from rota.errors import (
         BatchNotFound,
         ComputeNotAllowed,
@@ -119,6 +120,7 @@ __all__ = [
     "BatchResult",
     "BatchStatus",
     "BlockingConnection",
+    "Blueprint",
     "Cancelled",
     "Completed",
     "ComputeNotAllowed",
@@ -219,6 +221,7 @@ __all__ = [
 
 _EXPORTS = {
     "app": "App",
+    "app.blueprint": "Blueprint",
     "model.ids": "BatchId JobId",
     "interfaces.commands": "Completed",
     "interfaces.compute": "ComputePolicy",

@@ -53,8 +53,10 @@ from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
 
 if TYPE_CHECKING:
+    from rota.app.blueprint import Blueprint
     from rota.queue.periodic import Declared, Schedule
 else:
+    Blueprint = lazy_type("rota.app.blueprint", "Blueprint")
     Declared = lazy_type("rota.queue.periodic", "Declared")
     Schedule = lazy_type("rota.queue.periodic", "Schedule")
 
@@ -65,11 +67,11 @@ KindOrHandler = str | Callable[..., Any]
 
 
 def _with_app_defaults(job: Function) -> Function:
-    """Wraps `Declarations.job`, whose own parameters cannot tell a default that is written out from an omission."""
+    """Wraps `TaskDecorators.job`, whose own parameters cannot tell a default that is written out from an omission."""
     signature = signature_of(job)
 
     @wraps(job)
-    def declare_job(app: "Declarations", name: Any = None, /, **options: Any) -> Any:
+    def declare_job(app: "TaskDecorators", name: Any = None, /, **options: Any) -> Any:
         signature.bind(app, name, **options)
 
         def register(function: Any) -> Any:
@@ -77,47 +79,25 @@ def _with_app_defaults(job: Function) -> Function:
                 raise SettingsError(f"@app.job takes the task's name as a string, or a function; not {function!r}.")
             kind = name if name and isinstance(name, str) else app._default_name(function)
             written = with_defaults(options, app._defaults, name=kind)
-            return job(app, kind, **{"at_most_once": None, **written})(function)
+            job(app, kind, **{"at_most_once": None, **written})(function)
+            app._job_added(kind, options)
+            return function
 
         return register if name is None or isinstance(name, str) else register(name)
 
     return cast(Function, declare_job)
 
 
-class Declarations(HookDecorators):
-    """A program without connections: its settings, handlers, passes and hooks. `App` extends it with a queue.
+class TaskDecorators:
+    """The decorators that declare tasks and schedules. This is a base class of `App` and `Blueprint`."""
 
-    Args:
-        flags: Settings that override the file and the environment, as command-line flags do.
-        settings: The complete settings. If None, they are loaded on first use.
-    """
-
-    def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
-        self._flags = flags
-        self._ordered_queues = False
-        self._given_settings = settings
+    def __init__(self) -> None:
         self._functions: dict[str, tuple[Callable[..., Any], Mapping[str, Any]]] = {}
         self._registry = Registry()
         self._defaults: Mapping[str, Any] = {}
         self._qualified_names = False
         self._definitions: dict[str, Definition] = {}
         self._passes: dict[str, Declared] = {}
-
-    def override(self, **flags: Any) -> Self:
-        """Overrides settings by name, as command-line flags do, and returns the app. Call it before the first use.
-
-        Values that are None are ignored.
-        """
-        self._flags = {**self._flags, **{name: value for name, value in flags.items() if value is not None}}
-        if self._given_settings is not None:
-            if flags.get("concurrency"):
-                flags["role_concurrency"] = {}
-            self._given_settings = replace(
-                self._given_settings, **{name: value for name, value in flags.items() if value is not None}
-            )
-        for cached in ("settings", "handlers"):
-            self.__dict__.pop(cached, None)
-        return self
 
     @overload
     def job(self, name: Function, /) -> Function: ...
@@ -278,6 +258,9 @@ class Declarations(HookDecorators):
         """
         if function is None or (isinstance(function, str) and name is None):
             return lambda decorated: self.task(decorated, name=function or name, **options)
+        return self._task(function, name, options)
+
+    def _task(self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
         return declare(self, function, name=name, options=options)
 
     def _default_name(self, function: Callable[..., Any]) -> str:
@@ -306,6 +289,13 @@ class Declarations(HookDecorators):
 
     def _declared(self, function: Callable[..., Any]) -> None:
         """Called for each new handler. The app for Django extends this."""
+        self.__dict__.pop("handlers", None)
+
+    def _job_added(self, kind: str, options: Mapping[str, Any]) -> None:
+        """Called for each new kind with its options as they were written. `Blueprint` extends this."""
+
+    def _add_pass(self, kind: str, declared: "Declared") -> None:
+        self._passes[kind] = declared
         self.__dict__.pop("handlers", None)
 
     def every(
@@ -415,7 +405,7 @@ class Declarations(HookDecorators):
             if not is_task:
                 self.job(kind, **{"limit": 1, **options})(function)
                 explain_enqueue(function)
-            self._passes[kind] = Declared(str(schedule), priority, first_after_s, expires_s)
+            self._add_pass(kind, Declared(str(schedule), priority, first_after_s, expires_s))
             return function
 
         return register
@@ -423,17 +413,65 @@ class Declarations(HookDecorators):
     def _task_as_pass(self, task: Any, name: str | None, options: Mapping[str, Any]) -> str:
         """Checks that a task can run on a schedule, and returns its name."""
         if self._registry.find(task) is None:
-            raise SettingsError(f"Task {task.name!r} belongs to another app, so this one cannot schedule it.")
+            raise SettingsError(
+                f"Task {task.name!r} belongs to another app or blueprint, so this one cannot schedule it. "
+                "An app can schedule a blueprint's task after app.include."
+            )
         if options or name not in (None, task.name):
             option = next(iter(options), "name")
             raise SettingsError(f"The schedule of task {task.name!r} has the option {option}: give it to @app.task.")
         if task.name in self._passes:
             raise SettingsError(f"Task {task.name!r} has two schedules. Call it from a second task for the other one.")
         check_takes(task, PassRun, use="scheduled")
-        self.__dict__.pop("handlers", None)
         return str(task.name)
 
-    # Declarations combined with the settings
+
+class Declarations(TaskDecorators, HookDecorators):
+    """A program without connections: its settings, handlers, passes and hooks. `App` extends it with a queue.
+
+    Args:
+        flags: Settings that override the file and the environment, as command-line flags do.
+        settings: The complete settings. If None, they are loaded on first use.
+    """
+
+    def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
+        super().__init__()
+        self._flags = flags
+        self._ordered_queues = False
+        self._given_settings = settings
+        self._blueprint_kinds: set[str] = set()
+
+    def override(self, **flags: Any) -> Self:
+        """Overrides settings by name, as command-line flags do, and returns the app. Call it before the first use.
+
+        Values that are None are ignored.
+        """
+        self._flags = {**self._flags, **{name: value for name, value in flags.items() if value is not None}}
+        if self._given_settings is not None:
+            if flags.get("concurrency"):
+                flags["role_concurrency"] = {}
+            self._given_settings = replace(
+                self._given_settings, **{name: value for name, value in flags.items() if value is not None}
+            )
+        for cached in ("settings", "handlers"):
+            self.__dict__.pop(cached, None)
+        return self
+
+    def include(self, blueprint: "Blueprint", *, default: bool = False) -> None:
+        """Adds the tasks and schedules of a blueprint, also those that it declares later. A second call adds nothing.
+
+        Args:
+            blueprint: The `Blueprint`. The app's `defaults` apply to its tasks.
+            default: Makes the tasks enqueue through this app, if apps with other databases include the blueprint too.
+
+        Raises:
+            SettingsError: A task's name is taken, or the app has `qualified_names` and the blueprint does not.
+        """
+        from rota.app.blueprint import Blueprint
+
+        if not isinstance(blueprint, Blueprint):
+            raise SettingsError(f"app.include takes a rota.Blueprint, not {blueprint!r}.")
+        blueprint._add_app(self, default=default)
 
     @cached_property
     def settings(self) -> Settings:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
@@ -9,6 +10,7 @@ from typing import Final, Protocol
 from rota import settings as settings_module
 from rota.app.compute_clients import ComputeClients
 from rota.app.declarations import Declarations
+from rota.errors import SettingsError
 from rota.interfaces.commands import ExecServers
 from rota.interfaces.sessions import Sessions
 from rota.io.logs.log import get_logger
@@ -27,7 +29,7 @@ from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.completions.time_limit import with_recovery_time
 from rota.worker.handlers.handler import Handler
-from rota.worker.io.children.pooling import in_children
+from rota.worker.io.children.pooling import _variable_of, in_children
 from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
@@ -112,6 +114,11 @@ def update_worker(worker: WorkerHandle, app: Declarations) -> None:
 
 def _handlers_of(app: Declarations) -> dict[str, Handler]:
     handlers = in_children(app.taken(), app=app) if app.settings.pool == "process" else app.taken()
+    if included := app._blueprint_kinds & handlers.keys():
+        # A blueprint's module does not import the app, which its tasks need in a child process to enqueue.
+        with suppress(SettingsError):
+            app_at = _variable_of(app)
+            handlers |= {name: replace(handlers[name], app_at=app_at) for name in included}
     return {name: with_recovery_time(handler, app.settings.recovery_s) for name, handler in handlers.items()}
 
 

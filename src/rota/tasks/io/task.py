@@ -12,6 +12,7 @@ import msgspec
 
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.declarations.kind_settings import KindSettings
+from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
@@ -197,16 +198,20 @@ def declare(app: Any, function: Callable[P, T], *, name: object, options: Mappin
         raise SettingsError(f"A {type(function).__name__} has no name of its own: use app.task(function, name=…).")
     check_names(options, known=KindOptions, where=f"Task {name!r}", error=SettingsError)
     task = Task(function, name=str(name), app=app)
-    handler = getattr(task, HANDLER)
-    app.job(task.name, payload=task._arguments, **options)(handler)
-    app._registry.mark(function, task.name)
-    app._registry.result_decoders[task.name] = functools.partial(_result_of, task)
+    app.job(task.name, payload=task._arguments, **options)(getattr(task, HANDLER))
+    introduce(task, app._registry)
+    return task
+
+
+def introduce(task: Task[..., Any], registry: Registry) -> None:
+    """Makes a registry that has a task's handler recognize the task and its function, and decode its results."""
+    registry.mark(task.function, task.name)
+    registry.result_decoders[task.name] = functools.partial(_result_of, task)
     # A registry recognizes the task by the attributes of its handler.
-    vars(task).update(vars(handler))
+    vars(task).update(vars(getattr(task, HANDLER)))
     for method in _ENQUEUE_METHODS:
         # The task has copied the attributes of its function, which may be those of `explain_enqueue`.
         vars(task).pop(method, None)
-    return task
 
 
 def explain_enqueue(function: Callable[..., Any]) -> None:
