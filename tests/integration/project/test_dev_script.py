@@ -1,4 +1,4 @@
-"""`./dev` in a fresh clone: unknown commands, a missing Python, and an interrupted installation."""
+"""`./dev` in a fresh clone: unknown commands, a missing Python, an interrupted installation, and the pins."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ def clone(tmp_path: Path) -> Path:
     """A checkout in a folder with a space in its name, without an environment."""
     folder = tmp_path / "my clone"
     folder.mkdir()
-    for name in ("dev", "pyproject.toml"):
+    for name in ("dev", "pyproject.toml", "constraints.txt"):
         shutil.copy(ROOT / name, folder)
     return folder
 
@@ -54,10 +54,31 @@ def test_an_environment_without_pip_is_created_again(clone: Path) -> None:
     subprocess.run([clone / ".venv/bin/python", "-m", "pip", "--version"], check=True, capture_output=True)
 
 
-def test_pip_is_told_to_prefer_an_older_wheel_to_compiling(clone: Path) -> None:
+def replace_python(clone: Path, *, refuses: str) -> None:
+    """Creates an environment whose Python prints its arguments, and fails if they match a shell pattern."""
     python = clone / ".venv/bin/python"
     python.parent.mkdir(parents=True)
-    python.write_text('#!/bin/sh\necho "$@"\n[ "$3" != install ]\n')
+    python.write_text(f'#!/bin/sh\necho "$@"\ncase "$*" in {refuses}) exit 1 ;; esac\n')
     python.chmod(0o755)
-    done = dev(clone, "check")
-    assert done.returncode == 1 and " --prefer-binary " in done.stderr and "no wheel for this" in done.stderr
+
+
+def installs(done: subprocess.CompletedProcess[str]) -> list[str]:
+    return [line for line in done.stderr.splitlines() if line.startswith("-m pip install")]
+
+
+def test_without_wheels_for_the_pins_pip_is_told_to_prefer_an_older_wheel_to_compiling(clone: Path) -> None:
+    replace_python(clone, refuses="*install*")
+    done = dev(clone, "sim")
+    pinned, unpinned = installs(done)
+    assert "--only-binary :all: --constraint constraints.txt" in pinned
+    assert "--prefer-binary" in unpinned and "--constraint" not in unpinned
+    assert done.returncode == 1 and "Trying untested versions" in done.stderr and "no wheel for this" in done.stderr
+
+
+def test_changed_pins_are_installed_once_unless_the_environment_is_unlocked(clone: Path) -> None:
+    replace_python(clone, refuses="nothing")
+    assert [len(installs(dev(clone, "sim"))) for _ in range(2)] == [1, 0]
+    (clone / "constraints.txt").write_text("rich==14.0.0\n")
+    assert [len(installs(dev(clone, "sim"))) for _ in range(2)] == [1, 0]
+    (unlocked,) = installs(dev(clone, "sim", ROTA_DEV_UNLOCKED="1"))
+    assert "--constraint" not in unlocked

@@ -115,14 +115,14 @@ def test_the_sdist_contains_the_source_tests_and_docs(built: Built) -> None:
     assert {f"src/{name}" for name in source_files(*PACKAGED)} <= set(names)
     for name in (
         "pyproject.toml", "README.md", "CHANGELOG.md", "LICENSE", "dev", "docs/ARCHITECTURE.md", "bench/__main__.py",
-        "tests/conftest.py", "tests/integration/project/test_package.py",
+        "tests/conftest.py", "tests/integration/project/test_package.py", "constraints.txt",
     ):  # fmt: skip
         assert name in names, name
     assert names["dev"].mode & stat.S_IXUSR
     top = {name.partition("/")[0] for name in names}
     assert top <= {
         "", "src", "tests", "docs", "bench", "deploy", "examples", "tools", "dev", "README.md", "CHANGELOG.md",
-        "LICENSE", "pyproject.toml", "PKG-INFO", ".gitignore", ".ci",
+        "LICENSE", "pyproject.toml", "PKG-INFO", ".gitignore", ".ci", "constraints.txt", "SECURITY.md",
     }  # fmt: skip
     assert not [name for name in names if "__pycache__" in name or name.endswith(".pyc")]
 
