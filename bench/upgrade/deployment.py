@@ -27,7 +27,7 @@ RELEASES: Final = {
     "0.4.0": "2677af42a9255125b027a21ca7f464c7d4e86366",
     "0.5.0": "cb7427a0cd6b64b9dc9aae7927c3ff9be53a63f7",
 }
-"""The commit of each release."""
+"""The commit of each release before the version of this checkout, which is added when the next version starts."""
 ROTA: Final = ("-m", "rota.cli.main")
 PATIENCE_S: Final = 600.0
 """The longest wait for a process or a condition."""

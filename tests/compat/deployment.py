@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
+from packaging.version import Version
 
 from bench.report import NotMeasured
 from bench.upgrade.deployment import RELEASES, extract_release
@@ -14,7 +15,10 @@ from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.postgres_servers import unavailable
 
 HERE = Path(__file__).parent
-VERSIONS = tuple(RELEASES)
+VERSIONS = tuple(sorted((file.parent.name for file in HERE.glob("*/interface.txt")), key=Version))
+"""The recorded releases. The last one is missing from `RELEASES` while it is the version of this checkout."""
+NEXT = HERE / "next"
+"""The programs and settings of the coming release, which its recording moves to its folder."""
 RELEASE = HERE / VERSIONS[0]
 SOURCES = HERE.parents[1] / "build" / "releases"
 """All tests share the extracted releases, because compiling one takes several seconds."""
@@ -27,7 +31,7 @@ class Deployment(ExitStack):
     def __init__(self, folder, dsn):
         super().__init__()
         folder.mkdir(exist_ok=True)
-        for file in (*HERE.glob("[0-9]*/*.py"), RELEASE / "exec.toml"):
+        for file in (*HERE.glob("[0-9]*/*.py"), *NEXT.glob("*.py"), RELEASE / "exec.toml"):
             shutil.copy(file, folder)
         self.folder, self.dsn = folder, dsn
         self.environ = {
@@ -76,8 +80,8 @@ class Deployment(ExitStack):
         program = running([*ROTA, *args], folder=self.folder, environ=self.environ | environ, name=name)
         return self.enter_context(program)
 
-    def start_exec_server(self):
-        server = self.start("exec", "execserver", "--port", "0")
+    def start_exec_server(self, *args):
+        server = self.start("exec", "execserver", *args, "--port", "0")
         self.environ["ROTA_EXEC_ADDRESSES"] = _address(server, "exec server at ")
         return server
 
@@ -96,9 +100,9 @@ class Deployment(ExitStack):
         """Starts the console and returns its URL."""
         return _address(self.start("console", "console", "--port", "0"), "console at ").rstrip("/")
 
-    def start_pool_runner(self, credential):
+    def start_pool_runner(self, credential, *args):
         environ = {"ROTA_RUNNER_CREDENTIAL": credential, "ROTA_RUNNER_STATE": "pool", "ROTA_RUNNER_NAME": "pool-1"}
-        return self.start("pool", "runner", "run", "--pool", **environ)
+        return self.start("pool", "runner", "run", "--pool", *args, **environ)
 
 
 def restore(version, folder, dsn):

@@ -1,4 +1,4 @@
-"""Runs example programs on the release in PYTHONPATH, each in a fork, so that Rota is imported only once.
+"""Runs example programs on this checkout, each in a fork, so that Rota is imported only once.
 
 Each line of the input is a JSON list of a program's path and a DSN. The answer is a line with the exit status. The
 program's output goes to files beside it, followed by the tasks that it has declared.
@@ -13,7 +13,6 @@ import runpy
 import signal
 import sys
 import threading
-from contextlib import suppress
 from pathlib import Path
 
 from rota import App
@@ -54,8 +53,7 @@ if __name__ == "__main__":
     gc.disable()
     for module in PRELOADED:
         importlib.import_module(module)
-    with suppress(ModuleNotFoundError):  # The first releases lack it.
-        importlib.import_module("rota.app.worker_setup")
+    importlib.import_module("rota.app.worker_setup")
     gc.freeze()
     gc.enable()
     for line in sys.stdin:

@@ -3,21 +3,20 @@
 `examples.txt` in a release's folder has that description for the release's own code.
 """
 
-import io
+import itertools
 import json
 import re
 import subprocess
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
 import psycopg
 
 from bench.upgrade.deployment import RELEASES
-from tests.compat.deployment import HERE, VERSIONS, source_of
-from tests.integration.programs import clean_environment, run_rota
-from tests.pages import ROOT, blocks_of
+from tests.compat.deployment import HERE, VERSIONS
+from tests.integration.programs import clean_environment
+from tests.pages import GUIDES, ROOT, blocks_of
 from tests.postgres_servers import unavailable
 
 JOBS = """
@@ -32,38 +31,44 @@ IGNORED = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[\d-]{10}T[\d:]
 """IDs, measured times, and the wording of an error message."""
 
 
-def _examples_of(version, folder):
-    """Returns the programs of each guide of a release, as pairs of a file name and its text."""
+def _guides_of(version, folder):
+    """Returns the pages of a release's guide. A release without a commit is this checkout."""
+    if version not in RELEASES:
+        return GUIDES
     try:
-        archive = subprocess.check_output(["git", "archive", RELEASES[version], "docs/guide"], cwd=ROOT)
+        archive = subprocess.check_output(["git", "archive", f"{RELEASES[version]}:docs/guide"], cwd=ROOT)
     except (OSError, subprocess.CalledProcessError):
         unavailable("history", f"the guides of {version} need git and a clone with the whole history")
-    examples, page = {}, folder / "page.md"
-    with tarfile.open(fileobj=io.BytesIO(archive)) as guides:
-        for member in guides:
-            if member.name.endswith(".md"):
-                page.write_bytes(guides.extractfile(member).read())
-                if programs := [(block.program, block.text) for block in blocks_of(page) if block.program]:
-                    examples[member.name.rpartition("/")[2]] = programs
-    return examples
+    (folder / version).mkdir()
+    subprocess.run(["tar", "-x", "-C", folder / version], input=archive, check=True)
+    return sorted((folder / version).glob("*.md"))
 
 
-def effects(version, folder, new_database, environ):
-    """Runs the pages whose programs a release added or changed, and returns what they did, as lines.
+def _examples_of(version, folder):
+    """Returns the programs of each guide of a release, as pairs of a file name and its text."""
+    return {
+        page.name: programs
+        for page in _guides_of(version, folder)
+        if (programs := [(block.program, block.text) for block in blocks_of(page) if block.program])
+    }
+
+
+def effects(version, folder, server):
+    """Runs the pages whose programs a release added or changed on this checkout, and returns what they did, as lines.
 
     Args:
         version: The release whose guides to read.
         folder: An empty folder.
-        new_database: Returns a context manager for the DSN of a migrated database. Each page gets its own.
-        environ: Selects the code that runs the programs. If it is empty, that is this checkout.
+        server: The PostgreSQL server, on which each page gets its own migrated database.
     """
-    earlier = [each for old in VERSIONS[: VERSIONS.index(version)] for each in _examples_of(old, folder).values()]
+    before = itertools.takewhile(lambda old: old != version, VERSIONS)
+    earlier = [each for old in before for each in _examples_of(old, folder).values()]
     pages = {page: programs for page, programs in _examples_of(version, folder).items() if programs not in earlier}
     argv, lines = [sys.executable, "-P", HERE / "example_runner.py"], []
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(argv, env=clean_environment(environ), text=True, start_new_session=True, **pipes) as runner:
+    with subprocess.Popen(argv, env=clean_environment({}), text=True, start_new_session=True, **pipes) as runner:
         for page, programs in pages.items():
-            with new_database() as dsn:
+            with server.database(template=server.template()) as dsn:
                 lines += _run_page(runner, folder / page, programs, dsn)
     return lines
 
@@ -88,12 +93,7 @@ def recorded(version):
     return (HERE / version / "examples.txt").read_text(encoding="utf-8").splitlines()
 
 
-def record(version, server):
-    """Runs a release's examples on its own code and schema, and stores their effects."""
-    environ = {"PYTHONPATH": str(source_of(version))}
-    with tempfile.TemporaryDirectory() as folder, server.database() as dsn:
-        done = run_rota(["migrate", "up"], folder=Path(folder), environ={"ROTA_DSN": dsn, **environ})
-        assert done.status == 0, done.err
-        template = psycopg.conninfo.conninfo_to_dict(dsn)["dbname"]
-        lines = effects(version, Path(folder), lambda: server.database(template=template), environ)
-    (HERE / version / "examples.txt").write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
+def describe(version, server):
+    """Returns the text of `examples.txt` for the release that this checkout is."""
+    with tempfile.TemporaryDirectory() as folder:
+        return "".join(f"{line}\n" for line in effects(version, Path(folder), server))

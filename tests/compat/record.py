@@ -1,9 +1,10 @@
 """Records the interface, stored data and guide examples of this checkout: `python -m tests.compat.record FOLDER`.
 
-Run it once for a release, before the source changes. The folder is named after a version in `RELEASES`.
-The recorded files are never edited afterwards.
+`./dev release` runs it, with a folder that is named after the version. It replaces an earlier recording of that version.
+Once the version is released, its files are never edited.
 """
 
+import asyncio
 import getpass
 import re
 import shutil
@@ -14,16 +15,19 @@ import tempfile
 from pathlib import Path
 
 import rota
+from rota.io.postgres import migrate
+from rota.io.postgres.database import Target
 from tests.compat import (
     bank_scenario,
     club_scenario,
     depot_scenario,
     guide_examples,
     interface,
+    mill_scenario,
     scenario,
     studio_scenario,
 )
-from tests.compat.deployment import Deployment
+from tests.compat.deployment import NEXT, Deployment
 from tests.compat.documented_sql import only_documented
 from tests.pages import ROOT
 from tests.postgres_servers import ALL_SERVERS, PostgresServers
@@ -33,7 +37,7 @@ STORED = ("desktop/device.json", "exec-state/*", "objects/**/*")
 
 def record(target):
     with tempfile.TemporaryDirectory() as place:
-        servers = PostgresServers(Path(place, "servers"), prepare=lambda dsn: None)
+        servers = PostgresServers(Path(place, "servers"), prepare=_migrate)
         try:
             server = servers.get(ALL_SERVERS[-1])
             with server.database() as dsn, Deployment(Path(place, "shop"), dsn) as site:
@@ -44,21 +48,30 @@ def record(target):
                 bank_scenario.write_journal(site)
                 more |= depot_scenario.play(site)
                 more |= club_scenario.play(site)
+                more |= mill_scenario.play(site)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
-            guide_examples.record(target.name, server)
+            examples = guide_examples.describe(target.name, server)
         finally:
             servers.stop()
         facts |= more | interface.python_facts() | interface.command_facts() | interface.django_facts()
         stored = target / "stored"
+        shutil.rmtree(stored, ignore_errors=True)
         for file in (file for pattern in STORED for file in site.folder.glob(pattern) if file.is_file()):
             copy = stored / file.relative_to(site.folder)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(file, copy)
     for name, secret in (secrets | {"pool-credential": credential}).items():
         (stored / name).write_text(secret)
+    for file in filter(Path.is_file, NEXT.glob("*")):
+        file.replace(target / file.name)
+    (target / "examples.txt").write_text(examples, encoding="utf-8")
     (target / "database.sql").write_text(dump)
     (target / "interface.txt").write_text("".join(f"{fact}\n" for fact in sorted(only_documented(facts, ROOT))))
+
+
+def _migrate(dsn):
+    asyncio.run(migrate.up(Target(dsn)))
 
 
 def _dump(binaries, dsn):

@@ -10,8 +10,7 @@ from tests.compat.deployment import VERSIONS
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_the_examples_of_a_release_do_the_same_today(version, default_server, tmp_path):
-    template = default_server.template()
-    now = guide_examples.effects(version, tmp_path, lambda: default_server.database(template=template), environ={})
+    now = guide_examples.effects(version, tmp_path, default_server)
     assert now
     if differences := list(difflib.unified_diff(guide_examples.recorded(version), now, version, "today", lineterm="")):
         pytest.fail("\n".join(differences))

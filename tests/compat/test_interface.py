@@ -7,11 +7,22 @@ import tomllib
 import pytest
 
 import rota
-from tests.compat import bank_scenario, club_scenario, depot_scenario, interface, scenario, studio_scenario
+from bench.upgrade.deployment import RELEASES
+from tests.compat import (
+    bank_scenario,
+    club_scenario,
+    depot_scenario,
+    interface,
+    mill_scenario,
+    scenario,
+    studio_scenario,
+)
 from tests.compat.deployment import HERE, VERSIONS, Deployment
 
 RECORDED = {version: set((HERE / version / "interface.txt").read_text().splitlines()) for version in VERSIONS}
-SETTINGS = {str(file.relative_to(HERE)): tomllib.loads(file.read_text()) for file in sorted(HERE.glob("*/settings*"))}
+SETTINGS = {
+    str(file.relative_to(HERE)): tomllib.loads(file.read_text()) for file in sorted(HERE.glob("[0-9]*/settings*"))
+}
 SAME_DEFAULTS = {
     f"python rota.{name}.session: takes target = 'CloudPool'": f"python rota.{name}.session: takes target = None"
     for name in ("App", "Context")
@@ -30,6 +41,10 @@ TABLES = {
 
 def recorded(version, *kinds):
     return {fact for fact in RECORDED[version] if fact.split()[0] in kinds}
+
+
+def test_each_release_before_this_version_has_a_commit():
+    assert list(RELEASES) == [version for version in VERSIONS if version != rota.__version__]
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -57,6 +72,7 @@ def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
         current |= bank_scenario.play(site)
         current |= depot_scenario.play(site)
         current |= club_scenario.play(site)
+        current |= mill_scenario.play(site)
     for version, facts in RECORDED.items():
         assert interface.broken_promises(facts - recorded(version, "python", "command", "django"), current) == []
 

@@ -1,0 +1,40 @@
+"""A program written against Rota 0.6.0. Never edit it: every later release must run it as it is."""
+
+import sys
+from datetime import date
+
+import rota
+
+app = rota.App()
+
+
+@app.task(queue="stones", max_tries=2, retry=rota.Fixed(3600))
+async def grind(sack: int) -> str:
+    return (await rota.current().run("grind", input=bytes(sack))).output.decode()
+
+
+@app.task(queue="mill")
+async def harvest() -> str:
+    ctx = rota.current()
+    day = await ctx.step("day", lambda: date(2027, 8, 1))  # Without a type, it becomes a string, and the job warns.
+    await ctx.wait("dry")
+    return day
+
+
+@app.task(queue="mill")
+async def sift() -> str:
+    labels = {"require_labels": {"region": "eu"}, "prefer_labels": ["gpu"]}
+    async with rota.current().session("video.compile", wait_s=1, **labels) as session:
+        await session.stage("in.txt", source="uploads/grüße 1.txt")
+        return (await session.read("in.txt")).decode()
+
+
+def add_work() -> None:
+    for sack in (1, 2, 3):
+        grind.enqueue(sack)
+    harvest.enqueue()
+    sift.enqueue()
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
