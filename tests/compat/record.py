@@ -1,6 +1,6 @@
 """Records the interface, stored data and guide examples of this checkout: `python -m tests.compat.record FOLDER`.
 
-`./dev release` runs it, with a folder that is named after the version. It replaces an earlier recording of that version.
+`./dev release` runs it with the folder of the version. It replaces an earlier recording of that version.
 Once the version is released, its files are never edited.
 """
 

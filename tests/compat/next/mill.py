@@ -8,7 +8,7 @@ import rota
 app = rota.App()
 
 
-@app.task(queue="stones", max_tries=2, retry=rota.Fixed(3600))
+@app.task(queue="stones", limit=1, max_tries=2, retry=rota.Fixed(3600))
 async def grind(sack: int) -> str:
     return (await rota.current().run("grind", input=bytes(sack))).output.decode()
 
