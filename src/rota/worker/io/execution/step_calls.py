@@ -1,5 +1,8 @@
 """The methods of `ctx` for durable steps. They forward their arguments to the `StepRun` of the host."""
 
+# Jedi cannot parse a star in an annotation, and would complete none of these methods.
+# ruff: noqa: UP044
+
 import threading
 from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
@@ -41,32 +44,32 @@ class StepCalls:
 
     @overload
     def step(
-        self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Awaitable[T]], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
-        self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: type[T], raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: Any, raises: Exceptions = (), read_only: bool = False,
     ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
     def step(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        raises: Exceptions = (), read_only: bool = False, **unknown: Any,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: Any = None, raises: Exceptions = (), read_only: bool = False, **unknown: Any,
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
@@ -326,32 +329,32 @@ class StepCalls:
 
     @overload
     def step_sync(
-        self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Awaitable[T]], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
-        self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: type[T], raises: Exceptions = (), read_only: bool = False,
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
-        raises: Exceptions = (), read_only: bool = False,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: Any, raises: Exceptions = (), read_only: bool = False,
     ) -> Any: ...  # fmt: skip
     def step_sync(
-        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        raises: Exceptions = (), read_only: bool = False, **unknown: Any,
+        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
+        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
+        conn: Any = None, type: Any = None, raises: Exceptions = (), read_only: bool = False, **unknown: Any,
     ) -> Any:  # fmt: skip
         """`step` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
