@@ -47,7 +47,7 @@ from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 from rota.worker.handlers.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
-from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, with_defaults
+from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names, with_defaults
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
@@ -199,7 +199,7 @@ class TaskDecorators:
             if not kind or len(kind) > 200:
                 raise SettingsError(f"Invalid task name {kind[:50]!r}: use 1 to 200 characters.")
             if kind in self._functions and not self._definitions[kind].is_replaced_by(Definition.of(function)):
-                raise _two_handlers(kind, self._functions[kind][0], function)
+                raise _two_handlers(kind, self._functions[kind][0], function, is_periodic=kind in self._passes)
             if None not in (queue, role) and queue != role:
                 raise SettingsError(f"Task {kind!r} has queue={queue!r} and role={role!r}: give only queue.")
             options = {
@@ -376,6 +376,8 @@ class TaskDecorators:
         """
         from rota.queue.periodic import cron_schedule
 
+        for option in options.keys() & {"timezone", "time_zone", "tzinfo"}:
+            raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(options[option])!r}.")
         return self._pass(cron_schedule(line, tz), name, options, priority=priority, expires=expires)
 
     def _pass(
@@ -418,6 +420,7 @@ class TaskDecorators:
                 "An app can schedule a blueprint's task after app.include."
             )
         if options or name not in (None, task.name):
+            check_names(options, known=KindOptions, where=f"The schedule of task {task.name!r}", error=SettingsError)
             option = next(iter(options), "name")
             raise SettingsError(f"The schedule of task {task.name!r} has the option {option}: give it to @app.task.")
         if task.name in self._passes:
@@ -605,7 +608,13 @@ def _payload_type(function: Callable[..., Any], kind: str, given: Any) -> Payloa
         return None
 
 
-def _two_handlers(kind: str, first: Callable[..., Any], second: Callable[..., Any]) -> SettingsError:
+def _two_handlers(
+    kind: str, first: Callable[..., Any], second: Callable[..., Any], *, is_periodic: bool
+) -> SettingsError:
+    if is_periodic and getattr(first, HANDLER, None) is second:
+        return SettingsError(
+            f"Task {kind!r} has @app.task above its schedule. Swap them: @app.cron or @app.every goes on top."
+        )
     modules = [getattr(function, "__module__", None) for function in (first, second)]
     decorator = "task" if getattr(second, "__qualname__", "").endswith(HANDLER) else "job"
     if modules[0] == modules[1]:

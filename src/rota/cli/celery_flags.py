@@ -125,6 +125,13 @@ def translate(flags: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]
     return {**flags, **{name: value for name, value in implied.items() if value}}, options
 
 
+def for_rota_app(flags: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns Rota's own flags with the log level. Raises `SettingsError` for Celery's other flags."""
+    if others := [name for name in given if name != "--loglevel"]:
+        raise SettingsError(f"Remove the flags that are only for a Celery app: {', '.join(others)}.")
+    return {**flags, "log_level": translate({})[0].get("log_level")} if given else dict(flags)
+
+
 def not_honoured(*, pool: str | None, child_memory: str | None) -> Iterator[tuple[str, str]]:
     """Yields each flag that has no effect or another one than on Celery, and the reason."""
     yield from ((name, warning) for name in given if (warning := _FLAGS[name].warning))

@@ -120,8 +120,7 @@ def load_app(name: str, *, is_worker: bool = False, **flags: Any) -> App:
         from rota.contrib.celery.program import app as found  # noqa: PLC0415 - the import loads the selected app
     else:
         found = import_app(name, App)
-        if celery_flags.given:
-            raise SettingsError(f"Remove the flags that are only for a Celery app: {', '.join(celery_flags.given)}.")
+        flags = celery_flags.for_rota_app(flags)
     flags = {"database": database_option.given, **flags}
     given = {key: value for key, value in flags.items() if value is not None}
     if given:

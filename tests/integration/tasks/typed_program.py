@@ -128,6 +128,18 @@ async def steps_in_a_coroutine(ctx: rota.Context) -> None:
     await ctx.spawn("mail", "mail", prio=1)  # rejected
 
 
+blueprint = rota.Blueprint()
+app.include(blueprint)
+
+
+@blueprint.cron("@daily")
+@blueprint.task(max_tries=2)
+def report(days: int = 1) -> str:
+    assert_type(report.enqueue(2), rota.Enqueued[str])
+    report.enqueue("2")  # rejected
+    return ""
+
+
 def steps_in_a_plain_function(ctx: rota.Context) -> None:
     assert_type(ctx.step_sync("size", fetch_size, "a.png"), Size)
     assert_type(ctx.step_sync("pages", count_pages, "a.pdf", 1), int)

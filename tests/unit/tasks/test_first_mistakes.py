@@ -1,5 +1,8 @@
 """The usual mistakes of a first program raise errors that name the fix."""
 
+import ast
+import inspect
+
 import pytest
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
@@ -70,3 +73,29 @@ def test_a_missing_database_names_the_file_that_is_not_read(tmp_path, monkeypatc
         rota.Settings().require_dsn()
     assert str(caught.value).endswith(fix)
     assert "hunter2" not in str(caught.value)
+
+
+def test_a_task_above_its_schedule_is_told_the_order(app):
+    with pytest.raises(rota.SettingsError, match=r"@app\.every goes on top"):
+
+        @app.task
+        @app.cron("0 3 * * *")
+        def report(): ...
+
+
+@pytest.mark.parametrize(
+    ("option", "fix"),
+    [("timezone", "write tz='Asia/Tokyo'"), ("qeue", "Did you mean queue"), ("queue", "give it to @app.task")],
+)
+def test_a_wrong_option_of_a_schedule_names_the_right_one(app, option, fix):
+    with pytest.raises(rota.SettingsError, match=fix):
+        app.cron("0 3 * * *", **{option: "Asia/Tokyo"})(app.task(lambda: None))
+
+
+@pytest.mark.parametrize("completed", [rota.App, rota.Blueprint, rota.Context, rota.Task])
+def test_the_classes_that_editors_complete_have_no_syntax_that_jedi_cannot_parse(completed):
+    for base in completed.__mro__:
+        if base.__module__.startswith("rota"):
+            tree = ast.parse(inspect.getsource(inspect.getmodule(base)))
+            arguments = [node for node in ast.walk(tree) if isinstance(node, ast.arg)]
+            assert not [one.lineno for one in arguments if isinstance(one.annotation, ast.Starred)], base
