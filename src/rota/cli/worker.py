@@ -112,6 +112,9 @@ def worker(  # noqa: PLR0917 - the options of a command
     alone: Annotated[
         bool, typer.Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
     ] = False,
+    burst: Annotated[
+        bool, typer.Option("--burst", help="Exit when no job that this worker could run is due or running.")
+    ] = False,
     queue: Annotated[
         list[str] | None,
         typer.Option(
@@ -174,6 +177,9 @@ def worker(  # noqa: PLR0917 - the options of a command
     Each worker is a separate process that is restarted if it exits. A worker exits on purpose when that is the only way
     to stop a blocked event loop or a thread. For a thread, it first lets its other jobs finish.
 
+    With --burst, the command exits when the due jobs have run. It neither restarts a process that has crashed nor waits
+    for an unavailable database.
+
     With a Celery app, the command also accepts most flags of celery worker, and warns about those that it ignores.
     """
     flush.use_line_buffering()
@@ -215,6 +221,8 @@ def worker(  # noqa: PLR0917 - the options of a command
     if celery_app.is_loaded() and not (supervised or recycled):
         for flag, reason in celery_flags.not_honoured(pool=pool, child_memory=max_memory_per_child):
             log.get_logger("rota.worker").warning("a Celery setting is not honoured", setting=flag, reason=reason)
+    if burst and not covered(app.settings):
+        app.settings.require_dsn()  # With a health port, the next lines would wait for it.
     if not supervised:
         service.configure(app.settings, metrics_port=app.settings.metrics_port)
         # Report invalid settings once here, instead of in every worker process or after a wait for the database.
@@ -226,7 +234,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         _list_tasks(app)
     _import_late_modules()
     if alone or supervised:
-        _run_worker(app, program, health, supervised=supervised, meters=meters, started_in=started_in)
+        _run_worker(app, program, health, supervised=supervised, meters=meters, started_in=started_in, burst=burst)
         return
     with stats_folder(app.settings) as folder:
 
@@ -234,13 +242,13 @@ def worker(  # noqa: PLR0917 - the options of a command
             with exiting_on_error():
                 ports.configure({})
                 reports = WorkerHealth(ServiceHealth(), ready_to=pipe)
-                _run_worker(app, program, reports, supervised=True, meters=folder, started_in=started_in)
+                _run_worker(app, program, reports, supervised=True, meters=folder, started_in=started_in, burst=burst)
 
-        commands = worker_commands(program, count=processes, settings=app.settings, meters=folder)
+        commands = worker_commands(program, count=processes, settings=app.settings, meters=folder, burst=burst)
         # A program may depend on the selected database while it is imported.
         unsafe = "the workers use different databases" if covered(app.settings) else why_unsafe(app.settings.fork)
         commands = with_forks(commands, in_fork, unsafe=unsafe)
-        status = run(supervise(app, commands, meters=folder, health=service))
+        status = run(supervise(app, commands, meters=folder, health=service, burst=burst))
     exit_hooks.exit_with(status, ran_jobs=False)
 
 
@@ -297,14 +305,23 @@ def _import_late_modules() -> None:
 
 
 def _run_worker(
-    app: App, program: str, health: WorkerHealth, *, supervised: bool, meters: Path | None, started_in: Path
+    app: App,
+    program: str,
+    health: WorkerHealth,
+    *,
+    supervised: bool,
+    meters: Path | None,
+    started_in: Path,
+    burst: bool,
 ) -> None:
     """Makes this process, which has imported the program, a worker process."""
     # A process that imports the application again does not see the command-line options.
     os.environ.update(_environ_of(app.settings))
     fork_server.start(app.settings.fork, close=health.descriptors)
     metering = stats_recorder(app.settings, folder=meters, alone=not supervised)
-    argv = _worker_argv(program, "--supervised" if supervised else "--alone", settings=app.settings, meters=meters)
+    argv = _worker_argv(
+        program, "--supervised" if supervised else "--alone", settings=app.settings, meters=meters, burst=burst
+    )
 
     async def on_recycled(stop_requested: Callable[[], bool]) -> None:
         retire_stats(metering, folder=meters)
@@ -312,7 +329,8 @@ def _run_worker(
             lambda: [*argv, "--recycled", *health.hand_over()], folder=started_in, stop_requested=stop_requested
         )
 
-    run(_exit_after(work(app, health, supervised=supervised, metering=metering, on_recycled=on_recycled), health))
+    working = work(app, health, supervised=supervised, metering=metering, on_recycled=on_recycled, burst=burst)
+    run(_exit_after(working, health))
 
 
 def _checked_limits(limits: dict[str, int | str | None]) -> dict[str, int]:
@@ -343,7 +361,9 @@ async def _exit_after(working: Awaitable[int], health: WorkerHealth) -> int:
     return status
 
 
-def worker_commands(program: str, *, count: int, settings: Settings, meters: Path | None = None) -> list[Command]:
+def worker_commands(
+    program: str, *, count: int, settings: Settings, meters: Path | None = None, burst: bool = False
+) -> list[Command]:
     """Returns the commands that start `count` worker processes with the database, schema and role of `settings`.
 
     If there are several databases and none is selected, each gets as many. `meters` is the folder in which the workers
@@ -354,19 +374,24 @@ def worker_commands(program: str, *, count: int, settings: Settings, meters: Pat
             replace(command, name=f"{command.name} of {name}")
             for name in names
             for command in worker_commands(
-                program, count=count, settings=replace(settings, database=name), meters=meters and meters / name
+                program,
+                count=count,
+                settings=replace(settings, database=name),
+                meters=meters and meters / name,
+                burst=burst,
             )
         ]
     environ = _environ_of(settings)
-    argv = _worker_argv(program, "--supervised", settings=settings, meters=meters)
+    argv = _worker_argv(program, "--supervised", settings=settings, meters=meters, burst=burst)
     return [Command(f"worker {number}", argv, environ, ready_s=settings.start_s) for number in range(1, count + 1)]
 
 
-def _worker_argv(program: str, mode: str, *, settings: Settings, meters: Path | None) -> list[str]:
+def _worker_argv(program: str, mode: str, *, settings: Settings, meters: Path | None, burst: bool) -> list[str]:
     argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", mode, program, *celery_flags.argv()]
     argv += [f"{option}={limit}" for name, option in RECYCLE_OPTIONS.items() if (limit := getattr(settings, name))]
     argv += [f"--concurrency={places}"] if (places := concurrency_of(roles_of(settings), settings)) else []
     argv += [f"--pool={settings.pool}"]
+    argv += ["--burst"] if burst else []
     argv += [f"--queue={name}" for name in settings.queue]
     argv += [] if settings.database is None else ["--database", settings.database]
     return argv if meters is None else [*argv, "--meters", str(meters)]
@@ -384,6 +409,7 @@ async def work(
     supervised: bool = False,
     metering: StatsRecorder | None = None,
     on_recycled: Callable[[Callable[[], bool]], Awaitable[None]] | None = None,
+    burst: bool = False,
 ) -> int:
     """Runs one worker in this process until a signal stops it.
 
@@ -394,23 +420,27 @@ async def work(
         metering: Records metrics. Unless they are recorded for a supervisor, this process also serves them.
         on_recycled: Restarts the process when the worker has stopped for recycling. Its argument returns whether a
             signal has arrived since.
+        burst: Stops the worker when nothing is due or running. It then does not wait for its database.
     """
     service, stopping = health.service, asyncio.Event()
     if service.has_port:
         on_signals(stopping.set)
-    if not await service.wait_for_database(app.start, stopping):
+    if burst:
+        await app.start()
+    elif not await service.wait_for_database(app.start, stopping):
         await app.stop()
         return 0
     if not app.handlers and not is_configured(app.settings):
         await _deliver_only_webhooks(app)
     this_worker = app.worker(ends_process=True, metering=metering)
+    this_worker._is_burst = burst
     signals.reset_signals_in_forks()
     (on_signals_of_parent if supervised else on_signals)(this_worker.stop)
     health.follow(this_worker)
     if stopping.is_set():
         this_worker.stop()
     async with serve_metrics(app, None if metering is None or metering.is_for_parent else metering.snapshot, service):
-        await this_worker.run(wait_for_database=service.has_port)
+        await this_worker.run(wait_for_database=service.has_port and not burst)
     await app.stop()
     if this_worker.recycled and on_recycled is not None:
         await on_recycled(lambda: not this_worker.recycled)
@@ -427,7 +457,9 @@ async def _deliver_only_webhooks(app: App) -> None:
     app.override(role=(WEBHOOK_QUEUE,))
 
 
-def worker_tree(commands: list[Command], settings: Settings, *, lifespan_hooks: int = 1) -> ProcessTree:
+def worker_tree(
+    commands: list[Command], settings: Settings, *, lifespan_hooks: int = 1, burst: bool = False
+) -> ProcessTree:
     """Returns a supervisor for these worker processes. Each lifespan hook extends the time that they have to start."""
     hooks_s = settings.lifespan_timeout_s * lifespan_hooks
     commands = [replace(command, ready_s=command.ready_s and command.ready_s + hooks_s) for command in commands]
@@ -436,17 +468,21 @@ def worker_tree(commands: list[Command], settings: Settings, *, lifespan_hooks: 
         unresponsive_s = shutdown.wait_s(
             kill_s, by_s=shutdown.UNRESPONSIVE_S, grace_s=settings.stop_grace_s, elapsed_s=0.0
         )
-    return ProcessTree(commands, grace_s=kill_s, unresponsive_s=unresponsive_s, hurry=FORCE_SIGNAL, outlives=PROGRAM)
+    return ProcessTree(
+        commands, grace_s=kill_s, unresponsive_s=unresponsive_s, restart=not burst, hurry=FORCE_SIGNAL, outlives=PROGRAM
+    )
 
 
 async def supervise(
-    app: App, commands: list[Command], *, meters: Path | None, health: ServiceHealth | None = None
+    app: App, commands: list[Command], *, meters: Path | None, health: ServiceHealth | None = None, burst: bool = False
 ) -> int:
     """Supervises worker processes until a signal stops them, and serves their combined metrics and readiness."""
-    tree = worker_tree(commands, app.settings, lifespan_hooks=len(app._hooks.lifespan))
+    tree = worker_tree(commands, app.settings, lifespan_hooks=len(app._hooks.lifespan), burst=burst)
     on_signals(tree.stop)
     if health is not None:
         follow_tree(health, tree, app)
+    if burst:
+        tree.before_start = None  # It would wait for the database.
     async with serve_metrics(app, stats_reader(app.settings, meters, living=lambda: tree.pids), health):
         return await tree.run()
 

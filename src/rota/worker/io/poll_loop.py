@@ -71,6 +71,7 @@ class PollLoop:
 
     Attributes:
         polled_at: When the last poll started, on the lease clock. The heartbeat thread reads it.
+        registered: Set once the worker has polled, and has stored its row and its schedules.
         found_webhooks: Set once a poll has found a webhook delivery.
         schedules: The loop that a poll wakes when a stored schedule is due.
     """
@@ -111,6 +112,7 @@ class PollLoop:
         self._random = random
         self._recorder = recorder
         self.polled_at = lease_clock()
+        self.registered = asyncio.Event()
         self.found_webhooks = asyncio.Event()
         self.schedules = ScheduleLoop(store, enqueued=claim_loop.notify_due)
 
@@ -120,6 +122,7 @@ class PollLoop:
             with self._health.watching():
                 await self.poll()
                 await self._registration.refresh(self._slots.running, facts=self._facts())
+            self.registered.set()
             backoff.reset()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(self._poll_s * (0.9 + 0.2 * self._random.random())):

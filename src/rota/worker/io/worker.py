@@ -71,6 +71,7 @@ from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.planner import Planner
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.built_in import BuiltIn
+from rota.worker.io.burst_loop import BurstLoop
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
 from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
@@ -284,6 +285,9 @@ class Worker:
         )
         self._ask_for_replacement: Callable[[bool], None] | None = None
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
+        self._is_burst = False
+        """Whether the worker stops when nothing that it could run is due or running. Set it before `run`."""
+        self._burst_error: Exception | None = None
         self._stopped_at: float | None = None
         planner = Planner(
             self._slots, running_jobs=self._executor.jobs_in_slots, listens=target.listens,
@@ -434,6 +438,18 @@ class Worker:
             await self._executor.wait_idle()
         self._begin_stop("idle")
 
+    async def _end_burst(self) -> None:
+        def is_busy() -> bool:
+            return bool(len(self._executor)) or not self._slots.open
+
+        built_in, ready = [WEBHOOK_KIND] if self._built_in else [], self._poll_loop.registered
+        try:
+            await BurstLoop(self._store, self._slots, built_in=built_in, is_busy=is_busy, ready=ready).run()
+        except Exception as error:
+            self._burst_error = error
+        if not self._stopping.is_set():
+            self.stop()
+
     async def _retire(self) -> None:
         """Drains the worker because of a stuck thread. If that ends, a worker without a supervisor resumes."""
         replaced = self._ask_for_replacement is not None
@@ -499,6 +515,8 @@ class Worker:
             finally:
                 await self._hooks.stop()
                 served.BY_JOB.reset(serving)
+        if self._burst_error is not None:
+            raise self._burst_error
 
     async def _check_database(self) -> None:
         await self._database.start()
@@ -605,6 +623,8 @@ class Worker:
             loops.append(asyncio.create_task(self._supervised("journals", watched)))
         if self._recorder is not None:
             loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
+        if self._is_burst:
+            loops.append(asyncio.create_task(self._end_burst()))
         log_missing_features()
         self._background.start(self._check_connections())
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)

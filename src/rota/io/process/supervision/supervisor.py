@@ -110,7 +110,7 @@ class ProcessTree:
         commands: The children to run.
         grace_s: How long a child may take to stop before it is killed.
         unresponsive_s: A shorter time for a child that has not reported that it is draining.
-        restart: Whether to restart a child that crashed.
+        restart: Whether to restart a child that crashed. One that asks for a replacement always gets it.
         hurry: The signal that a second `stop` sends. With a signal other than SIGTERM, a child can tell a forced
             shutdown from a SIGTERM that it received from both the supervisor and another process.
         outlives: The path of a program that may keep running for `OUTLIVES_S` after the child that started it exits.
@@ -234,7 +234,7 @@ class ProcessTree:
             await asyncio.wait((run, retiring), return_when=asyncio.FIRST_COMPLETED)
             # A child that was working has crashed whatever its status, as when a job calls `os._exit(0)`.
             was_working = self._statuses.pop(command.name, None) == READY
-            if retiring.done() and self._restart:
+            if retiring.done():
                 if len(runs) > RETIRED_MAX:
                     log.warning("too many processes are draining; the replacement waits", name=command.name)
                     await asyncio.wait(runs, return_when=asyncio.FIRST_COMPLETED)
@@ -253,12 +253,18 @@ class ProcessTree:
             if status == START_FAILED and not self._was_ready and not self._stopping.is_set():
                 self._note_failed_start(command)
             if self._stopping.is_set() or not self._restart or (status in NO_RESTART_STATUSES and not was_working):
-                return status if status >= 0 else 128 - status
+                return self._final_status(child, status, reports=readiness is not None)
             if lease_clock() - started > STEADY_S:
                 backoff.reset()
             log.warning("a process ended; it starts again", name=command.name, status=status)
             if await timeouts.is_set_within(self._stopping, backoff.next_s()):
                 return 0
+
+    def _final_status(self, child: Child, status: int, *, reports: bool) -> int:
+        if status == 0 and reports and not (self._restart or self._stopping.is_set() or child in self._draining):
+            # It has not announced its end, so it has crashed.
+            return 1
+        return status if status >= 0 else 128 - status
 
     def _note_failed_start(self, command: Command) -> None:
         self._failed_to_start.add(command.name)

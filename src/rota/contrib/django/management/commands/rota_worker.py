@@ -20,10 +20,12 @@ class Command(BaseCommand):
         parser.add_argument("--concurrency", "-c", type=int, help="The jobs that each worker process runs at once.")
         parser.add_argument("--pool", "-P", help="Where plain functions run: thread (the default) or process.")
         parser.add_argument("--queue", action="append", default=[], help="Run only this queue's jobs. May be repeated.")
+        parser.add_argument("--burst", action="store_true", help="Exit when no job is due or running.")
         parser.add_argument("--role", action="append", default=[], help=argparse.SUPPRESS)
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Turns this process into `rota worker`, so that signals reach the worker itself."""
         flags = [f"--{name}={value}" for name in ("queue", "role") for value in options[name]]
         flags += [f"--{name}={options[name]}" for name in ("concurrency", "pool") if options[name] is not None]
+        flags += ["--burst"] if options["burst"] else []
         exec_rota(["worker", "rota.contrib.django.worker:app", *flags, "--processes", str(options["processes"])])

@@ -1,0 +1,126 @@
+"""`rota worker --burst` runs what is due, including the tasks of a blueprint, and exits."""
+
+import sys
+
+import pytest
+
+from tests.integration.programs import run, run_rota
+
+TASKS = """
+import os
+import rota
+
+blueprint = rota.Blueprint()
+
+
+@blueprint.task
+def note(text: str) -> str:
+    return text
+
+
+@blueprint.task(isolation="process")
+def in_child() -> None:
+    note.enqueue("from a child")
+
+
+@blueprint.task
+async def workflow() -> None:
+    ctx = rota.current()
+    await ctx.join("all", [await ctx.spawn("one", note.new("spawned"))])
+    ctx.enqueue(note.new("follow-up"))
+
+
+@blueprint.every(hours=1, first_after_s=0)
+@blueprint.task
+def scheduled() -> None:
+    note.enqueue("scheduled")
+
+
+@blueprint.task(rate=rota.Rate(1, per_s=3600))
+def hourly() -> None: ...
+
+
+@blueprint.task(rate=rota.Rate(1, per_s=1))
+def throttled() -> None: ...
+
+
+@blueprint.task
+def paused() -> None: ...
+
+
+@blueprint.task(max_tries=1)
+def exits() -> None:
+    os._exit(0)
+"""
+APP = "import rota, tasks\napp = rota.App()\napp.include(tasks.blueprint)\n"
+ENQUEUE = """
+import rota
+from shop import app
+from tasks import *
+
+for task in (in_child, workflow, hourly, hourly, throttled, throttled, paused):
+    task.enqueue()
+app.sync.pause(kind="paused")
+note.using(delay_s=3600).enqueue("later")
+for number in range(2):
+    note.using(order_key="a").enqueue("ordered")
+    note.using(key_limit=rota.KeyLimit("b", rate=rota.Rate(1, per_s=1))).enqueue("short window")
+    note.using(key_limit=rota.KeyLimit("c", rate=rota.Rate(1, per_s=3600))).enqueue("long window")
+"""
+
+
+@pytest.fixture
+def shop(tmp_path):
+    (tmp_path / "tasks.py").write_text(TASKS)
+    (tmp_path / "shop.py").write_text(APP)
+    return tmp_path
+
+
+def burst(folder, dsn, *flags, enqueue=None, **variables):
+    environ = {"ROTA_DSN": dsn, **variables}
+    if enqueue:
+        done = run([sys.executable, "-c", enqueue], folder=folder, environ=environ)
+        assert done.status == 0, done.err
+    return run_rota(["worker", "shop:app", "--burst", *flags], folder=folder, environ=environ)
+
+
+def test_a_burst_runs_what_is_due_and_logs_what_it_leaves(shop, migrated_dsn, psql):
+    done = burst(shop, migrated_dsn, "--processes", "2", "-l", "warning", enqueue=ENQUEUE)
+    assert done.status == 0, done.err
+    notes = "SELECT result #>> '{}' FROM rota.jobs WHERE kind = 'note' AND state = 'done' ORDER BY 1"
+    assert psql(migrated_dsn, notes).splitlines() == [
+        "follow-up", "from a child", "long window", "ordered", "ordered", "scheduled", "short window", "short window",
+        "spawned",
+    ]  # fmt: skip
+    left = "SELECT kind FROM rota.jobs WHERE state <> 'done' ORDER BY 1"
+    assert psql(migrated_dsn, left).split() == ["hourly", "note", "note", "paused", "scheduled"]
+    warnings = [line for line in (done.out + done.err).splitlines() if "burst leaves due jobs" in line]
+    assert [sum(kind in line.partition("advice")[0] for line in warnings) for kind in ("hourly", "note")] == [2, 2]
+    assert "worker started" not in done.out + done.err
+
+
+@pytest.mark.ci
+def test_a_crash_ends_a_burst_with_an_error(shop, migrated_dsn):
+    assert burst(shop, migrated_dsn, enqueue="import shop, tasks; tasks.exits.enqueue()").status == 1
+
+
+@pytest.mark.soak
+def test_a_burst_ends_the_lease_of_a_crashed_one(shop, migrated_dsn, psql):
+    burst(shop, migrated_dsn, enqueue="import shop, tasks; tasks.exits.enqueue()")
+    psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() WHERE state = 'leased'")
+    assert burst(shop, migrated_dsn, "--alone").status == 0
+    assert psql(migrated_dsn, "SELECT state FROM rota.jobs WHERE kind = 'exits'") == "failed"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("mode", ["--alone", "--processes=1"])
+def test_a_recycled_worker_continues_the_burst(shop, migrated_dsn, psql, mode):
+    enqueue = "import shop, tasks; [tasks.note.using(order_key='a').enqueue('') for _ in range(3)]"
+    assert burst(shop, migrated_dsn, mode, "--max-jobs-per-worker=2", enqueue=enqueue).status == 0
+    assert psql(migrated_dsn, "SELECT DISTINCT state FROM rota.jobs WHERE kind = 'note'") == "done"
+
+
+@pytest.mark.parametrize("mode", ["--processes=2", pytest.param("--alone", marks=pytest.mark.ci)])
+def test_a_burst_does_not_wait_for_its_database(shop, mode):
+    done = burst(shop, f"postgresql:///shop?host={shop}", mode, ROTA_HEALTH_PORT="0")
+    assert done.status == 1, done.err
