@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from rota.app.declarations import Declarations, KindOrHandler, P, T, TaskDecorators
+from rota.app.declarations import BaseBlueprint, Declarations, KindOrHandler, P, T
 from rota.errors import EnqueueError, SettingsError
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import JobFailure
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from rota.queue.periodic import Declared
 
 
-class Blueprint(TaskDecorators):
+class Blueprint(BaseBlueprint):
     """Tasks and schedules that are declared without an app. `App.include` adds them to one.
 
     ```python
@@ -99,7 +99,7 @@ class Blueprint(TaskDecorators):
         if not apps:
             raise EnqueueError(
                 f"Task {kind!r} belongs to a blueprint that no app of this process includes. Call "
-                "app.include(blueprint) in the module that creates the app, and import that module first."
+                "app.include(blueprint) first. For a child process, do so at the top level of a module, not a script."
             )
         if len(apps) == 1:
             return apps[0]

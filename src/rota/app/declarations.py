@@ -53,10 +53,8 @@ from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
 
 if TYPE_CHECKING:
-    from rota.app.blueprint import Blueprint
     from rota.queue.periodic import Declared, Schedule
 else:
-    Blueprint = lazy_type("rota.app.blueprint", "Blueprint")
     Declared = lazy_type("rota.queue.periodic", "Declared")
     Schedule = lazy_type("rota.queue.periodic", "Schedule")
 
@@ -429,6 +427,13 @@ class TaskDecorators:
         return str(task.name)
 
 
+class BaseBlueprint(TaskDecorators):
+    """The part of `Blueprint` that an app uses."""
+
+    def _add_app(self, app: "Declarations", *, default: bool) -> None:
+        raise NotImplementedError
+
+
 class Declarations(TaskDecorators, HookDecorators):
     """A program without connections: its settings, handlers, passes and hooks. `App` extends it with a queue.
 
@@ -460,7 +465,7 @@ class Declarations(TaskDecorators, HookDecorators):
             self.__dict__.pop(cached, None)
         return self
 
-    def include(self, blueprint: "Blueprint", *, default: bool = False) -> None:
+    def include(self, blueprint: BaseBlueprint, *, default: bool = False) -> None:
         """Adds the tasks and schedules of a blueprint, also those that it declares later. A second call adds nothing.
 
         Args:
@@ -470,9 +475,7 @@ class Declarations(TaskDecorators, HookDecorators):
         Raises:
             SettingsError: A task's name is taken, or the app has `qualified_names` and the blueprint does not.
         """
-        from rota.app.blueprint import Blueprint
-
-        if not isinstance(blueprint, Blueprint):
+        if not isinstance(blueprint, BaseBlueprint):
             raise SettingsError(f"app.include takes a rota.Blueprint, not {blueprint!r}.")
         blueprint._add_app(self, default=default)
 

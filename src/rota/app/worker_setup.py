@@ -117,8 +117,9 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
     if included := app._blueprint_kinds & handlers.keys():
         # A blueprint's module does not import the app, which its tasks need in a child process to enqueue.
         with suppress(SettingsError):
-            app_at = _variable_of(app)
-            handlers |= {name: replace(handlers[name], app_at=app_at) for name in included}
+            # A main file may create the app under its guard, or be unsafe to run twice.
+            if (app_at := _variable_of(app))[0] != "__main__":
+                handlers |= {name: replace(handlers[name], app_at=app_at) for name in included}
     return {name: with_recovery_time(handler, app.settings.recovery_s) for name, handler in handlers.items()}
 
 

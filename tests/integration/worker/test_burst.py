@@ -100,6 +100,12 @@ def test_a_burst_runs_what_is_due_and_logs_what_it_leaves(shop, migrated_dsn, ps
 
 
 @pytest.mark.ci
+def test_a_child_that_is_not_forked_finds_the_app_of_a_blueprint(shop, migrated_dsn, psql):
+    burst(shop, migrated_dsn, "--alone", enqueue="import shop, tasks; tasks.in_child.enqueue()", ROTA_FORK="false")
+    assert psql(migrated_dsn, "SELECT state FROM rota.jobs WHERE kind = 'in_child'") == "done"
+
+
+@pytest.mark.ci
 def test_a_crash_ends_a_burst_with_an_error(shop, migrated_dsn):
     assert burst(shop, migrated_dsn, enqueue="import shop, tasks; tasks.exits.enqueue()").status == 1
 
