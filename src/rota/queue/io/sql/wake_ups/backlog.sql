@@ -19,7 +19,8 @@ WITH conditions AS MATERIALIZED (
                ELSE o.key_stage = 'limit' AND o.key_rate_s <= $4::double precision
                     AND (SELECT conditions.due_s FROM conditions) <= o.key_rate_s + 2 END) AS ready
     FROM :"schema".open_jobs AS o
-    WHERE o.place = 'worker' AND o.kind = ANY ($1::text[])
+    WHERE (o.state = 'leased' OR o.run_after <= now() OR o.key_stage IS NOT NULL OR o.set_aside_due IS NOT NULL)
+      AND o.place = 'worker' AND o.kind = ANY ($1::text[])
       AND ($2::text[] IS NULL OR coalesce(o.queue = ANY ($2::text[]), o.kind <> ALL ($3::text[])))
     GROUP BY o.kind
 )
