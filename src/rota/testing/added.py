@@ -52,6 +52,9 @@ class Added:
         return (self.run_after - self.created_at).total_seconds()
 
 
+_FIELDS: Final = frozenset({*Added.__annotations__, "delay_s"})
+
+
 class Wanted(TypedDict, total=False):
     """The values that a job must have to match an assertion. Keys that are left out match anything.
 
@@ -99,6 +102,11 @@ def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *,
 
 def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
     name, values = kind_of(kind), dict(wanted)
+    if unknown := {key: value for key, value in values.items() if key not in _FIELDS}:
+        raise TypeError(
+            f"A job has no field {next(iter(unknown))!r}. To match a task's arguments, pass all of them as a dict: "
+            f"payload={unknown!r}. The other fields: {', '.join(list(Wanted.__annotations__)[1:])}."
+        )
     if "delay_s" in wanted:
         values["delay_s"] = to_seconds(wanted["delay_s"])
     if "payload" in values:

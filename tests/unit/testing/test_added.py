@@ -59,3 +59,10 @@ async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:
             await app.enqueue(thumbnail, Film("b.mp4"))
         with pytest.raises(AssertionError, match="and 11 more"):
             queue.assert_enqueued(thumbnail, count=1)
+
+
+def test_an_argument_in_place_of_the_payload_gets_a_hint() -> None:
+    with in_memory(app) as queue:
+        for check in (queue.assert_enqueued, queue.assert_not_enqueued):
+            with pytest.raises(TypeError, match=r"no field 'user_id'.*payload=\{'user_id': 3\}"):
+                check(thumbnail, user_id=3)
