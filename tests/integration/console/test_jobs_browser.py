@@ -39,6 +39,10 @@ async def test_finding_jobs_and_acting_on_selected_ones_by_keyboard(site):
     await expect(rows).to_have_count(6)
     await check_page(page, "jobs")
 
+    await page.get_by_label("Metadata field").fill("user_id")
+    await page.keyboard.press("Enter")
+    await expect(page.get_by_role("alert")).to_contain_text("Invalid metadata filter")
+    await page.get_by_label("Metadata field").clear()
     await page.get_by_label("Payload field").fill("order.id")
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("alert")).to_contain_text("FIELD=VALUE")

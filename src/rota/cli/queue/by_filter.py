@@ -22,7 +22,7 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.bulk import selection
+from rota.queue.admin.bulk import selection, spared_runs
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
@@ -98,12 +98,7 @@ class FilterCommand:
                     f"--state selects no job to {self.action}: use {', '.join(map(label, APPLIES_TO[self.action]))}."
                     + (" Cancel a running job before you delete it." if self.action is Action.DELETE else "")
                 )
-            # Emptying the queue must not skip the next run of every periodic task.
-            excluded = {
-                row.open_id
-                for row in await store.passes()
-                if row.open_id is not None and row.open_state == State.QUEUED and row.name not in wanted.kinds
-            }
+            excluded = spared_runs(await store.passes(), wanted)
             jobs, counts = MatchingJobs(store.database, selected, actor=actor, excluded=excluded), Counter[State]()
             with progress_bar("Counting", total=None, hidden=self.as_json) as advance:
                 async for state, ids in jobs.by_state():

@@ -56,6 +56,14 @@ Payload = Annotated[
         metavar="FIELD=VALUE",
     ),
 ]
+Metadata = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--metadata",
+        help="Only jobs whose metadata has this value, such as user_id=7. May be repeated.",
+        metavar="FIELD=VALUE",
+    ),
+]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Only count the jobs that match the filter.")]
 
@@ -70,10 +78,11 @@ class Selection:
     worker: str | None = None
     queues: tuple[str, ...] = ()
     fingerprint: str | None = None
+    metadata: tuple[PayloadMatch, ...] = ()
 
     def as_search(self, *, now: datetime) -> SearchFilter:
         """Converts it. Ages count back from `now`."""
-        wanted = replace(search_filter(self.jobs, now=now), fingerprint=self.fingerprint)
+        wanted = replace(search_filter(self.jobs, now=now), fingerprint=self.fingerprint, metadata=self.metadata)
         return replace(wanted, payload=self.payload, substates=self.substates, worker=self.worker, queues=self.queues)
 
 
@@ -85,6 +94,7 @@ def parse_filter(
     older: str | None,
     newer: str | None,
     payload: Sequence[str] | None,
+    metadata: Sequence[str] | None,
     worker: str | None,
     queues: Sequence[str] | None,
 ) -> Selection:
@@ -98,7 +108,8 @@ def parse_filter(
         newer_s=parse_age(newer, "--newer"),
     )
     names = tuple(checked_option("queue", name) for name in queues or ())
-    return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker, names)
+    fields = tuple(PayloadMatch.parse(text, "metadata") for text in metadata or ())
+    return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker, names, metadata=fields)
 
 
 def parse_error_group(text: str | None) -> str | None:

@@ -51,11 +51,15 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     older: filters.Older = None,
     newer: filters.Newer = None,
     payload: filters.Payload = None,
+    metadata: filters.Metadata = None,
     worker: filters.ListedWorker = None,
     scan: Annotated[
         int,
         typer.Option(
-            "--scan", min=1, help="With --payload, --worker or --queue: stop after this many jobs.", metavar="N"
+            "--scan",
+            min=1,
+            help="With --payload, --metadata, --worker or --queue: stop after this many jobs.",
+            metavar="N",
         ),
     ] = 50_000,
     limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
@@ -69,7 +73,15 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """List jobs, newest first."""
     wanted = filters.parse_filter(
-        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind,
+        queues=queue,
+        states=state,
+        tenant=tenant,
+        older=older,
+        newer=newer,
+        payload=payload,
+        metadata=metadata,
+        worker=worker,
     )
     # The job is not looked up, so paging continues even if it has been deleted.
     below = None if cursor is None else job_ids.id_range(cursor)[0]
@@ -79,6 +91,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
             store,
             wanted.jobs,
             wanted.payload,
+            metadata=wanted.metadata,
             substates=wanted.substates,
             worker=worker,
             queues=wanted.queues,
@@ -95,9 +108,10 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         waits, substates = await queries.waits(rows), await queries.substates(rows)
         if as_json:
             jobs = [_as_json(row, waits.get(row.id, ()), substates.get(row.id), whole=False) for row in rows]
+            is_bounded = payload or metadata or worker or queue
             terminal.print_json(
                 {"jobs": jobs, "next": page.next and str(page.next)}
-                | ({"examined": page.examined, "partial": page.partial} if payload or worker or queue else {})
+                | ({"examined": page.examined, "partial": page.partial} if is_bounded else {})
             )
             return
         if rows:
@@ -201,6 +215,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     queue: filters.Queues = None,
     tenant: filters.Tenant = None,
     payload: filters.Payload = None,
+    metadata: filters.Metadata = None,
     worker: filters.Worker = None,
     since: Annotated[
         str | None,
@@ -232,7 +247,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     fingerprint = filters.parse_error_group(error_group)
     if fingerprint is not None and not state:
         failed = True
-    many = any((failed, state, kind, queue, tenant, payload, worker, since is not None))
+    many = any((failed, state, kind, queue, tenant, payload, metadata, worker, since is not None))
     if many == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
     if many and failed == bool(state):
@@ -252,6 +267,7 @@ def retry(  # noqa: PLR0917 - the options of a command
             older=None,
             newer=None,
             payload=payload,
+            metadata=metadata,
             worker=worker,
         )
         recent = dataclasses.replace(wanted.jobs, newer_s=filters.parse_age(since, "--since"))

@@ -40,6 +40,7 @@ def move(  # noqa: PLR0917 - the options of a command
     older: filters.Older = None,
     newer: filters.Newer = None,
     payload: filters.Payload = None,
+    metadata: filters.Metadata = None,
     everything: Everything = False,
     yes: filters.Yes = False,
     dry_run: filters.DryRun = False,
@@ -56,7 +57,15 @@ def move(  # noqa: PLR0917 - the options of a command
     if to_queue is not None:
         checked_option("queue", to_queue)
     job_filter = filters.parse_filter(
-        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=None
+        kinds=kind,
+        queues=queue,
+        states=state,
+        tenant=tenant,
+        older=older,
+        newer=newer,
+        payload=payload,
+        metadata=metadata,
+        worker=None,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if not ids:

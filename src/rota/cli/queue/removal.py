@@ -39,6 +39,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
     older: filters.Older = None,
     newer: filters.Newer = None,
     payload: filters.Payload = None,
+    metadata: filters.Metadata = None,
     worker: filters.Worker = None,
     everything: Everything = False,
     yes: filters.Yes = False,
@@ -56,7 +57,15 @@ def cancel(  # noqa: PLR0917 - the options of a command
     """
     check_text("--reason", reason)
     job_filter = filters.parse_filter(
-        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind,
+        queues=queue,
+        states=state,
+        tenant=tenant,
+        older=older,
+        newer=newer,
+        payload=payload,
+        metadata=metadata,
+        worker=worker,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:
@@ -84,6 +93,7 @@ def delete(  # noqa: PLR0917 - the options of a command
     older: filters.Older = None,
     newer: filters.Newer = None,
     payload: filters.Payload = None,
+    metadata: filters.Metadata = None,
     worker: filters.Worker = None,
     everything: Everything = False,
     yes: filters.Yes = False,
@@ -98,7 +108,15 @@ def delete(  # noqa: PLR0917 - the options of a command
     --state leaves them out. The next run of a schedule in the code matches only if --task names it.
     """
     job_filter = filters.parse_filter(
-        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind,
+        queues=queue,
+        states=state,
+        tenant=tenant,
+        older=older,
+        newer=newer,
+        payload=payload,
+        metadata=metadata,
+        worker=worker,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:

@@ -62,6 +62,7 @@ _LABELS: Final = {
     "ended_since": "Ended since",
     "ended_until": "Ended until",
     "payload": "Payload",
+    "metadata": "Metadata",
     "fingerprint": "Error",
     "batch": "Batch",
     "parent": "Parent",
@@ -85,6 +86,7 @@ class JobFilterParams(Params, frozen=True, kw_only=True):
     batch: UUID | None = None
     parent: UUID | None = None
     worker: ExactName | None = None
+    metadata: Annotated[tuple[PayloadCondition, ...], Meta(max_length=10)] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,16 +103,10 @@ def search_filter(params: JobFilterParams, user: User, *, now: datetime, hidden:
     """Converts the parameters. Ages count back from `now`.
 
     Raises:
-        Problem: A field is invalid, or the user may not search payloads.
+        Problem: A field is invalid, or the user may not search payloads and metadata.
     """
-    if params.payload and not user.payloads:
-        raise Problem(403, "Searching payloads needs the right to see payloads.", field="payload")
-    try:
-        payload = tuple(PayloadMatch.parse(text) for text in params.payload)
-    except SettingsError as error:
-        raise Problem(400, str(error), field="payload") from None
-    if any(map(hidden.is_tested_by, payload)):
-        raise Problem(403, "The application hides this field, so it cannot be searched.", field="payload")
+    payload = _matches("payload", params.payload, user, hidden)
+    metadata = _matches("metadata", params.metadata, user, hidden)
     try:
         fingerprint = None if params.fingerprint is None else parse_fingerprint(params.fingerprint)
     except ValueError:
@@ -124,16 +120,30 @@ def search_filter(params: JobFilterParams, user: User, *, now: datetime, hidden:
         worker=params.worker,
         due=params.due,
         # A tenant's user may not see the payloads of jobs without a tenant, and a search would reveal them.
-        tenant=params.tenant or (user.tenant if payload else None),
+        tenant=params.tenant or (user.tenant if payload or metadata else None),
         since=_moment("since", params.since, now),
         until=_moment("until", params.until, now),
         ended_since=_moment("ended_since", params.ended_since, now),
         ended_until=_moment("ended_until", params.ended_until, now),
         payload=payload,
+        metadata=metadata,
         fingerprint=fingerprint,
         batch_id=params.batch,
         parent_id=params.parent,
     )
+
+
+def _matches(field: str, texts: tuple[str, ...], user: User, hidden: HiddenFields) -> tuple[PayloadMatch, ...]:
+    if texts and not user.payloads:
+        searched = "payloads" if field == "payload" else field
+        raise Problem(403, f"Searching {searched} needs the right to see payloads.", field=field)
+    try:
+        matches = tuple(PayloadMatch.parse(text, field) for text in texts)
+    except SettingsError as error:
+        raise Problem(400, str(error), field=field) from None
+    if any(map(hidden.is_tested_by, matches)):
+        raise Problem(403, "The application hides this field, so it cannot be searched.", field=field)
+    return matches
 
 
 def states_of(params: JobFilterParams) -> tuple[tuple[State, ...], tuple[Substate, ...]]:
@@ -142,7 +152,7 @@ def states_of(params: JobFilterParams) -> tuple[tuple[State, ...], tuple[Substat
 
 
 def params_of(wanted: SearchFilter, *, payloads: bool) -> JobFilterParams:
-    """Converts a stored filter back. Without `payloads`, its payload conditions are hidden."""
+    """Converts a stored filter back. Without `payloads`, its payload and metadata conditions are hidden."""
     return JobFilterParams(
         kind=wanted.kinds,
         queue=wanted.queues,
@@ -155,6 +165,7 @@ def params_of(wanted: SearchFilter, *, payloads: bool) -> JobFilterParams:
         ended_since=_text(wanted.ended_since),
         ended_until=_text(wanted.ended_until),
         payload=tuple(str(match) if payloads else HIDDEN for match in wanted.payload),
+        metadata=tuple(str(match) if payloads else HIDDEN for match in wanted.metadata),
         fingerprint=wanted.fingerprint,
         batch=wanted.batch_id,
         parent=wanted.parent_id,

@@ -1,7 +1,7 @@
 """Bulk actions: which jobs one selects, and how its results add up."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
@@ -10,7 +10,9 @@ from uuid import UUID
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
+from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
+from rota.queue.periodic import PeriodicRow
 
 SKIPPED_MAX: Final = 20
 """How many unchanged jobs are stored as examples of each outcome."""
@@ -105,6 +107,15 @@ def selection(action: Action, wanted: SearchFilter, *, actor: Actor, as_of: date
         due=False if action is Action.RUN_NOW else wanted.due,
         as_of=as_of,
     )
+
+
+def spared_runs(passes: Iterable[PeriodicRow], wanted: SearchFilter) -> set[JobId]:
+    """Returns the next runs of the schedules that a filter does not name. Emptying the queue must not skip them."""
+    return {
+        row.open_id
+        for row in passes
+        if row.open_id is not None and row.open_state == State.QUEUED and row.name not in wanted.kinds
+    }.difference(wanted.ids or ())
 
 
 def tally(bulk: BulkAction, results: Sequence[ActionResult]) -> tuple[dict[ActionOutcome, int], list[ActionResult]]:

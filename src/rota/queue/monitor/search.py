@@ -4,6 +4,7 @@ import json
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from itertools import product
 from typing import Any, Final, Self
 from uuid import UUID
 
@@ -16,7 +17,7 @@ from rota.queue.monitor.substates import Substate
 from rota.queue.payloads.codec import check_text
 
 PAYLOAD_MATCHES_MAX: Final = 10
-"""The most payload fields in one search. Each is compared in every job that the search reads."""
+"""The most payload or metadata fields in one search. Each is compared in every job that the search reads."""
 MATCH_CHARS_MAX: Final = 2000
 """The longest `field=value`, which has to fit in a URL."""
 ID_TOLERANCE_S: Final = 60.0
@@ -34,7 +35,7 @@ _SCALAR: Final = re.compile(r"true|false|null|-?(?:0|[1-9][0-9]{0,99})(?:\.[0-9]
 
 @dataclass(frozen=True, slots=True)
 class PayloadMatch:
-    """A condition on one field of the payload.
+    """A condition on one field of the payload or of the metadata.
 
     Attributes:
         path: The keys and array indexes that lead to the field.
@@ -47,15 +48,15 @@ class PayloadMatch:
     string: bool = False
 
     @classmethod
-    def parse(cls, text: str) -> Self:
+    def parse(cls, text: str, what: str = "payload") -> Self:
         """Reads `order.items.0.sku=A-1` or `order.items[0].sku = "A-1"`. A key may be quoted too.
 
         Raises:
             SettingsError: The text is not of this form.
         """
         if len(text) > MATCH_CHARS_MAX:
-            raise SettingsError(f"A payload filter has at most {MATCH_CHARS_MAX:,} characters.")
-        invalid = SettingsError(f"Invalid payload filter {text!r}: write FIELD=VALUE, such as order.id=42.")
+            raise SettingsError(f"A {what} filter has at most {MATCH_CHARS_MAX:,} characters.")
+        invalid = SettingsError(f"Invalid {what} filter {text!r}: write FIELD=VALUE, such as order.id=42.")
         rest, path = text.lstrip("\N{BYTE ORDER MARK}").strip().removeprefix("$."), list[str]()
         try:
             while not (path and rest.startswith("=")):
@@ -104,7 +105,7 @@ class SearchFilter:
     Attributes:
         kinds: Any of these kinds.
         states: Any of these states.
-        tenant: Exactly this tenant.
+        tenant: Exactly this tenant, or with `NO_TENANT` none.
         since: Enqueued at or after this time.
         until: Enqueued at or before this time.
         ended_since: Ended at or after this time.
@@ -118,9 +119,11 @@ class SearchFilter:
         substates: If it is queued, it has any of these substates.
         worker: This worker is running it, or was the last to run it.
         queues: Any of these queues, as its option or as its kind's role.
+        metadata: Fields of the metadata.
+        ids: Any of these ids.
 
     Raises:
-        SettingsError: There are too many payload fields.
+        SettingsError: There are too many payload or metadata fields.
         PayloadError: A text contains a character that PostgreSQL cannot store.
     """
 
@@ -140,10 +143,13 @@ class SearchFilter:
     substates: tuple[Substate, ...] = ()
     worker: str | None = None
     queues: tuple[str, ...] = ()
+    metadata: tuple[PayloadMatch, ...] = ()
+    ids: frozenset[JobId] | None = None
 
     def __post_init__(self) -> None:
-        if len(self.payload) > PAYLOAD_MATCHES_MAX:
-            raise SettingsError(f"A search compares at most {PAYLOAD_MATCHES_MAX} payload fields.")
+        for what, matches in (("payload", self.payload), ("metadata", self.metadata)):
+            if len(matches) > PAYLOAD_MATCHES_MAX:
+                raise SettingsError(f"A search compares at most {PAYLOAD_MATCHES_MAX} {what} fields.")
         texts = [("tenant", self.tenant), ("fingerprint", self.fingerprint), ("worker", self.worker)]
         texts += [("queue", queue) for queue in self.queues]
         for name, text in (*texts, *(("task", kind) for kind in self.kinds)):
@@ -175,8 +181,18 @@ class SearchFilter:
     def indexed(self) -> bool:
         """Whether the indexes alone decide which jobs match."""
         times = (self.since, self.until, self.ended_since, self.ended_until, self.as_of)
-        is_named = self.fingerprint is not None or self.worker is not None
-        return not (any(times) or self.payload or self.queues or is_named)
+        is_named = self.fingerprint is not None or self.worker is not None or self.ids is not None
+        return not (any(times) or self.payload or self.metadata or self.queues or is_named)
+
+    @property
+    def metadata_objects(self) -> list[str]:
+        """JSON objects of which a matching job's metadata contains at least one. It is empty if none are known."""
+        # A longer path may lead through an array, and a text may stand for a whole object.
+        scalars = [one for one in self.metadata if len(one.path) == 1 and not one.value.startswith(("{", "["))]
+        members = [
+            [f"{_quote(one.path[0])}:{value}" for value in {_quote(one.value), one.as_json} if value] for one in scalars
+        ]
+        return ["{" + ",".join(choice) + "}" for choice in product(*members) if choice]
 
     @property
     def id_range(self) -> tuple[JobId, JobId]:

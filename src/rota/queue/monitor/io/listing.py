@@ -1,13 +1,12 @@
-"""The search behind `rota jobs list`, whose pages are complete unless it searches by payload, worker or queue."""
+"""The search behind `rota jobs list`, whose pages are complete unless it searches by a field, worker or queue."""
 
-import sys
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter
-from rota.queue.monitor.io.search import JobSearch
+from rota.queue.monitor.io.search import UNBOUNDED, JobSearch
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.search import PayloadMatch, SearchFilter, SearchPage
@@ -19,6 +18,7 @@ async def list_page(
     job_filter: JobFilter,
     payload: tuple[PayloadMatch, ...],
     *,
+    metadata: tuple[PayloadMatch, ...] = (),
     substates: tuple[Substate, ...] = (),
     worker: str | None = None,
     queues: tuple[str, ...] = (),
@@ -26,13 +26,13 @@ async def list_page(
     below: JobId | None,
     examined_max: int,
 ) -> SearchPage:
-    """Returns a page of matching jobs. A search by payload, worker or queue stops after `examined_max` jobs."""
+    """Returns a page of matching jobs. A search by a field, worker or queue stops after `examined_max` jobs."""
     (session,) = await monitor_statements(store.database).fetch("may_search.sql")
     wanted = search_filter(job_filter, now=session["now"])
     search = JobSearch(store.database, EVERYTHING)
-    if payload or substates or queues or worker is not None:
-        wanted = replace(wanted, payload=payload, substates=substates, worker=worker, queues=queues)
-        bound = examined_max if payload or queues or worker is not None else sys.maxsize
+    if payload or metadata or substates or queues or worker is not None:
+        wanted = replace(wanted, payload=payload, metadata=metadata, substates=substates, worker=worker, queues=queues)
+        bound = examined_max if payload or metadata or queues or worker is not None else UNBOUNDED
         return await search.page(wanted, limit=limit, below=below, examined_max=bound)
     # The search finds a time range through the ids, and can miss a job that was enqueued in a long transaction.
     is_indexed = session["allowed"] and wanted.since is None and wanted.until is None

@@ -3,8 +3,11 @@
 A search alternates two statements. `candidates.sql` takes the next ids from the indexes, which serve kinds, states,
 tenants, batches and parents. `matches.sql` reads those jobs and checks the rest, such as payload fields. The number of
 candidates grows from round to round until the page is full or the bound is reached.
+
+The candidates are known from the start if the filter names ids, or if one statement can find them by their metadata.
 """
 
+import sys
 from dataclasses import replace
 from math import inf
 from typing import Any, Final
@@ -17,9 +20,12 @@ from rota.queue.job import State
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
 from rota.queue.monitor.overview import JobCount, Viewer, counted_at
 from rota.queue.monitor.search import HIGHEST_ID, ID_TOLERANCE_S, LOWEST_ID, IdPage, Matches, SearchFilter, SearchPage
+from rota.queue.new_job import NO_TENANT
 
 EXAMINED_MAX: Final = 10_000
 """The most jobs that one call compares with a filter, which takes under 100 ms unless the payloads are large."""
+UNBOUNDED: Final = sys.maxsize
+"""The `examined_max` of a search that continues to its end."""
 SEARCH_S_MAX: Final = 2.0
 """No further round starts after this time, which bounds a search through large payloads."""
 GROWTH: Final = 5
@@ -70,12 +76,16 @@ class JobSearch:
         lowest, above = await self._id_range(wanted)
         below = above if below is None else min(below, above)
         hint = await self._kinds_without_tenant(wanted)
+        known = await self._known_candidates(wanted, is_bounded=examined_max != UNBOUNDED)
         bound, seconds = (max(limit, EXAMINED_MAX), SEARCH_S_MAX) if examined_max is None else (examined_max, inf)
         deadline = lease_clock() + seconds
         found: list[JobId] = []
         examined, size = 0, min(limit, bound)
         while True:
-            candidates = await self._candidates(wanted, lowest, below, size, hint)
+            if known is None:
+                candidates = await self._candidates(wanted, lowest, below, size, hint)
+            else:
+                candidates = [job_id for job_id in known if job_id < below][:size]
             found += await self._select(wanted, candidates, limit - len(found))
             if len(found) == limit:
                 return IdPage(found, found[-1], examined + candidates.index(found[-1]) + 1)
@@ -123,14 +133,26 @@ class JobSearch:
     def _tenants(self, wanted: SearchFilter) -> tuple[str | None, bool]:
         """Returns the tenant to search (None: all), and whether to add the jobs that have no tenant."""
         if wanted.tenant is not None:
-            return wanted.tenant, False
+            return wanted.tenant, wanted.tenant is NO_TENANT
         return self._viewer.tenant, self._viewer.tenant is not None
 
     async def _kinds_without_tenant(self, wanted: SearchFilter) -> list[str] | None:
         """No index finds the queued jobs without a tenant. In a long queue, the shared count knows their kinds."""
-        if self._tenants(wanted)[1] and State.QUEUED in wanted.possible_states:
+        if wanted.tenant is None and self._viewer.tenant is not None and State.QUEUED in wanted.possible_states:
             return await self._statistics.queued_kinds(WITHOUT_TENANT)
         return None
+
+    async def _known_candidates(self, wanted: SearchFilter, *, is_bounded: bool) -> list[JobId] | None:
+        """Returns all candidates, newest first, or None if they have to be found in rounds."""
+        if wanted.ids is not None:
+            return sorted(wanted.ids, reverse=True)
+        # Only the candidates of a fingerprint are known to have it.
+        if wanted.fingerprint is not None or not (objects := wanted.metadata_objects):
+            return None
+        # Reading the tables once is several times faster than rounds over nearly all jobs.
+        scans = not (is_bounded or wanted.kinds or wanted.tenant) and State.DONE in wanted.possible_states
+        rows = await self._sql.fetch("candidates_of_metadata.sql", objects, EXAMINED_MAX, *self._tenants(wanted), scans)
+        return sorted(rows[0]["ids"], reverse=True) if rows and len(rows[0]["ids"]) < EXAMINED_MAX else None
 
     async def _candidates(
         self, wanted: SearchFilter, lowest: JobId, below: JobId, size: int, kinds_without_tenant: list[str] | None
@@ -154,12 +176,15 @@ class JobSearch:
 
     async def matches(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
         """Returns the first `limit` of these jobs that match."""
+        if wanted.ids is not None:
+            candidates = [job_id for job_id in candidates if job_id in wanted.ids]
+        fields = (*wanted.payload, *wanted.metadata)
         return await self._ids(
             "matches.sql", candidates, limit, wanted.kinds or None, wanted.possible_states, *self._tenants(wanted),
             wanted.due, wanted.batch_id, wanted.parent_id, wanted.since, wanted.until, wanted.ended_since,
-            wanted.ended_until, wanted.as_of, [_array_literal(match.path) for match in wanted.payload],
-            [match.as_text for match in wanted.payload], [match.as_json for match in wanted.payload],
-            wanted.substates or None, wanted.worker, wanted.queues or None,
+            wanted.ended_until, wanted.as_of, [_array_literal(match.path) for match in fields],
+            [match.as_text for match in fields], [match.as_json for match in fields],
+            wanted.substates or None, wanted.worker, wanted.queues or None, len(wanted.payload),
         )  # fmt: skip
 
     async def _ids(self, name: str, *args: Any) -> list[JobId]:

@@ -160,5 +160,5 @@ def _filter(call: Call, params: NewBulkAction) -> SearchFilter:
 def _report(call: Call, bulk: BulkAction | None) -> BulkActionReport:
     if bulk is None:
         raise Problem(404, "No bulk action has this ID. It may have ended more than 30 days ago.", field="id")
-    is_hidden = any(map(call.hidden.is_tested_by, bulk.filter.payload))
+    is_hidden = any(map(call.hidden.is_tested_by, (*bulk.filter.payload, *bulk.filter.metadata)))
     return bulk_report(bulk, payloads=call.user.payloads and not is_hidden)

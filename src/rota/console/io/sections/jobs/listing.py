@@ -62,7 +62,7 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
     """List the jobs that match a filter, newest first.
 
     The work of one request is bounded, so a page can be short or empty although more jobs match. Follow `next` until it
-    is null. Filtering by `payload` needs the right to see payloads.
+    is null. Filtering by `payload` or `metadata` needs the right to see payloads.
     """
     now = datetime.now(UTC)
     wanted = search_filter(params, call.user, now=now, hidden=call.hidden)
@@ -155,5 +155,5 @@ def list_page(
     }
     if isinstance(found, Problem):
         return Page("jobs/list.html", {**values, "found": None, "problem": found}, status=found.status)
-    live_s = SLOW_LIVE_S if params.payload or found.partial else LIVE_S
+    live_s = SLOW_LIVE_S if params.payload or params.metadata or found.partial else LIVE_S
     return Page("jobs/list.html", {**values, "found": found, "problem": None}, live_s=live_s)

@@ -2,15 +2,16 @@
 -- Parameters: $1 ids uuid[] (descending), $2 limit integer. The conditions, each null for any: $3 kinds text[],
 --   $4 states text[], $5 tenant text, $6 also jobs without a tenant boolean, $7 due boolean, $8 batch uuid, $9 parent
 --   uuid, $10 created since and $11 until timestamptz, $12 ended since and $13 until timestamptz, $14 not changed after
---   timestamptz. For each payload field: $15 path text[] (an array literal), $16 value as text text[], $17 value as JSON
+--   timestamptz. For each field: $15 path text[] (an array literal), $16 value as text text[], $17 value as JSON
 --   text[]; a field matches if it equals either value. Also null for any: $18 the substates of queued jobs text[],
---   $19 worker text, $20 queues text[].
+--   $19 worker text, $20 queues text[]. Then $21 how many of the fields are in the payload integer; the rest are in the
+--   metadata.
 -- Rows: one: ids uuid[], newest first.
 -- Locks: none.
 -- Index: the primary keys, one lookup in each for every id.
 WITH field AS MATERIALIZED (
-    SELECT f.path::text[] AS path, f.as_text, f.as_json::jsonb AS as_json
-    FROM unnest($15::text[], $16::text[], $17::text[]) AS f (path, as_text, as_json)
+    SELECT f.path::text[] AS path, f.as_text, f.as_json::jsonb AS as_json, f.number <= $21::integer AS in_payload
+    FROM unnest($15::text[], $16::text[], $17::text[]) WITH ORDINALITY AS f (path, as_text, as_json, number)
 )
 SELECT ARRAY(
     SELECT j.id
@@ -27,7 +28,10 @@ SELECT ARRAY(
       AND ($18::text[] IS NULL OR j.state <> 'queued'
            OR (SELECT :substate(now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($18))
       AND (cardinality($15) = 0 OR NOT EXISTS (
-          SELECT FROM field
-          WHERE (j.payload #>> field.path = field.as_text OR j.payload #> field.path = field.as_json) IS NOT TRUE))
+          SELECT FROM field CROSS JOIN LATERAL (
+              SELECT CASE WHEN field.in_payload THEN j.payload
+                          ELSE substr(j.trace, nullif(strpos(j.trace, E'\n{'), 0))::jsonb END #> field.path AS value
+              OFFSET 0) AS stored
+          WHERE (stored.value #>> '{}' = field.as_text OR stored.value = field.as_json) IS NOT TRUE))
     ORDER BY given.number
     LIMIT $2::integer) AS ids
