@@ -50,6 +50,7 @@ from rota.worker.io.hooks.registry import Hooks
 
 if TYPE_CHECKING:
     from rota.app.compute_clients import ComputeClients
+    from rota.app.jobs import Jobs, SyncJobs
     from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin
     from rota.interfaces.compute import PolicyFunction
     from rota.interfaces.sessions import Session, SessionOptions, Sessions
@@ -81,6 +82,7 @@ else:
     DatabaseClient = lazy_type("rota.queue.client.io.database_client", "DatabaseClient")
     ExecServers = lazy_type("rota.interfaces.commands", "ExecServers")
     JobControl = lazy_type("rota.queue.client.io.backend", "JobControl")
+    Jobs = lazy_type("rota.app.jobs", "Jobs")
     JobStatus = lazy_type("rota.queue.status", "JobStatus")
     MiddlewareBackend = lazy_type("rota.worker.io.hooks.backend", "MiddlewareBackend")
     Objects = lazy_type("rota.objects.io.client", "Objects")
@@ -100,6 +102,7 @@ else:
     Stdin = lazy_type("rota.interfaces.commands", "Stdin")
     StepStatus = lazy_type("rota.queue.status", "StepStatus")
     Store = lazy_type("rota.queue.io.store", "Store")
+    SyncJobs = lazy_type("rota.app.jobs", "SyncJobs")
     SyncObjects = lazy_type("rota.objects.io.client", "SyncObjects")
     SyncSchedules = lazy_type("rota.tasks.io.schedules", "SyncSchedules")
     SyncWebhooks = lazy_type("rota.webhooks.io.client", "SyncWebhooks")
@@ -187,6 +190,13 @@ class App(Declarations):
         from rota.app.compute_clients import ComputeClients
 
         return ComputeClients(lambda: self.settings, lambda: self._compute_policy)
+
+    @cached_property
+    def jobs(self) -> "Jobs":
+        """Lists, counts, retries and cancels jobs by a filter: `await app.jobs.list(...)`."""
+        from rota.app.jobs import Jobs
+
+        return Jobs(self)
 
     @cached_property
     def objects(self) -> "Objects":
@@ -1140,6 +1150,13 @@ class _OnDatabase(App):
         return self._app.handlers
 
     @property
+    def jobs(self) -> "Jobs":
+        from rota.app.jobs import Jobs
+
+        # A program may have its own attribute of this name.
+        return Jobs(self) if isinstance(own := self._app.jobs, Jobs) else own
+
+    @property
     def _hooks(self) -> Hooks:  # type: ignore[override]
         return self._app._hooks
 
@@ -1208,6 +1225,13 @@ class SyncApp:
 
     def __init__(self, app: App) -> None:
         self._app = app
+
+    @cached_property
+    def jobs(self) -> "SyncJobs":
+        """The blocking version of `App.jobs`."""
+        from rota.app.jobs import SyncJobs
+
+        return SyncJobs(self._app)
 
     @cached_property
     def objects(self) -> "SyncObjects":

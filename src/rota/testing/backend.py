@@ -15,6 +15,7 @@ from rota.errors import ResultTimeout
 from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.model.ids import BatchId, JobId
+from rota.queue.admin.io.job_source import JobSource
 from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
@@ -28,6 +29,7 @@ from rota.queue.schedules import ScheduleRequest, ScheduleRow
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem
 from rota.testing.batch_results import MemoryBatchReader
+from rota.testing.job_source import MemoryJobSource
 from rota.testing.steps import waits_of
 
 T = TypeVar("T")
@@ -58,6 +60,7 @@ class MemoryBackend:
         self._batches = 0
         self._duplicates: dict[JobId, list[tuple[Any, StandbyEnqueue]]] = {}
         self.batch_reader = MemoryBatchReader(store)
+        self.job_source: JobSource = MemoryJobSource(store)
 
     async def start(self) -> None:
         """Does nothing, because there is no connection to open."""

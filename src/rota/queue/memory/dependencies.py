@@ -72,6 +72,10 @@ class MemoryDependencies:
         jobs = [twin] if (twin := self._rows.stand_ins.get(job_id)) else list(self._after.get(job_id, ()))
         return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
+    def awaited(self, jobs: Iterable[JobId]) -> list[tuple[JobId, JobId]]:
+        """Returns each of these jobs with each job that it has spawned, joins or runs after."""
+        return [(job_id, other) for job_id in jobs for other in self._copies.get(job_id, ())]
+
     def is_awaited(self, job_id: JobId) -> bool:
         """Returns whether another job has spawned this one, joins it or runs after it."""
         return any(job_id != self._rows.stand_ins.get(other) for other in self._dependents.get(job_id, ()))

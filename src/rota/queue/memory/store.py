@@ -95,4 +95,5 @@ class MemoryStore:
         self.tries = jobs.tries
         self.results = jobs.results
         self.retry = jobs.retry
+        self.awaited = dependencies.awaited
         self.show = jobs.show

@@ -1,0 +1,131 @@
+"""`app.jobs` gives the same answers on PostgreSQL and in the in-memory queue."""
+
+from collections.abc import AsyncIterator
+from uuid import UUID
+
+import pytest
+import pytest_asyncio
+
+import rota
+from rota.queue.admin.answers import JobChanges
+from rota.testing import drain, in_memory
+from tests.conformance.queues import empty
+
+USER = UUID(int=7)
+
+
+class Program:
+    """An app whose tasks fail while `broken` is true."""
+
+    def __init__(self, dsn: str | None) -> None:
+        self.app = app = rota.App(settings=rota.Settings(dsn=dsn))
+        self.jobs, self.broken = app.jobs, True
+        self.drain = lambda: drain(app)
+
+        @app.task(max_tries=1)
+        async def load(path: str) -> UUID:
+            rota.current().progress(0.5)
+            return await book(path == "good")
+
+        @app.task(max_tries=1)
+        async def trip() -> None:
+            try:
+                await rota.current().step("book", book)
+            except rota.StepFailed:
+                await rota.current().step("refund", book, True)
+                raise
+
+        async def book(works: bool = False) -> UUID:
+            if self.broken and not works:
+                raise rota.Fail("broken")
+            return USER
+
+        self.load = load
+
+    async def add(self, task: str = "load", path: str = "bad", **options) -> UUID:
+        return (await self.app.enqueue(task, {} if task == "trip" else {"path": path}, **options)).id
+
+    async def ids(self, **conditions) -> list[UUID]:
+        found = [job.id for job in await self.jobs.list(**conditions)]
+        assert await self.jobs.count(**conditions) == len(found)
+        return found
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def program(target, monkeypatch) -> AsyncIterator[Program]:
+    # The bounds of the console's search and of one transaction must not cut an answer short.
+    monkeypatch.setattr("rota.queue.monitor.io.search.EXAMINED_MAX", 3)
+    monkeypatch.setattr("rota.queue.admin.io.job_source.EXAMINED_MAX", 3)
+    monkeypatch.setattr("rota.queue.admin.io.matching.CHUNK_MAX", 2)
+    program = Program(target and target.dsn)
+    if target is None:
+        with in_memory(program.app) as queue:
+            program.drain = queue.drain
+            yield program
+        return
+    async with program.app:
+        await empty(await program.app.database())
+        yield program
+
+
+async def test_conditions_and_pages(program: Program) -> None:
+    add, ids, jobs = program.add, program.ids, program.jobs
+    number = await add(metadata={"user": 3, "a.b": True}, tenant="acme")
+    text = await add(path="3", metadata={"user": "3", "a.b": 1})
+    other = await add("other", metadata={"user": USER, "name": None}, tenant="umbrella")
+    rest = [await add(metadata=metadata) for metadata in ({"user": 30}, {"user": [3]}, {"user": "03"}, None)]
+
+    assert await ids() == [*rest[::-1], other, text, number]
+    assert await ids(metadata={"user": 3}) == await ids(metadata={"user": "3"}) == [text, number]
+    assert await ids(metadata={"user": 3, "a.b": True}) == await ids(tenant="acme") == [number]
+    assert await ids(metadata={"user": USER}) == await ids(task=["other", "unknown"]) == [other]
+    assert await ids(metadata={"user": 3}, payload={"path": 3}) == [text]
+    assert await ids(task=program.load, state=["running", rota.State.QUEUED], ids=[str(text), other]) == [text]
+    assert await ids(tenant=rota.NO_TENANT) == [*rest[::-1], text]
+    for nothing in ({"ids": []}, {"state": "done"}, {"metadata": {"name": "null"}}, {"metadata": {"path": "bad"}}):
+        assert await ids(**nothing) == []
+
+    (first,) = await jobs.list(metadata={"user": 3}, limit=1)
+    await add(metadata={"user": 3})
+    await program.app.cancel(number)
+    assert [job.id for job in await jobs.list(metadata={"user": 3}, limit=2, after=str(first.id))] == [number]
+
+
+async def test_a_users_jobs_are_shown_and_the_failed_ones_retried(program: Program) -> None:
+    add, jobs, mine = program.add, program.jobs, {"metadata": {"user": 3}}
+    good, bad, unwanted = await add(path="good", **mine), await add(**mine), await add(**mine)
+    held = await add(dedupe=rota.open_key("k"), **mine)
+    dependent, undone = await add(after=[bad], **mine), await add("trip", **mine)
+    foreign = await add(metadata={"user": 4})
+    assert await jobs.cancel(ids=[unwanted, foreign], **mine) == JobChanges([unwanted], {foreign: "no_match"})
+    (waiting,) = await jobs.list(ids=[dependent])
+    assert waiting.waiting_for is not None and waiting.waiting_for == (await program.app.status(dependent)).waiting_for
+    await program.drain()
+
+    failed, done = await jobs.list(ids=[good, bad])
+    assert (done.result, done.payload, done.metadata) == (USER, {"path": "good"}, {"user": 3})
+    assert (failed.state, failed.progress) == ("failed", {"fraction": 0.5}) and "broken" in failed.error
+    assert dict(failed) == {**await program.app.status(bad), "payload": {"path": "bad"}, **mine}
+
+    program.broken = False
+    await add(dedupe=rota.open_key("k"), delay_s=3600)
+    assert (await jobs.retry(ids=[dependent, good])).skipped == {dependent: "cancelled_again", good: "no_match"}
+    assert await jobs.retry(**mine) == JobChanges([bad], {held: "key_held", undone: "needs_choice"})
+    assert (await jobs.retry(task="trip", from_step="fly")).skipped == {undone: "no_such_step"}
+    assert (await jobs.retry(task="trip", restart=True)).changed == [undone]
+    assert (await jobs.retry(state="cancelled")).changed == [dependent, unwanted]
+    assert await program.ids(state="failed") == [foreign, held]
+
+
+async def test_actions_reach_all_matches_and_retry_awaited_jobs_first(program: Program) -> None:
+    chain: list[UUID] = []
+    for _ in range(5):
+        chain.append(await program.add(after=chain[-1:], tenant="acme"))
+    spared = await program.add()
+    assert await program.jobs.cancel(tenant="acme", reason="Closed") == JobChanges(chain[::-1], {})
+    assert (await program.app.status(chain[0])).error == "Closed"
+    assert await program.ids(state="queued") == [spared]
+    assert await program.jobs.retry(tenant="acme", state="cancelled") == JobChanges(chain[::-1], {})
+    assert await program.jobs.count(state="queued") == 6
+    with pytest.raises(rota.SettingsError, match="needs a condition"):
+        await program.jobs.cancel()

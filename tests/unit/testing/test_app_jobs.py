@@ -1,0 +1,62 @@
+"""The arguments that `app.jobs` refuses, its blocking version, and programs that have their own `app.jobs`."""
+
+import pytest
+
+import rota
+from rota.testing import in_memory
+
+app = rota.App(settings=rota.Settings())
+
+
+@app.cron("0 3 * * *")
+def report() -> None: ...
+
+
+@pytest.mark.parametrize("method", ["list", "count", "retry", "cancel"])
+async def test_a_missing_value_never_widens_a_filter(method: str) -> None:
+    missing = [{name: value} for name in ("task", "state", "tenant") for value in (None, "", [], {})]
+    for name in ("metadata", "payload"):
+        missing += [{name: value} for empty in (None, "", [], {}) for value in (empty, {"user": empty})]
+    for conditions in (*missing, {"ids": None}, {"ids": ""}, {"ids": [None]}, {"task": iter(())}):
+        with in_memory(app), pytest.raises(rota.SettingsError, match="Give a value"):
+            await getattr(app.jobs, method)(**{"task": "load", **conditions})
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments", "message"),
+    [
+        ("retry", {"restart": True}, "needs a condition"),
+        ("retry", {"state": "done"}, "use failed, cancelled, expired"),
+        ("retry", {"task": "load", "restart": True, "keep_steps": True}, "only one of"),
+        ("cancel", {"user_id": 3}, "no condition 'user_id'"),
+        ("count", {"state": "pending"}, "use queued, running, done"),
+        ("count", {"tenant": 3}, "use a string"),
+        ("count", {"metadata": "user=3"}, "use a dict"),
+        ("count", {"metadata": {"user": [1, 2]}}, "one string, number or boolean"),
+        ("list", {"limit": 0}, "Invalid limit"),
+    ],
+)
+def test_invalid_arguments(method: str, arguments: dict, message: str) -> None:
+    with in_memory(app), pytest.raises(rota.SettingsError, match=message):
+        getattr(app.sync.jobs, method)(**arguments)
+
+
+def test_cancel_spares_a_schedule_unless_it_is_named() -> None:
+    with in_memory(app, schedules=True):
+        job = app.sync.enqueue("load")
+        assert app.sync.jobs.cancel(state="queued").changed == [job.id]
+        (run,) = app.sync.jobs.list(state="queued")
+        assert app.sync.jobs.cancel(task=report).changed == [run.id]
+
+
+def test_a_program_keeps_its_own_attribute_jobs() -> None:
+    class Subclass(rota.App):
+        def jobs(self) -> str:
+            return "own"
+
+    assigned = rota.App(settings=rota.Settings())
+    assigned.jobs = lambda: "own"
+    for own in (assigned, Subclass(settings=rota.Settings())):
+        with in_memory(own):
+            assert own.jobs() == own.on("eu").jobs() == "own"
+            assert own.sync.jobs.count() == 0
