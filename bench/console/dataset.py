@@ -33,21 +33,25 @@ _JOBS: Final = f"""
                    || lpad(to_hex(n), 15, '0'))::uuid AS id,
                ('{{"order": {{"id": ' || n || ', "total": 19.9}}, "to": "customer-' || n || '@example.com"}}')::jsonb
                    AS payload,
-               abs(mod(hashint4(-n), 1000)) AS luck
+               abs(mod(hashint4(-n), 1000)) AS luck,
+               CASE WHEN $6::integer > 0 THEN chr(10) || '{{"user_id":' || abs(mod(hashint4(n + 1), $6)) || '}}' END
+                   AS trace
         FROM job
     )"""
 _ENDED: Final = f"""{_JOBS}
     INSERT INTO rota.ended_jobs (id, kind, tenant, payload, created_at, run_after, started_at, finished_at, state,
-                                 tries, lease_epoch, max_tries, priority, place, leased_by, last_error)
+                                 tries, lease_epoch, max_tries, priority, place, leased_by, last_error, trace)
     SELECT id, kind, tenant, payload, at, at, at + luck * interval '2 ms', at + luck * interval '3 ms',
            CASE WHEN luck < 10 THEN 'failed' WHEN luck = 10 THEN 'cancelled' ELSE 'done' END,
            CASE WHEN luck < 10 THEN 3 ELSE 1 END, CASE WHEN luck < 10 THEN 3 ELSE 1 END, 3, 0, 'worker',
            'worker-1:7:0a1b2c3d',
-           CASE WHEN luck < 7 THEN 'TimeoutError: no response within 30 s' WHEN luck < 10 THEN 'KeyError: ''to''' END
+           CASE WHEN luck < 7 THEN 'TimeoutError: no response within 30 s' WHEN luck < 10 THEN 'KeyError: ''to''' END,
+           trace
     FROM row"""
 _QUEUED: Final = f"""{_JOBS}
-    INSERT INTO rota.open_jobs (id, kind, tenant, payload, created_at, run_after)
-    SELECT id, kind, tenant, payload, at, CASE WHEN luck < 100 THEN at + interval '2 days' ELSE at END FROM row"""
+    INSERT INTO rota.open_jobs (id, kind, tenant, payload, created_at, run_after, trace)
+    SELECT id, kind, tenant, payload, at, CASE WHEN luck < 100 THEN at + interval '2 days' ELSE at END, trace
+    FROM row"""
 _TRIES: Final = """
     INSERT INTO rota.tries (job_id, epoch, started_at, ended_at, holder, ended, error)
     SELECT id, epoch, started_at, finished_at, leased_by, CASE WHEN epoch = 3 THEN 'failed' ELSE 'retry' END, last_error
@@ -60,8 +64,11 @@ _INDEXES: Final = """
     WHERE indrelid IN ('rota.open_jobs'::regclass, 'rota.ended_jobs'::regclass) AND NOT indisprimary"""
 
 
-async def fill(dsn: str, *, ended: int, queued: int) -> None:
-    """Adds the jobs to a migrated database. The indexes are built afterwards, which is several times faster."""
+async def fill(dsn: str, *, ended: int, queued: int, users: int = 0) -> None:
+    """Adds the jobs to a migrated database. The indexes are built afterwards, which is several times faster.
+
+    With `users`, each job has one of so many values of `user_id` in its metadata.
+    """
     settings = {"maintenance_work_mem": "512MB", "jit": "off"}
     began = time.monotonic()
 
@@ -80,7 +87,7 @@ async def fill(dsn: str, *, ended: int, queued: int) -> None:
             )
             for first in range(1, jobs + 1, CHUNK):
                 last = min(first + CHUNK - 1, jobs)
-                await pool.execute(statement, first, last, start, apart, variant)
+                await pool.execute(statement, first, last, start, apart, variant, users)
                 if last == jobs or last % (4 * CHUNK) == 0:
                     progress(f"{last:,} rows")
 

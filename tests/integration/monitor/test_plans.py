@@ -16,8 +16,9 @@ from rota.queue.monitor.io.error_groups import ErrorGroups
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
 from rota.queue.monitor.overview import EVERYTHING, Viewer
-from rota.queue.monitor.search import SearchFilter
+from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.series import Span
+from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import Server
 
 ROWS_MAX = 10_000
@@ -108,6 +109,29 @@ async def test_workflows_are_found_behind_many_other_jobs(database: CountingData
         page = await WorkflowSearch(database, EVERYTHING).page(wanted)
         assert (len(page.jobs), page.partial) == (found, False), wanted
         assert database.rows_read < ROWS_MAX, wanted
+
+
+async def test_the_manuals_index_serves_a_search_by_metadata(migrated_dsn: str) -> None:
+    (index,) = (one.text for one in blocks_of(ROOT / "docs/guide/managing-jobs.md") if "USING gin" in one.text)
+    database = CountingDatabase(Target(migrated_dsn), size=1)
+    wanted = SearchFilter(metadata=(PayloadMatch.parse("org=a"), PayloadMatch.parse("user=3")))
+    try:
+        await database.fetch(
+            "INSERT INTO rota.ended_jobs (id, created_at, run_after, finished_at, kind, payload, state, place, "
+            "lease_epoch, priority, tries, trace) "
+            "SELECT lpad(to_hex(n), 32, '0')::uuid, now(), now(), now(), 'mail', '{}', 'done', 'worker', 1, 0, 1, "
+            'chr(10) || CASE n WHEN 1 THEN \'not JSON\' WHEN 2 THEN \'{"org": "a", "user": "3"}\' '
+            "ELSE jsonb_build_object('org', 'a', 'user', n)::text END FROM generate_series(1, 1000) AS n"
+        )
+        search = JobSearch(database, EVERYTHING)
+        assert (await search.page(wanted, examined_max=100)).partial
+        await database.fetch(index)
+        database.rows_read = 0
+        page = await search.page(wanted, examined_max=100)
+    finally:
+        await database.stop()
+    assert ([job.id.int for job in page.jobs], page.partial) == ([3, 2], False)
+    assert database.rows_read < 50
 
 
 async def test_overview_and_charts_read_few_rows(database: CountingDatabase) -> None:
