@@ -50,7 +50,6 @@ from rota.worker.io.hooks.registry import Hooks
 
 if TYPE_CHECKING:
     from rota.app.compute_clients import ComputeClients
-    from rota.app.jobs import Jobs, SyncJobs
     from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin
     from rota.interfaces.compute import PolicyFunction
     from rota.interfaces.sessions import Session, SessionOptions, Sessions
@@ -67,6 +66,7 @@ if TYPE_CHECKING:
     from rota.queue.monitor.overview import Viewer
     from rota.queue.pause import Pause, PauseScope
     from rota.queue.status import JobStatus, StepStatus
+    from rota.tasks.io.jobs import Jobs, SyncJobs
     from rota.tasks.io.schedules import Schedules, SyncSchedules
     from rota.webhooks.io.client import SyncWebhooks, Webhooks
     from rota.worker.io.hooks.backend import MiddlewareBackend
@@ -82,7 +82,7 @@ else:
     DatabaseClient = lazy_type("rota.queue.client.io.database_client", "DatabaseClient")
     ExecServers = lazy_type("rota.interfaces.commands", "ExecServers")
     JobControl = lazy_type("rota.queue.client.io.backend", "JobControl")
-    Jobs = lazy_type("rota.app.jobs", "Jobs")
+    Jobs = lazy_type("rota.tasks.io.jobs", "Jobs")
     JobStatus = lazy_type("rota.queue.status", "JobStatus")
     MiddlewareBackend = lazy_type("rota.worker.io.hooks.backend", "MiddlewareBackend")
     Objects = lazy_type("rota.objects.io.client", "Objects")
@@ -102,7 +102,7 @@ else:
     Stdin = lazy_type("rota.interfaces.commands", "Stdin")
     StepStatus = lazy_type("rota.queue.status", "StepStatus")
     Store = lazy_type("rota.queue.io.store", "Store")
-    SyncJobs = lazy_type("rota.app.jobs", "SyncJobs")
+    SyncJobs = lazy_type("rota.tasks.io.jobs", "SyncJobs")
     SyncObjects = lazy_type("rota.objects.io.client", "SyncObjects")
     SyncSchedules = lazy_type("rota.tasks.io.schedules", "SyncSchedules")
     SyncWebhooks = lazy_type("rota.webhooks.io.client", "SyncWebhooks")
@@ -194,7 +194,7 @@ class App(Declarations):
     @cached_property
     def jobs(self) -> "Jobs":
         """Lists, counts, retries and cancels jobs by a filter: `await app.jobs.list(...)`."""
-        from rota.app.jobs import Jobs
+        from rota.tasks.io.jobs import Jobs
 
         return Jobs(self)
 
@@ -1151,7 +1151,7 @@ class _OnDatabase(App):
 
     @property
     def jobs(self) -> "Jobs":
-        from rota.app.jobs import Jobs
+        from rota.tasks.io.jobs import Jobs
 
         # A program may have its own attribute of this name.
         return Jobs(self) if isinstance(own := self._app.jobs, Jobs) else own
@@ -1229,7 +1229,7 @@ class SyncApp:
     @cached_property
     def jobs(self) -> "SyncJobs":
         """The blocking version of `App.jobs`."""
-        from rota.app.jobs import SyncJobs
+        from rota.tasks.io.jobs import SyncJobs
 
         return SyncJobs(self._app)
 

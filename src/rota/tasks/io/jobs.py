@@ -6,13 +6,14 @@ from functools import partial, wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, Unpack, cast
 from uuid import UUID
 
-from rota.app.application import App
 from rota.errors import SettingsError
+from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action
 from rota.queue.admin.answers import JobChanges, ListedJob, changes_of, listed_job
 from rota.queue.admin.conditions import JobConditions, filter_of, states_for
 from rota.queue.admin.io.job_source import DatabaseJobSource, JobSource
-from rota.queue.declarations.registry import kind_of
+from rota.queue.client.io.backend import Backend
+from rota.queue.declarations.registry import Registry, kind_of
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import JobRow
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
@@ -25,6 +26,18 @@ T = TypeVar("T")
 
 LIMIT_MAX: Final = 10_000
 """The largest page, as for `rota jobs list`."""
+
+
+class _App(Protocol):
+    """The part of `App` that `Jobs` uses."""
+
+    _registry: Registry
+    _replacement: Backend | None
+
+    @property
+    def _backend(self) -> Backend: ...
+    def _at_home(self, tenant: str | None) -> "_App": ...
+    async def database(self) -> Database: ...
 
 
 class _MemoryBackend(Protocol):
@@ -41,7 +54,7 @@ class Jobs:
     `App.cancel`, the methods are not limited to the tenant of a running job. See docs/guide/managing-jobs.md.
     """
 
-    def __init__(self, app: App) -> None:
+    def __init__(self, app: _App) -> None:
         self._app = app
 
     async def list(
@@ -134,7 +147,7 @@ def _blocking(
 class SyncJobs:
     """The type of `app.sync.jobs`: blocking versions of the methods of `Jobs`."""
 
-    def __init__(self, app: App) -> None:
+    def __init__(self, app: _App) -> None:
         self._app = app
 
     list = _blocking(Jobs.list)
