@@ -102,19 +102,18 @@ def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *,
 
 def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
     name, values = kind_of(kind), dict(wanted)
-    if unknown := {key: value for key, value in values.items() if key not in _FIELDS}:
-        raise TypeError(
-            f"A job has no field {next(iter(unknown))!r}. To match a task's arguments, pass all of them as a dict: "
-            f"payload={unknown!r}. The other fields: {', '.join(list(Wanted.__annotations__)[1:])}."
-        )
     if "delay_s" in wanted:
         values["delay_s"] = to_seconds(wanted["delay_s"])
     if "payload" in values:
         forms = _stored_forms(values.pop("payload"))
         jobs = [job for job in jobs if job.payload in forms]
-    return name, [
-        job for job in jobs if job.kind == name and all(getattr(job, field) == value for field, value in values.items())
-    ]
+    jobs = [job for job in jobs if job.kind == name]
+    if jobs and (unknown := {key: value for key, value in values.items() if key not in _FIELDS}):
+        raise TypeError(
+            f"A job has no field {next(iter(unknown))!r}. To match a task's arguments, pass all of them as a dict: "
+            f"payload={unknown!r}. The other fields: {', '.join(list(Wanted.__annotations__)[1:])}."
+        )
+    return name, [job for job in jobs if all(getattr(job, field) == value for field, value in values.items())]
 
 
 def _stored_forms(payload: Any) -> list[Any]:

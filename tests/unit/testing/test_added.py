@@ -61,8 +61,10 @@ async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:
             queue.assert_enqueued(thumbnail, count=1)
 
 
-def test_an_argument_in_place_of_the_payload_gets_a_hint() -> None:
+async def test_an_argument_in_place_of_the_payload_gets_a_hint() -> None:
     with in_memory(app) as queue:
+        queue.assert_not_enqueued(thumbnail, user_id=3)  # true, whatever the name means
+        await app.enqueue(thumbnail, Film("a.mp4"))
         for check in (queue.assert_enqueued, queue.assert_not_enqueued):
             with pytest.raises(TypeError, match=r"no field 'user_id'.*payload=\{'user_id': 3\}"):
                 check(thumbnail, user_id=3)
