@@ -310,5 +310,5 @@ def _unsupported_message(conn: Any, *, mode: str) -> str:
     if name in _SYNC and mode == "async":
         return f"{type_name} is synchronous. Use app.sync.enqueue(…) with it, without await."
     if name in _ASYNC:
-        return f"{type_name} is asynchronous. Use `await app.enqueue(…)` with it."
+        return f"{type_name} is asynchronous. Use `await task.using(conn=…).aenqueue(…)` or `await app.enqueue(…)`."
     return f"Rota cannot enqueue on a {type_name}. It takes {TAKEN}."

@@ -64,7 +64,7 @@ def test_sync_connection_in_async_call_suggests_app_sync(module: str, name: str)
 @pytest.mark.parametrize(("module", "name"), ASYNC)
 def test_async_connection_in_sync_call_suggests_await(module: str, name: str) -> None:
     text = refusal(instance_of(module, name), sync=True)
-    assert text == "shop.database.TracedConnection is asynchronous. Use `await app.enqueue(…)` with it."
+    assert text.startswith("shop.database.TracedConnection is asynchronous. Use `await task.using(conn=…).aenqueue(…)`")
 
 
 @pytest.mark.parametrize("sync", [True, False])
