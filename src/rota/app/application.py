@@ -1126,6 +1126,8 @@ class _OnDatabase(App):
     _router = _of_app("_router")
     _database_backend = _of_app("_database_backend")
     _compute = _of_app("_compute")
+    # A program's subclass of `App` may have its own method of this name.
+    include = _of_app("include")
 
     def __init__(self, app: App, name: str) -> None:
         vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self.database))

@@ -6,6 +6,7 @@ handlers can be imported without any settings. This module opens no connections:
 
 import sys
 import warnings
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -427,11 +428,12 @@ class TaskDecorators:
         return str(task.name)
 
 
-class BaseBlueprint(TaskDecorators):
+class BaseBlueprint(TaskDecorators, ABC):
     """The part of `Blueprint` that an app uses."""
 
+    @abstractmethod
     def _add_app(self, app: "Declarations", *, default: bool) -> None:
-        raise NotImplementedError
+        """Repeats the blueprint's declarations in the app."""
 
 
 class Declarations(TaskDecorators, HookDecorators):

@@ -29,7 +29,7 @@ from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.completions.time_limit import with_recovery_time
 from rota.worker.handlers.handler import Handler
-from rota.worker.io.children.pooling import _variable_of, in_children
+from rota.worker.io.children.pooling import in_children, variable_of
 from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
@@ -118,7 +118,7 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
         # A blueprint's module does not import the app, which its tasks need in a child process to enqueue.
         with suppress(SettingsError):
             # A main file may create the app under its guard, or be unsafe to run twice.
-            if (app_at := _variable_of(app))[0] != "__main__":
+            if (app_at := variable_of(app))[0] != "__main__":
                 handlers |= {name: replace(handlers[name], app_at=app_at) for name in included}
     return {name: with_recovery_time(handler, app.settings.recovery_s) for name, handler in handlers.items()}
 

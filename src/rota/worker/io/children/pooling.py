@@ -14,14 +14,14 @@ from rota.worker.handlers.handler import Handler
 
 def in_children(handlers: Mapping[str, Handler], *, app: object) -> dict[str, Handler]:
     """Returns the handlers, with each plain function in a child process unless it asks for a thread."""
-    variable = _variable_of(app)
+    variable = variable_of(app)
     return {
         name: one if one.is_async or one.kind.isolation == "thread" else replace(one, in_child=True, app_at=variable)
         for name, one in handlers.items()
     }
 
 
-def _variable_of(app: object) -> tuple[str, str]:
+def variable_of(app: object) -> tuple[str, str]:
     """Returns the module and the name of a variable that holds the app. The outermost import has ended last."""
     for module_name, module in reversed(list(sys.modules.items())):
         # multiprocessing lists the main module under a second name.
