@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from rota.io.postgres.blocking import BlockingConnection
     from rota.model.ids import BatchId, JobId
     from rota.objects.store import ObjectInfo
+    from rota.queue.admin.answers import JobChanges, ListedJob
     from rota.queue.batch_results import BatchResult
     from rota.queue.conditions import KeyLimit
     from rota.queue.failures import JobFailure
@@ -147,6 +148,7 @@ __all__ = [
     "GatewayRefused",
     "GiveBack",
     "JobCancelled",
+    "JobChanges",
     "JobEnded",
     "JobFailed",
     "JobFailure",
@@ -158,6 +160,7 @@ __all__ = [
     "JournalCorrupt",
     "KeyLimit",
     "LeaseLost",
+    "ListedJob",
     "Media",
     "MediaError",
     "NewJob",
@@ -230,6 +233,7 @@ _EXPORTS = {
     "io.logs.records": "JobLogFilter",
     "io.postgres.blocking": "BlockingConnection",
     "objects.store": "ObjectInfo",
+    "queue.admin.answers": "JobChanges ListedJob",
     "queue.batch_results": "BatchResult",
     "queue.failures": "JobFailure",
     "queue.job": (

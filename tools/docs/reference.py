@@ -26,14 +26,14 @@ NOTICE: Final = "<!-- Generated from the code by `./dev docs`. Do not edit. -->\
 
 API_SECTIONS: Final = {
     "The application": "App",
-    "Tasks": "Task PayloadWarning",
+    "Tasks": "Task Blueprint PayloadWarning",
     "Inside a task": "Context current CurrentStep Suspended",
     "Outcomes that a task can return or raise": "Retry Fail Snooze Again Yield GiveBack Cancelled",
     "Retry policies and rate limits": "Exponential Fixed Rate",
     "Uniqueness keys": "open_key queued_key forever_key replace_key merge_key debounce_key throttle_key",
     "Jobs and batches": (
         "NewJob PendingJob Enqueued EnqueuedBatch BatchStatus BatchCounts BatchResult JobFailure JobStatus State "
-        "StreamItem Schedule"
+        "ListedJob JobChanges StreamItem Schedule"
     ),
     "Workers": "Worker",
     "Runners": "Session Workspace ComputePolicy Media",
@@ -100,6 +100,9 @@ def _api_sections() -> Iterator[str]:
         if names == "App":
             yield "## Without asyncio: app.sync"
             yield _entries("rota.app", ["SyncApp"])
+            yield "## Finding and changing jobs: app.jobs"
+            yield _entries("rota.tasks.io.jobs", ["Jobs"])
+            yield _entries("rota.queue.admin.conditions", ["JobConditions"])
             yield "## The object store: app.objects"
             yield _entries("rota.objects.io.client", ["Objects"])
             yield "## Stored schedules: app.schedules"
