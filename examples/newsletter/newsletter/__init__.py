@@ -1,0 +1,1 @@
+"""A newsletter service: accounts import subscribers, and send campaigns to them."""

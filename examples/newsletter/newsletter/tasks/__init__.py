@@ -1,0 +1,1 @@
+"""The background tasks. Each module declares its own on a blueprint, and imports no app."""
