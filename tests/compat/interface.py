@@ -29,6 +29,8 @@ NAMES = (
     "rota.cli.main:main",
 )
 """Public names in modules without a list of their own."""
+CLIENTS = ("objects", "schedules", "webhooks")
+"""The attributes of an app, and of its `sync`, whose classes a program uses without importing them."""
 RETURNED = (
     "App.batch", "App.exec", "App.session", "App.session.ffmpeg", "App.session.ffprobe", "App.session.publish",
     "App.session.stage", "App.session.stat", "App.position", "App.store", "Context.finish_with",
@@ -56,7 +58,7 @@ def python_facts():
     for path in (*exported, *NAMES):
         facts.update(_object_facts(f"python {path.replace(':', '.')}", _resolve(path)))
     app = importlib.import_module("rota").App()
-    for path in ("sync", "objects", "webhooks", "sync.objects", "sync.webhooks"):
+    for path in ("sync", *CLIENTS, *(f"sync.{client}" for client in CLIENTS)):
         facts.update(_member_facts(f"python rota.App.{path}", type(operator.attrgetter(path)(app))))
     for path in RETURNED:
         first, *methods = path.split(".")

@@ -6,6 +6,7 @@ from datetime import date
 import rota
 
 app = rota.App()
+fields = rota.Blueprint()
 
 
 @app.task(queue="stones", limit=1, max_tries=2, retry=rota.Fixed(3600))
@@ -13,12 +14,15 @@ async def grind(sack: int) -> str:
     return (await rota.current().run("grind", input=bytes(sack))).output.decode()
 
 
-@app.task(queue="mill")
+@fields.task(queue="mill")
 async def harvest() -> str:
     ctx = rota.current()
     day = await ctx.step("day", lambda: date(2027, 8, 1))  # Without a type, it becomes a string, and the job warns.
     await ctx.wait("dry")
     return day
+
+
+app.include(fields)
 
 
 @app.task(queue="mill")
