@@ -29,12 +29,12 @@ NAMES = (
     "rota.cli.main:main",
 )
 """Public names in modules without a list of their own."""
-CLIENTS = ("objects", "schedules", "webhooks")
+CLIENTS = ("jobs", "objects", "schedules", "webhooks")
 """The attributes of an app, and of its `sync`, whose classes a program uses without importing them."""
 RETURNED = (
     "App.batch", "App.exec", "App.session", "App.session.ffmpeg", "App.session.ffprobe", "App.session.publish",
     "App.session.stage", "App.session.stat", "App.position", "App.store", "Context.finish_with",
-    "Workspace.exec", "Workspace.list", "Workspace.status",
+    "Workspace.exec", "Workspace.list", "Workspace.status", "App.jobs.list", "App.jobs.retry",
 )  # fmt: skip
 """Methods that return an object whose class a program uses without importing it."""
 DATA_KEYS = {"fields", "payload", "progress", "running"}
@@ -63,6 +63,9 @@ def python_facts():
     for path in RETURNED:
         first, *methods = path.split(".")
         returned = _resolve(f"rota:{first}")
+        if methods[0] in CLIENTS:
+            client = methods.pop(0)
+            first, returned = f"{first}.{client}", type(getattr(app, client))
         for method in methods:
             returned = next(_rota_classes(typing.get_type_hints(getattr(returned, method))["return"]))
         facts.update(_member_facts(f"python rota.{first}.{'().'.join(methods)}()", returned))

@@ -36,8 +36,13 @@ async def sift() -> str:
 def add_work() -> None:
     for sack in (1, 2, 3):
         grind.enqueue(sack)
-    harvest.enqueue()
+    harvest.using(metadata={"farm": 7}).enqueue()
     sift.enqueue()
+
+
+def print_harvests() -> None:
+    for job in app.sync.jobs.list(task=harvest, metadata={"farm": 7}):
+        print(job.id, job.state)
 
 
 if __name__ == "__main__":
