@@ -8,6 +8,9 @@ Two rules are implemented here (see docs/guide/delivery-guarantees.md):
   stopped one heartbeat interval before the lease expires. A thread cannot be stopped, so its lease is kept until it or
   its process has ended. A task counts as making progress for its `quiet_s`.
 
+A changed progress value does not wait for the heartbeat: it is written by an extra renewal, which all jobs share. That
+renewal leaves the heartbeats as they are, so a job never stalls sooner because of it.
+
 This module is pure: the caller passes `now`, in seconds of a monotonic clock that keeps counting while the machine
 sleeps. It is not thread-safe; `rota.worker.io.leases.table` adds a lock.
 """
@@ -27,6 +30,8 @@ GIVE_BACK_S: Final = 2.0
 """The time allowed for killing a worker from outside and giving back its other jobs."""
 KEEP_EVERY_S: Final = 1.0
 """How often a kept lease is renewed. A sweep ends a cancelled job that goes without it for a few seconds."""
+PROGRESS_EVERY_S: Final = 1.0
+"""How often a process writes the changed progress values of its jobs between their heartbeats."""
 START_REPORT_S: Final = 0.1
 """A prefetched job that is still running after this long gets a renewal, so that its try counts if the worker dies."""
 
@@ -85,8 +90,11 @@ class HeldLease(Struct, gc=False):
     progress_notice_s: float
     """The same for a job with progress. It is shorter, because the renewal may still succeed."""
     progressed: bool = False
-    """Whether the job has made progress since the last renewal was sent."""
+    """Whether the job has made progress since its last heartbeat was sent."""
     progress: Any | None = None
+    """The latest value, until the database has confirmed it. The completion stores it if no renewal has."""
+    stored_progress: Any | None = None
+    """The last value that the database has confirmed."""
     sent_at: float | None = None
     """When the renewal in flight was sent."""
     closing: bool = False
@@ -135,6 +143,11 @@ class HeldLease(Struct, gc=False):
         """Whether there is progress that the database has not confirmed yet."""
         return self.progressed or self.sent_at is not None
 
+    @property
+    def is_finishing(self) -> bool:
+        """Whether renewals have stopped only because the handler is writing the completion."""
+        return self.closing and self.ends_at == self.stuck_at == inf
+
 
 Terms = tuple[float, float, float, float, float, float, float, float]
 """The fields of a new `HeldLease`, from `lease_s` to `progress_notice_s`."""
@@ -165,13 +178,15 @@ class LeaseTable:
     exit_by: float = inf
     """When the process must have exited, because it is giving back jobs that are still running in it."""
     _held: dict[JobId, HeldLease] = field(default_factory=dict)
+    _next_progress_at: float = -inf
+    """When changed progress values may next be written without a heartbeat."""
 
     def terms(self, *, lease_s: float, heartbeat_s: float, sent_at: float) -> Terms:
         """Computes what the leases of one kind and one claim have in common.
 
         Args:
             lease_s: Their duration, greater than 0.
-            heartbeat_s: How often progress is written; greater than 0 and less than `lease_s`.
+            heartbeat_s: How often they are renewed; greater than 0 and less than `lease_s`.
             sent_at: The clock just before the claim was sent.
         """
         margins = _margins(lease_s, heartbeat_s, self.margin_s)
@@ -277,19 +292,22 @@ class LeaseTable:
     def due(self, *, now: float) -> list[Renewal]:
         """Returns the renewals to send now, ordered by job ID, and marks them as in flight.
 
-        Report each batch's outcome with `renewed` or `unanswered`. Jobs without progress since their last renewal are
-        left out, and so are jobs with a renewal in flight.
+        Report each batch's outcome with `renewed` or `unanswered`. Jobs without progress since their last heartbeat
+        are left out, and so are jobs with a renewal in flight.
         """
-        renewals = []
+        renewals, writes_progress = [], now >= self._next_progress_at
         for held in self._held.values():
             # Without progress the renewal stays due, so that the next progress is written immediately.
-            if held.closing:
+            if held.closing or held.sent_at is not None or now >= held.deadline:
                 continue
-            if held.progressed and held.sent_at is None and held.next_renewal_at <= now < held.deadline:
-                renewals.append(Renewal(held.lease, held.lease_s, held.progress))
+            if held.progressed and held.next_renewal_at <= now:
                 held.progressed = False
-                held.progress = None
-                held.sent_at = now
+            elif writes_progress and held.progress not in (None, held.stored_progress) and held.is_active:
+                self._next_progress_at = now + PROGRESS_EVERY_S
+            else:
+                continue
+            renewals.append(Renewal(held.lease, held.lease_s, held.progress))
+            held.sent_at = now
         return sorted(renewals, key=lambda renewal: renewal.lease)
 
     def renewed(self, renewals: Iterable[Renewal], *, kept: Iterable[JobId], now: float) -> list[Lease]:
@@ -310,7 +328,15 @@ class LeaseTable:
                 continue
             if renewal.lease.job_id in extended:
                 held.deadline = 0.0 if self.abandoned else min(held.sent_at + held.lease_s, held.ends_at)
-                held.next_renewal_at = max(held.sent_at + held.heartbeat_s, now)
+                if held.next_renewal_at <= held.sent_at:
+                    held.next_renewal_at = max(held.sent_at + held.heartbeat_s, now)
+                held.sent_at = None
+                if renewal.progress is not None:
+                    held.stored_progress = renewal.progress
+                if held.progress is renewal.progress:
+                    held.progress = None
+            elif held.is_finishing:
+                # The handler's own completion may have overtaken the renewal. If not, that write is refused too.
                 held.sent_at = None
             else:
                 held.lost_deadline, held.deadline = held.deadline, 0.0
@@ -326,9 +352,8 @@ class LeaseTable:
                 continue
             held.sent_at = None
             held.progressed = True
-            if held.progress is None:
-                held.progress = renewal.progress
-            held.next_renewal_at = now + min(1.0, held.heartbeat_s / 4)
+            held.next_renewal_at = max(held.next_renewal_at, now + min(1.0, held.heartbeat_s / 4))
+            self._next_progress_at = now + PROGRESS_EVERY_S
 
     def overdue(self, *, now: float) -> list[tuple[Lease, Loss]]:
         """Returns the leases whose jobs must be stopped now, with the reason for each.

@@ -100,14 +100,57 @@ def test_without_progress_nothing_is_renewed() -> None:
     assert [table.due(now=now) for now in range(0, 300, 10)] == [[]] * 30
 
 
-def test_progress_is_written_once_at_the_next_heartbeat() -> None:
+def test_progress_without_a_value_is_written_once_at_the_next_heartbeat() -> None:
     table = granted()
-    table.progressed(lease(), progress={"n": 1})
-    table.progressed(lease(), progress={"n": 2})
     table.progressed(lease())
     assert table.due(now=29.999) == []
-    assert table.due(now=30.0) == [Renewal(lease(), LEASE_S, {"n": 2})]
+    assert table.due(now=30.0) == [Renewal(lease(), LEASE_S, None)]
     assert table.due(now=31.0) == []
+
+
+def test_the_changed_values_of_all_jobs_are_written_together_once_a_second() -> None:
+    table = granted(lease(1), lease(2), lease(3))
+    table.progressed(lease(1), progress={"n": 1})
+    assert renew(table, now=0.5) == [lease(1)]
+    table.progressed(lease(2), progress={"n": 1})
+    assert renew(table, now=1.0) == []
+    table.progressed(lease(1), progress={"n": 2})
+    table.progressed(lease(1), progress={"n": 3})
+    table.progressed(lease(1))
+    due = table.due(now=1.5)
+    assert due == [Renewal(lease(1), LEASE_S, {"n": 3}), Renewal(lease(2), LEASE_S, {"n": 1})]
+    table.renewed(due, kept=[lease(1).job_id, lease(2).job_id], now=1.6)
+    table.progressed(lease(1), progress={"n": 3})
+    assert renew(table, now=29.0) == []
+
+
+def test_writing_a_value_early_does_not_make_its_job_stall_sooner() -> None:
+    table = granted()
+    table.progressed(lease(), progress=1)
+    assert [now for now in range(1, 290) if renew(table, now=now)] == [1, 30]
+    assert table.overdue(now=299.0) == []
+    assert table.overdue(now=300.0) == [(lease(), Loss.STALLED)]
+
+
+def test_a_value_is_left_for_the_completion_until_its_renewal_is_confirmed() -> None:
+    table = LeaseTable()
+    held = table.grant(lease(), table.terms(lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=0.0))
+    table.progressed(lease(), progress=1)
+    due = table.due(now=1.0)
+    assert held.progress == 1
+    table.renewed(due, kept=[lease().job_id], now=1.1)
+    assert held.progress is None
+
+
+def test_a_renewal_that_the_handlers_own_completion_has_overtaken_loses_no_lease() -> None:
+    table = granted(lease(1), lease(2))
+    for each in table:
+        table.progressed(each, progress=1)
+    due = table.due(now=1.0)
+    table.close(lease(1))
+    table.cancelled(lease(2).job_id, ends_at=11.0)
+    assert table.renewed(due, kept=[], now=1.1) == [lease(2)]
+    assert table.deadline(lease(1)) == LEASE_S
 
 
 def test_the_new_deadline_is_measured_from_when_the_renewal_was_sent() -> None:

@@ -17,6 +17,7 @@ class Mistake(StrEnum):
     NOT_COMMITTED = "step not committed"
     REPEATED_ENQUEUE = "replay repeats an enqueue"
     SHORT_SOUND = "short sound"
+    PROGRESS_RANGE = "progress out of range"
 
 
 Warn = Callable[[Mistake, str, str | None], None]

@@ -22,7 +22,7 @@ Isolation = Literal["auto", "async", "thread", "process"]
 LEASE_S: Final = 300.0
 """The default lease. Progress extends it."""
 HEARTBEAT_S: Final = 30.0
-"""The default interval at which progress is written."""
+"""The default interval at which a lease is renewed."""
 MAX_TRIES: Final = 3
 """The default number of tries (attempts)."""
 EXEC_LIMIT: Final = 1000
@@ -42,7 +42,7 @@ class KindSettings:
         name: 1 to 200 characters.
         limit: How many of its jobs run at once in one worker process. With 0, the worker does not run the kind.
         lease_s: How long a job may run without progress, from 1 to 86,400 seconds.
-        heartbeat_s: How often progress is written. At most half the lease.
+        heartbeat_s: How often the lease is renewed. At most half the lease.
         max_tries: The number of tries before the job fails, from 1 to 1,000.
         retry: The backoff after a failed try.
         isolation: Where the handler runs.

@@ -59,11 +59,17 @@ NO_SESSIONS_IN_A_CHILD: Final = (
 )
 ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions. In an async task, use `await ctx.run(…)`."
 EMIT_AFTER_FINISH: Final = "ctx.emit is called after ctx.finish_with, which has ended the job and its stream."
+PROGRESS_USAGE: Final = (
+    "ctx.progress takes a fraction from 0 to 1, and optionally a text. For 3 of 10, call progress(3 / 10) or "
+    "progress(3 / 10, '3 of 10'). Pass other values by name: progress(rows=3)."
+)
 
 FOLLOW_UPS_MAX: Final = 10_000
 """The most follow-up jobs of one job. They are enqueued in its completion's transaction, which should be short."""
 FACTS_BYTES_MAX: Final = 64 * 1024
-"""The most JSON in one progress report. Each heartbeat writes all of it again."""
+"""The most JSON in one progress report. Each change writes all of it again."""
+FRACTION_ROUNDING: Final = 1e-6
+"""A fraction that is this little outside its range gets no warning: a sum of parts is seldom exactly 1."""
 
 
 class OptionalAwait:
@@ -328,11 +334,13 @@ class Context(StepCalls):
     def progress(self, fraction: float | None = None, text: str | None = None, **facts: Any) -> OptionalAwait:
         """Reports progress, which keeps the job's lease alive (a heartbeat).
 
-        Call it after each piece of work; it is very cheap. A job that reports no progress for its task's `lease_s` is
-        stopped as stalled.
+        Call it after each piece of work; it does not wait for the database. The worker stores the latest values about
+        once a second, and when the try ends. A job that reports no progress for too long is stopped as stalled: see
+        docs/guide/timeouts-and-cancellation.md.
 
         Args:
-            fraction: How much of the work is done, from 0 to 1.
+            fraction: How much of the work is done, from 0 to 1. A number outside that range is stored as 0 or 1, with
+                a warning.
             text: A short description of the current state. Long text is truncated.
             **facts: Any other JSON values to store with the job, such as a position to resume from after a crash.
 
@@ -342,15 +350,23 @@ class Context(StepCalls):
         Raises:
             LeaseLost: The job must stop.
             PayloadError: The facts cannot be stored as JSON, or exceed 64 KiB.
+            TypeError: `fraction` is not a number, or `text` is not a string.
         """
         progress: dict[str, Any] | None = None
         if fraction is not None or text is not None or facts:
             # Copy the values: they are written later, and the handler may change its objects in the meantime.
             progress = msgspec.json.decode(encode(facts, what="progress", bytes_max=FACTS_BYTES_MAX)) if facts else {}
-            if fraction is not None:
-                progress["fraction"] = min(1.0, max(0.0, float(fraction)))
-            if text is not None:
-                progress["text"] = cut_text(text, bytes_max=2000)
+            try:
+                if text is not None:
+                    progress["text"] = cut_text(text, bytes_max=2000)
+                number = None if fraction is None else float(fraction)
+            except (AttributeError, TypeError, ValueError):
+                raise TypeError(PROGRESS_USAGE) from None
+            if number is not None:
+                progress["fraction"] = min(1.0, max(0.0, number))
+                if not -FRACTION_ROUNDING <= number <= 1 + FRACTION_ROUNDING:
+                    self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
+            self._host.last_progress = progress
         if step_should_stop() or self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
         return _DONE

@@ -27,6 +27,7 @@ from rota.queue.history.tries import TryEnd
 from rota.queue.io.rows import has_outcome_already, many_jobs, one_finish
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
+from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.payloads.round_trip import encode_job_result
 from rota.worker.io.hooks.calls import run_without_loop
@@ -50,6 +51,11 @@ class FinishHost(Protocol):
     @property
     def follow_ups(self) -> Sequence[NewJob]:
         """The jobs to enqueue together with the success."""
+        ...
+
+    @property
+    def last_progress(self) -> dict[str, Any] | None:
+        """The last value of `ctx.progress`, if any."""
         ...
 
     @property
@@ -198,7 +204,8 @@ class FinishWith:
         result = None if self.result is None else encode_job_result(self.result)
         # An earlier write may have committed as a pending success. Storing the try then fails.
         how = None if self._host.written is None else TryEnd.DONE
-        return Finish(self._lease, Outcome.DONE, result=result, how=how)
+        progress = None if self._host.last_progress is None else encode(self._host.last_progress, what="progress")
+        return Finish(self._lease, Outcome.DONE, result=result, progress=progress, how=how)
 
     async def _store(self, finish: Finish, run: _Run) -> BatchId | None:
         """Writes the success and the follow-ups, and returns the job's batch."""

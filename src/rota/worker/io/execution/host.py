@@ -70,6 +70,7 @@ class Host(ABC):
         emitter: The run's stream items, from its first `ctx.emit` on.
         failure_variables: The context variables with which to log the run's exception, if middleware was around it.
         follow_ups: The jobs to enqueue together with the job's success.
+        last_progress: The last value of `ctx.progress`, which `ctx.finish_with` stores with the success.
         payload_text: The text of the payload, if decoding it may have taken a snapshot.
         steps: The run's steps, from its first step call on.
         stop_seen: Whether the handler has learned that it must stop. If so, its return value is not a result.
@@ -89,6 +90,7 @@ class Host(ABC):
         "failure_variables",
         "follow_ups",
         "handler",
+        "last_progress",
         "payload_text",
         "steps",
         "stop_seen",
@@ -110,6 +112,7 @@ class Host(ABC):
         self.emitter: Emitter | None = None
         self.failure_variables: Variables | None = None
         self.follow_ups: Sequence[NewJob] = ()
+        self.last_progress: dict[str, Any] | None = None
         self.payload_text: ReceivedJson | None = None
         self.steps: StepRun | None = None
         self.stop_seen = False
