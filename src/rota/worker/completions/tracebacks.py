@@ -16,7 +16,7 @@ from typing import Final
 from rota.errors import JobTimeout
 from rota.formats.redaction import redact_whole
 from rota.queue.failures import Failure, message_pattern
-from rota.steps.final_errors import final_error
+from rota.worker.handlers.handler import TASK_PACKAGES
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024
 """The most bytes stored of one traceback."""
@@ -31,6 +31,9 @@ _CALLERS: Final = (
     "asyncio",
 )  # fmt: skip
 """The packages whose frames can be above a handler's in a traceback."""
+_STDLIB: Final = PurePath(traceback.__file__).parent
+_INSTALLED: Final = frozenset({"site-packages", "dist-packages"})
+"""The names of the folders in which libraries are installed."""
 _RAISES_LITERAL: Final = re.compile(r"""raise[\w.]+\([rf]{0,2}["']+[^\W\d]""")
 """Matches a statement, without its white space, that raises an exception whose message starts with fixed words."""
 
@@ -75,18 +78,20 @@ def application_frames(error: BaseException) -> TracebackType | None:
 
 
 def place_of(error: BaseException) -> str | None:
-    """Returns the file and line that raised an exception.
-
-    For a timeout, it is the last line in the handler's package, and for the error of a step the call of that step.
-    """
-    if isinstance(error, JobTimeout):
-        frames = list(traceback.walk_tb(handler_frames(error)))
-        frames = [(frame, line) for frame, line in frames if _package_of(frame) == _package_of(frames[0][0])]
-    elif final_error(error) is error:
-        frames = list(traceback.walk_tb(application_frames(error)))
-    else:
-        frames = list(traceback.walk_tb(error.__traceback__))
+    """Returns the last file and line of the application in an exception's traceback, or else the one that raised it."""
+    frames = list(traceback.walk_tb(error.__traceback__))
+    own = [(frame, line) for frame, line in frames if _is_application(frame)]
+    frames = own or list(traceback.walk_tb(application_frames(error))) or frames
     return f"{PurePath(frames[-1][0].f_code.co_filename).name}:{frames[-1][1]}" if frames else None
+
+
+def _is_application(frame: FrameType) -> bool:
+    """Returns whether a frame is in the package of a task, or in a file that is neither Python's nor a library's."""
+    path, package = PurePath(frame.f_code.co_filename), _package_of(frame)
+    # Generated code, frozen modules and Cython's frames have no absolute path.
+    if package == "rota" or not path.is_absolute():
+        return False
+    return package in TASK_PACKAGES or (_INSTALLED.isdisjoint(path.parts) and not path.is_relative_to(_STDLIB))
 
 
 def format_traceback(error: BaseException) -> str:

@@ -42,6 +42,8 @@ PREFORK = "__rota_prefork__"
 whatever it has loaded, and are killed without a grace period when it times out. The jobs of a queue start in order,
 whatever their kinds.
 """
+TASK_PACKAGES: Final[set[str]] = set()
+"""The top-level packages of this process's handlers. They are the application's, wherever it is installed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +128,7 @@ def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: 
     except (TypeError, NameError) as error:
         raise SettingsError(f"The payload type of task {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
+    TASK_PACKAGES.add(str(getattr(function, "__module__", "")).partition(".")[0])
     # This is called for every job, so the usual signature gets no wrapper.
     call = function if taken == 2 else functools.partial(_call_with_less, function, taken)
     if hasattr(function, AROUND):

@@ -1,5 +1,6 @@
 """A worker's decisions: what it claims, and the completion that it writes for each way a run can end."""
 
+import json
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -21,7 +22,7 @@ from rota.queue.history.tries import TryEnd
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
 from rota.queue.pause import Paused
-from rota.queue.payloads.codec import TEXT_BYTES_MAX
+from rota.queue.payloads.codec import TEXT_BYTES_MAX, encode
 from rota.queue.retry import Exponential, Fixed
 from rota.worker.claiming.capacity import CLAIM_MAX, Slots
 from rota.worker.completions.tracebacks import failure_of
@@ -44,6 +45,7 @@ from rota.worker.completions.transitions import (
     with_next_pass_run,
     yielding,
 )
+from rota.worker.handlers.handler import make_handler
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 KIND = KindSettings("work", retry=Fixed(30.0))
@@ -342,6 +344,25 @@ def test_an_error_is_described_in_one_line() -> None:
     assert describe_error(_raised(KeyError("a"))).startswith(f"KeyError: 'a' ({here}")
     assert describe_error(_raised(RuntimeError())).startswith(f"RuntimeError ({here}")
     assert describe_error(_raised(ValueError(" two\n  lines\t"))).startswith(f"ValueError: two lines ({here}")
+
+
+def _module(name: str, folder: str, source: str, **names: object) -> dict[str, Any]:
+    module = {"__name__": name, **names}
+    exec(compile(source, f"{folder}/{name.replace('.', '/')}.py", "exec"), module)
+    return module
+
+
+@pytest.mark.parametrize("folder", ["/srv/app", "/srv/venv/lib/site-packages"])
+@pytest.mark.parametrize("call", ["json.loads('{')", "wrap(json.loads)('{')", "made()", "encode(object())"])
+def test_an_error_names_the_last_line_of_the_application(folder: str, call: str) -> None:
+    library = _module("tenacious", "/usr/lib/dist-packages", "def wrap(f): return lambda *args: f(*args)")
+    names = {"json": json, "wrap": library["wrap"], "made": eval("lambda: 1 / 0", {}), "encode": encode}
+    files = _module("importer.files", folder, f"def read():\n    {call}", **names)
+    task = _module("importer.tasks", folder, "def task(): read()", read=files["read"])["task"]
+    make_handler(task, kind=KindSettings(name="import"))
+    with pytest.raises(Exception) as raised:
+        library["wrap"](task)()
+    assert describe_error(raised.value).endswith("(files.py:2)")
 
 
 class _Leaves(Exception):
