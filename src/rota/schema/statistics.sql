@@ -40,6 +40,8 @@ CREATE TABLE :"schema".ended_series (
     started bigint      NOT NULL,
     wait_s  double precision NOT NULL,  -- the sum over the started jobs
     retried bigint      NOT NULL DEFAULT 0,  -- the failed tries that did not fail their job
+    timed   bigint      NOT NULL DEFAULT 0,  -- the done jobs whose run time is known
+    run_s   double precision NOT NULL DEFAULT 0,  -- the sum over those
     CONSTRAINT ended_series_pkey PRIMARY KEY (step_s, at, scope, kind)
 ) WITH (fillfactor = 80);
 
@@ -51,7 +53,8 @@ CREATE TABLE :"schema".ended_changes (
     kind        text        NOT NULL,
     state       text        NOT NULL,
     tenant      text,
-    retried     integer     NOT NULL DEFAULT 0  -- 1 for a failed try that did not fail its job; jobs is then 0
+    retried     integer     NOT NULL DEFAULT 0,  -- 1 for a failed try that did not fail its job; jobs is then 0
+    run_s       double precision
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000);
 ALTER TABLE :"schema".ended_changes REPLICA IDENTITY FULL;
 
@@ -87,11 +90,11 @@ BEGIN
     IF TG_OP = 'UPDATE' THEN
         INSERT INTO :"schema".ended_changes
         VALUES (OLD.finished_at, -1, true, :"schema".wait_s(OLD.created_at, OLD.run_after, OLD.started_at),
-                OLD.kind, OLD.state, OLD.tenant);
+                OLD.kind, OLD.state, OLD.tenant, 0, :run_s(OLD));
     END IF;
     INSERT INTO :"schema".ended_changes
     VALUES (NEW.finished_at, 1, true, :"schema".wait_s(NEW.created_at, NEW.run_after, NEW.started_at),
-            NEW.kind, NEW.state, NEW.tenant);
+            NEW.kind, NEW.state, NEW.tenant, 0, :run_s(NEW));
     RETURN NULL;
 END
 $function$;
@@ -169,38 +172,41 @@ BEGIN
                     ELSE date_bin('6 hours', c.finished_at, 'epoch') END AS at,
                c.tenant, c.kind, c.state, sum(c.jobs) AS jobs,
                sum(CASE WHEN c.wait_s IS NULL THEN 0 ELSE c.jobs END) AS started,
-               coalesce(sum(c.jobs * c.wait_s), 0) AS wait_s, sum(c.retried) AS retried
+               coalesce(sum(c.jobs * c.wait_s), 0) AS wait_s, sum(c.retried) AS retried,
+               sum(CASE WHEN c.run_s IS NULL THEN 0 ELSE c.jobs END) AS timed, coalesce(sum(c.jobs * c.run_s), 0) AS run_s
         FROM (
             -- A change to a job that has not been counted is dropped: ended_jobs itself shows it.
-            SELECT t.finished_at, t.jobs, t.charted, t.wait_s, t.kind, t.state, t.tenant, t.retried
+            SELECT t.finished_at, t.jobs, t.charted, t.wait_s, t.kind, t.state, t.tenant, t.retried, t.run_s
             FROM taken AS t WHERE t.finished_at < since OR t.retried > 0
             UNION ALL
             SELECT e.finished_at, 1, true, :"schema".wait_s(e.created_at, e.run_after, e.started_at), e.kind, e.state,
-                   e.tenant, 0
+                   e.tenant, 0, :run_s(e)
             FROM :"schema".ended_jobs AS e
             WHERE e.finished_at >= since AND e.finished_at < upto AND (SELECT verdict.complete FROM verdict)
         ) AS c
         GROUP BY 1, 2, 3, 4
     ), by_scope AS MATERIALIZED (
         SELECT b.at, coalesce('=' || b.tenant, 'none') COLLATE "C" AS scope, b.kind, b.state, b.jobs, b.started, b.wait_s,
-               b.retried
+               b.retried, b.timed, b.run_s
         FROM by_tenant AS b
         UNION ALL
         SELECT b.at, 'all', b.kind, b.state, sum(b.jobs)::bigint, sum(b.started)::bigint, sum(b.wait_s),
-               sum(b.retried)::bigint
+               sum(b.retried)::bigint, sum(b.timed)::bigint, sum(b.run_s)
         FROM by_tenant AS b GROUP BY b.at, b.kind, b.state
     ), charted AS (
         INSERT INTO :"schema".ended_series AS s
         SELECT chart.step_s, date_bin(make_interval(secs => chart.step_s), b.at, 'epoch'), b.scope, b.kind,
                sum(CASE WHEN b.state = 'done' THEN b.jobs ELSE 0 END),
-               sum(CASE WHEN b.state = 'failed' THEN b.jobs ELSE 0 END), sum(b.started), sum(b.wait_s), sum(b.retried)
+               sum(CASE WHEN b.state = 'failed' THEN b.jobs ELSE 0 END), sum(b.started), sum(b.wait_s), sum(b.retried),
+               sum(b.timed), sum(b.run_s)
         FROM by_scope AS b
         JOIN (VALUES (60, hour_from), (3600, day_from), (21600, week_from)) AS chart (step_s, begins_at)
             ON b.at >= chart.begins_at
         GROUP BY 1, 2, 3, 4
         ON CONFLICT ON CONSTRAINT ended_series_pkey DO UPDATE
         SET done = s.done + excluded.done, failed = s.failed + excluded.failed, started = s.started + excluded.started,
-            wait_s = s.wait_s + excluded.wait_s, retried = s.retried + excluded.retried
+            wait_s = s.wait_s + excluded.wait_s, retried = s.retried + excluded.retried,
+            timed = s.timed + excluded.timed, run_s = s.run_s + excluded.run_s
     ), counted AS (
         INSERT INTO :"schema".ended_counts AS n
         SELECT b.scope, b.kind, b.state, sum(b.jobs) FROM by_scope AS b WHERE b.state <> 'queued' GROUP BY 1, 2, 3

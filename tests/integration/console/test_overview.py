@@ -164,6 +164,7 @@ async def test_the_page_follows_the_queue_and_pauses_it(app, site):
         await page.get_by_role("link", name="Week").click()
         await expect(page.get_by_role("heading", name="Activity of mail")).to_be_visible()
         await expect(page.get_by_role("img", name=re.compile("^Throughput. Done per 6 h: 1"))).to_be_visible()
+        await expect(page.get_by_role("img", name=re.compile("^Run time. The peak was"))).to_be_visible()
 
         await page.get_by_role("link", name="Pause mail").click()
         await page.get_by_label("Duration").fill("soon")

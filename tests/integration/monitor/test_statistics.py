@@ -33,7 +33,7 @@ ADD = """
 
 
 def add(conn: psycopg.Connection, jobs: int = 30, *, ago_s: float = 600, apart_s: float = 1) -> None:
-    """Adds ended jobs of two kinds, two tenants and none. Each waited 3 seconds."""
+    """Adds ended jobs of two kinds, two tenants and none. Each waited 3 seconds and ran for 2."""
     conn.execute(ADD, {"jobs": jobs, "ago": timedelta(seconds=ago_s), "apart": timedelta(seconds=apart_s)})
 
 
@@ -238,6 +238,7 @@ async def test_charts_are_the_same_before_and_after_a_rollup(
                 ]
                 assert (point.done, point.failed) == (states.count("done"), states.count("failed"))
                 assert point.wait_s == (pytest.approx(3) if states else None)
+                assert point.run_s == (pytest.approx(2) if point.done else None)
 
     add(conn, 300, ago_s=0, apart_s=step_s * length / 250)
     await check()

@@ -121,6 +121,8 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
     if len(queues) < len(now.queues):
         left_out += f"; {_plural(len(now.queues) - len(queues), 'more queue')}"
     due = f"{now.due:,} due" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
+    if prefetched := sum(row.prefetched for row in now.kinds):
+        due = f"{prefetched:,} prefetched, {due}"
     if retrying := sum(row.retrying for row in now.kinds):
         due += f", {retrying:,} retrying"
     if keyed := sum(row.waiting_for_key for row in now.kinds):
@@ -129,7 +131,7 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
     return Group(
         _truncated(Text.assemble(("rota top", "bold"), f"  {database}  {datetime.now(UTC):%H:%M:%S} UTC{keys}"), width),
         _truncated(
-            Text(f"{now.running:,} running, {due}, {_plural(len(now.servers), 'worker')}{left_out}"),
+            Text(f"{now.running - prefetched:,} running, {due}, {_plural(len(now.servers), 'worker')}{left_out}"),
             width,
         ),
         _truncated(_notice(now), width),
@@ -157,13 +159,11 @@ def _notice(now: Summary) -> Text:
         return Text(f"all shared slots are in use on {full:,} of {_plural(len(now.servers), 'worker')}", style="yellow")
     if waits.jobs:
         return Text(f"jobs are waiting: {waits}", style="dim")
-    if any(0 < row.room < row.running for row in kinds):
-        return Text("running includes the jobs that workers have prefetched", style="dim")
     return Text()
 
 
 def _kind_row(row: KindSummary) -> Sequence[Text]:
-    running = Text(f"{row.running:,}" + (f"/{row.room:,}" if row.room else ""))
+    running = Text(f"{row.started:,}" + (f"/{row.room:,}" if row.room else ""))
     if row.overdue or (row.due and not row.taken):
         running.stylize("bold red")
     oldest = "" if row.oldest_due_s is None else measured(row.oldest_due_s)
@@ -175,9 +175,9 @@ def _kind_row(row: KindSummary) -> Sequence[Text]:
 
 
 def _queue_row(row: QueueSummary) -> Sequence[Text]:
-    running = Text("paused", style="yellow") if row.paused else _count(row.running)
-    if row.paused and row.running:
-        running.append(f", {row.running:,}")
+    running = Text("paused", style="yellow") if row.paused else _count(row.started)
+    if row.paused and row.started:
+        running.append(f", {row.started:,}")
     return (
         terminal.plain(row.queue), running, _count(row.due), _count(row.waiting_for_key),
         Text(measured(row.oldest_wait_s) if row.oldest_wait_s else ""), _count(row.done),

@@ -1,5 +1,6 @@
-"""The Overview's three charts: throughput, failures and waiting time."""
+"""The Overview's charts: throughput, failures, waiting time and run time."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -38,9 +39,11 @@ class Activity:
     failed: int
     retried: int
     wait_s: float | None
+    run_s: float | None
     throughput_chart: Markup
     failure_chart: Markup
     wait_chart: Markup
+    run_chart: Markup
 
 
 def activity_of(series: Series, period: Period | None) -> Activity:
@@ -57,16 +60,24 @@ def activity_of(series: Series, period: Period | None) -> Activity:
     failed = charts.Series(f"Failed per {step}", "danger", [point.failed for point in points])
     retried = charts.Series(f"Retried per {step}", "warning", [point.retried for point in points])
     wait = charts.Series("Mean time from due to start", "info", [point.wait_s for point in points])
-    waits = [(point.wait_s, point.done + point.failed) for point in points if point.wait_s is not None]
-    measured = sum(jobs for _, jobs in waits)
+    run = charts.Series("Mean time from start to done", "accent", [point.run_s for point in points])
     return Activity(
         period=period,
         since=timeline.start,
         done=sum(point.done for point in points),
         failed=sum(point.failed for point in points),
         retried=sum(point.retried for point in points),
-        wait_s=sum(mean_s * jobs for mean_s, jobs in waits) / measured if measured else None,
+        wait_s=_mean((point.wait_s, point.done + point.failed) for point in points),
+        run_s=_mean((point.run_s, point.done) for point in points),
         throughput_chart=charts.count_chart("Throughput", timeline, [done], empty="No job was done in this period"),
         failure_chart=charts.count_chart("Failures", timeline, [failed, retried], empty="No job failed in this period"),
         wait_chart=charts.duration_chart("Waiting time", timeline, [wait], empty="No job ended in this period"),
+        run_chart=charts.duration_chart("Run time", timeline, [run], empty="No run time in this period"),
     )
+
+
+def _mean(points: Iterable[tuple[float | None, int]]) -> float | None:
+    """Returns the mean over all jobs, given the mean and the number of jobs of each point."""
+    measured = [(mean_s, jobs) for mean_s, jobs in points if mean_s is not None]
+    total = sum(jobs for _, jobs in measured)
+    return sum(mean_s * jobs for mean_s, jobs in measured) / total if total else None

@@ -23,7 +23,7 @@ class JobFields(Struct, frozen=True, kw_only=True):
 
     `waiting_for` has the signals, sleeps and jobs that a queued job waits for. If none of them has a time, `run_after`
     is null. `substate` tells why a queued job is not due. `queues` has the queue that the job names, or else those of
-    its task.
+    its task. A leased job that is `prefetched` waits in its worker for a slot.
     """
 
     id: UUID
@@ -48,6 +48,7 @@ class JobFields(Struct, frozen=True, kw_only=True):
     waiting_for_key: str | None = None
     substate: Substate | None = None
     queues: Sequence[str] = ()
+    prefetched: bool = False
 
 
 class ListedJob(JobFields, frozen=True, kw_only=True):
@@ -195,11 +196,15 @@ def log_line(record: StoredLogEntry) -> JobLogLine:
 
 
 def tab_counts(counts: Sequence[JobCount], kinds: Sequence[str]) -> Mapping[str, int]:
-    """Adds up the counts of these kinds (by default, of all) by state and substate, with `due` and `all`."""
-    totals = dict.fromkeys([*State, *Substate, "due", "all"], 0)
+    """Adds up the counts of these kinds (by default, of all) by state and substate, with `due` and `all`.
+
+    The prefetched jobs are under `prefetched` instead of their state.
+    """
+    totals = dict.fromkeys([*State, *Substate, "due", "prefetched", "all"], 0)
     for count in counts:
         if not kinds or count.kind in kinds:
-            totals[count.state] += count.count
+            totals[count.state] += count.count - count.prefetched
+            totals["prefetched"] += count.prefetched
             totals["all"] += count.count
             totals["due"] += count.due
             for substate, jobs in count.substates.items():

@@ -12,7 +12,7 @@ KINDS_SHOWN: Final = 40
 Column = Literal[
     "kind", "running", "due", "oldest", "scheduled", "suspended", "retrying", "done", "failed", "cancelled", "expired"
 ]
-_FIELDS: Final = {"due": "waiting", "oldest": "oldest_waiting_s", "scheduled": "only_scheduled"}
+_FIELDS: Final = {"running": "started", "due": "waiting", "oldest": "oldest_waiting_s", "scheduled": "only_scheduled"}
 """The columns whose name differs from their attribute of `StateCounts`."""
 
 

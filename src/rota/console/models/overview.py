@@ -19,7 +19,8 @@ class StateCounts(Struct, frozen=True):
     """Numbers of jobs. Queued jobs are `waiting` if they are due, and `scheduled` otherwise.
 
     `scheduled` includes the jobs that are `retrying` after a failed try, those that are `suspended` until a signal,
-    a message, the end of a sleep or the end of other jobs, and those that are `waiting_for_key`.
+    a message, the end of a sleep or the end of other jobs, and those that are `waiting_for_key`. `running` includes
+    the jobs that are `prefetched`: they wait in a worker for a slot.
     """
 
     running: int
@@ -33,6 +34,12 @@ class StateCounts(Struct, frozen=True):
     retrying: int = 0
     suspended: int = 0
     waiting_for_key: int = 0
+    prefetched: int = 0
+
+    @property
+    def started(self) -> int:
+        """The running jobs without the prefetched ones."""
+        return self.running - self.prefetched
 
     @property
     def only_scheduled(self) -> int:
@@ -184,4 +191,5 @@ def _add_up(counts: Sequence[JobCount]) -> StateCounts:
         retrying=sum(count.retrying for count in counts),
         suspended=sum(count.suspended for count in counts),
         waiting_for_key=sum(count.waiting_for_key for count in counts),
+        prefetched=sum(count.prefetched for count in counts),
     )

@@ -222,6 +222,32 @@
     CASE WHEN o.key_stage <> 'admitted' THEN 'waiting_for_key'
          WHEN o.set_aside_due IS NULL THEN :"schema".substate(o, {now}) END
 
+-- How long the last run of an ended job took, or null unless it ran and is done. Times set by hand may be infinite.
+:run_s(job) =
+    CASE WHEN {job}.state = 'done' AND isfinite({job}.started_at) AND isfinite({job}.finished_at)
+         THEN greatest(date_part('epoch', {job}.finished_at - {job}.started_at), 0) END
+
+-- The ids of the leased jobs that wait in their worker for a slot. Celery's worker records that. Rota's own does not
+-- record the start of a short job (prefetch.sql), so such jobs count as running while their worker has slots for them.
+:prefetched_jobs =
+    SELECT o.id FROM :"schema".open_jobs AS o WHERE o.state = 'leased' AND o.prefetch_epoch = o.lease_epoch
+    UNION ALL
+    SELECT ranked.id FROM (
+        SELECT held.*, count(*) FILTER (WHERE held.shares_slots AND NOT held.over_limit)
+                           OVER (PARTITION BY held.leased_by ORDER BY held.marked, held.started_at, held.id) AS slot
+        FROM (
+            SELECT o.id, o.leased_by, o.started_at, mark.marked, (s.facts ->> 'concurrency')::integer AS slots,
+                   s.facts -> 'concurrency_kinds' ? o.kind AS shares_slots,
+                   row_number() OVER (PARTITION BY o.leased_by, o.kind ORDER BY mark.marked, o.started_at, o.id)
+                       > coalesce((s.kinds ->> o.kind)::integer, 0) AS over_limit
+            FROM :"schema".open_jobs AS o LEFT JOIN :"schema".servers AS s ON s.holder = o.leased_by
+            CROSS JOIN LATERAL (SELECT o.heartbeat_at = o.started_at - interval '1 microsecond' AS marked) AS mark
+            WHERE o.state = 'leased' AND o.leased_by IN (
+                SELECT m.leased_by FROM :"schema".open_jobs AS m WHERE m.state = 'leased' AND m.heartbeat_at < m.started_at)
+        ) AS held
+    ) AS ranked
+    WHERE ranked.marked AND (ranked.over_limit OR ranked.shares_slots AND ranked.slot > nullif(ranked.slots, 0))
+
 -- The seconds until a worker has to expire a job or examine a key, or null.
 :conditions_due_s(now) =
     date_part('epoch', :"schema".conditions_due_at()) - date_part('epoch', {now})

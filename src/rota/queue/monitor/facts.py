@@ -242,7 +242,7 @@ class Facts:
         pauses: The pauses that apply to the job.
         fleet: The limits of its kind across all workers.
         holder_seen_s: The time since the worker that holds its lease was last seen, or None if that is not registered.
-        is_prefetched: Whether it waits in Celery's worker.
+        is_prefetched: Whether it waits in its worker for a slot.
         ahead: The due jobs of its kind that are ahead of it.
         ahead_higher: How many of those have a higher priority.
         ahead_top: The highest priority among them.

@@ -63,6 +63,7 @@ class JobCount:
         retrying: How many of the queued jobs have this `Substate`.
         suspended: Likewise.
         waiting_for_key: How many of the queued jobs wait for their order key or key limit.
+        prefetched: How many of the leased jobs wait in their worker for a slot.
     """
 
     kind: str
@@ -75,6 +76,7 @@ class JobCount:
     retrying: int = 0
     suspended: int = 0
     waiting_for_key: int = 0
+    prefetched: int = 0
 
     @property
     def substates(self) -> dict[Substate, int]:

@@ -16,7 +16,8 @@ class QueueSummary:
     """The jobs of one queue. Queued jobs are `due`, `waiting_for_key`, or `later`: scheduled, retrying or suspended.
 
     Waits count from when a job became due. `done` and `failed` are jobs per minute. `workers` counts the live worker
-    processes that serve the queue, and is null for a tenant's user.
+    processes that serve the queue, and is null for a tenant's user. `running` includes the jobs that are
+    `prefetched`: they wait in a worker for a slot.
     """
 
     queue: str
@@ -30,6 +31,12 @@ class QueueSummary:
     failed: int
     workers: int | None
     paused: bool
+    prefetched: int = 0
+
+    @property
+    def started(self) -> int:
+        """The running jobs without the prefetched ones."""
+        return self.running - self.prefetched
 
     @property
     def oldest_wait_s(self) -> float | None:

@@ -1,4 +1,4 @@
-"""The data of the charts: how many jobs succeeded and failed, and how long they waited, over time."""
+"""The data of the charts: how many jobs succeeded and failed, and how long they waited and ran, over time."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -28,6 +28,7 @@ class Point:
         failed: How many failed for good. A try that is retried does not count.
         wait_s: The mean time from when they were due until their last try started, or None if none started.
         retried: How many tries failed within the step without failing their job.
+        run_s: The mean time that the last run of the done jobs took, or None if it is known for none.
     """
 
     at: datetime
@@ -35,6 +36,7 @@ class Point:
     failed: int
     wait_s: float | None
     retried: int = 0
+    run_s: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,7 @@ class KindSummary:
         retrying: Queued jobs that are in backoff after a failed try.
         suspended: Queued jobs that wait for a signal, a message, the end of a sleep or other jobs.
         waiting_for_key: Queued jobs that wait for their order key or key limit.
+        prefetched: Leased jobs that wait in their worker for a slot.
     """
 
     kind: str
@@ -79,6 +80,12 @@ class KindSummary:
     retrying: int = 0
     suspended: int = 0
     waiting_for_key: int = 0
+    prefetched: int = 0
+
+    @property
+    def started(self) -> int:
+        """The running jobs without the prefetched ones."""
+        return self.running - self.prefetched
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +148,7 @@ def summarize(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: 
                 retrying=queued.retrying if queued else 0,
                 suspended=queued.suspended if queued else 0,
                 waiting_for_key=queued.waiting_for_key if queued else 0,
+                prefetched=leased.prefetched if leased else 0,
             )
         )
     rows.sort(key=lambda row: (-row.due, -row.retrying, -row.running, -row.done, row.kind))

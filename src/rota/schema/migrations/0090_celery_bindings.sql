@@ -1,6 +1,5 @@
 -- Stores the bindings of Celery's queues and the old brokers of its workers, and finds the expired results of rpc://.
 -- oldest program: 74
--- routines: d5ba337039
 
 CREATE INDEX celery_messages_expiry ON :"schema".celery_messages (expires_at);
 

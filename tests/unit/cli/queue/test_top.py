@@ -58,11 +58,12 @@ def test_names_are_truncated_but_numbers_are_not() -> None:
     assert LONG in wide[5] and [line.split()[-2:] for line in wide[3:5]] == [["scheduled", "suspended"], ["400", "56"]]
 
 
-@pytest.mark.parametrize(("leased", "explained"), [(4, False), (5, True)])
-def test_more_leased_jobs_than_the_limit_are_explained(leased: int, explained: bool) -> None:
+def test_prefetched_jobs_are_not_shown_as_running() -> None:
     server = ServerSummary("web-1:1:aa", "all", {"film": 4}, {"film": 4}, False, 3)
-    lines = rendered(summarize([JobCount("film", State.LEASED, leased)], [], [server]), width=80)
-    assert ("prefetched" in lines[2]) is explained
+    summary = summarize([JobCount("film", State.LEASED, 9, prefetched=5)], [], [server])
+    lines = rendered(summary, width=80)
+    assert lines[1].startswith("4 running, 5 prefetched, 0 due") and lines[4].split()[:2] == ["film", "4/4"]
+    assert summary.plain()["running"] == 9
 
 
 def test_a_narrow_terminal_drops_columns_instead_of_cutting_numbers() -> None:

@@ -126,7 +126,7 @@ async def _counts_and_orphans(call: Call) -> tuple[QueueOverview, list[OrphanKin
 
 @section.operation("GET", "/overview/series", role=Role.VIEWER)
 async def get_series(call: Call, params: SeriesParams) -> Series:
-    """Get the done jobs, the failed jobs, the retried tries and the mean waiting time over an hour, day or week."""
+    """Get the done and failed jobs, the retried tries, and the mean waiting and run times of an hour, day or week."""
     return await call.read(
         lambda database: MonitorQueries(database).series(params.span, viewer=call.user.viewer, kind=params.kind)
     )

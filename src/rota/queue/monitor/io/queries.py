@@ -30,7 +30,7 @@ from rota.queue.monitor.facts import (
     WorkerFacts,
 )
 from rota.queue.monitor.io.conditions import end_facts, key_uses
-from rota.queue.monitor.io.statistics import Spawn, Statistics, scopes_of
+from rota.queue.monitor.io.statistics import Spawn, Statistics, monitor_statements, scopes_of
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.io.webhooks import target_facts
 from rota.queue.monitor.overview import (
@@ -76,6 +76,12 @@ class MonitorQueries:
     async def queues(self, *, viewer: Viewer = EVERYTHING, name: str | None = None) -> QueueList:
         """Returns the depth, the longest wait, the rate and the workers of each queue, or of the queue `name`."""
         return await self._statistics.queues(scopes_of(viewer), name=name)
+
+    async def prefetched(self, jobs: Sequence[JobRow]) -> set[JobId]:
+        """Returns the ids of those of these jobs that wait in their worker for a slot."""
+        leased = [job.id for job in jobs if job.state is State.LEASED]
+        rows = await monitor_statements(self.database).fetch("prefetched.sql", leased) if leased else []
+        return {JobId(row["id"]) for row in rows}
 
     async def demanded(self, kinds: Sequence[str]) -> list[str]:
         """Returns those of `kinds` that have running jobs, or jobs that could start now."""
@@ -158,7 +164,7 @@ class MonitorQueries:
                 override=Override.from_dict(override),
             ),
             holder_seen_s=row["holder_seen_s"],
-            is_prefetched=row["is_prefetched"],
+            is_prefetched=bool(await self.prefetched([job])),
             ahead=row["ahead"],
             ahead_higher=row["ahead_higher"],
             ahead_top=row["ahead_top"],

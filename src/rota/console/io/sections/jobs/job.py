@@ -29,6 +29,7 @@ from rota.console.models.steps import step_chart
 from rota.console.views import LIVE_S, Page
 from rota.errors import JobNotFound
 from rota.model.ids import JobId
+from rota.model.lease import PROGRESS_EVERY_S
 from rota.model.stored_options import LABELLED, labelled
 from rota.queue.admin.actions import Action, is_built_in
 from rota.queue.admin.details import JobDetails, Relative
@@ -154,7 +155,8 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
     # A done job cannot change, but its batch, its related jobs and its runner jobs can.
     settled = job.state is State.DONE and job.batch is None and not related
     settled = settled and all(one.state in ENDED for one in runner_jobs)
-    return Page("jobs/job.html", values, live_s=None if settled or params.all_tries else LIVE_S)
+    live_s = PROGRESS_EVERY_S if job.state is State.LEASED and job.place == "worker" else LIVE_S
+    return Page("jobs/job.html", values, live_s=None if settled or params.all_tries else live_s)
 
 
 @section.page("/jobs/{id}/log", payloads=True)
@@ -190,6 +192,7 @@ async def _in_full(call: Call, details: JobDetails) -> JobInFull:
         **fields_of(job, waits, contents=details.contents_shown),
         substate=(await inspector.substates([job])).get(job.id),
         queues=(await inspector.queues([job])).get(job.id, ()),
+        prefetched=bool(await MonitorQueries(call.database).prefetched([job])),
         heartbeat_at=job.heartbeat_at,
         lease_until=job.lease_until,
         key=job.dedupe_key,

@@ -9,7 +9,7 @@
 --   tenant_running bigint, tenant_jobs jsonb (the oldest 5 of those), tenants_waiting bigint, ahead bigint,
 --   ahead_higher bigint, ahead_top integer (the highest priority ahead), ended bigint and ended_s float8 (the
 --   throughput of the last hour), holder_seen_s float8, rivals jsonb (the other kinds that share a worker's concurrency
---   with it and have due jobs of a higher priority), is_prefetched boolean.
+--   with it and have due jobs of a higher priority).
 -- Locks: none.
 -- Index: the primary keys, open_jobs_next, open_jobs_lease, open_jobs_turn, ended_jobs_age, ended_jobs_kind.
 WITH clock AS MATERIALIZED (
@@ -163,6 +163,5 @@ SELECT coalesce((
        (SELECT extract(epoch FROM clock.now - min(pace.started_at)) FROM pace)::double precision AS ended_s,
        (SELECT extract(epoch FROM clock.now - s.seen_at)::double precision FROM :"schema".servers AS s
         WHERE s.holder = job.leased_by) AS holder_seen_s,
-       EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = $1 AND o.prefetch_epoch = o.lease_epoch) AS is_prefetched,
        (SELECT coalesce(jsonb_agg(rivals ORDER BY rivals.kind), '[]') FROM rivals) AS rivals
 FROM job CROSS JOIN clock

@@ -14,29 +14,30 @@ WITH recent AS MATERIALIZED (
     FROM recent
 ), current AS (
     SELECT g.tenant, g.kind, g.queue, g.jobs, g.due, g.keyed, :age_s(now(), g.oldest_due_at) AS due_s,
-           :age_s(now(), g.oldest_keyed_at) AS keyed_s, 0 AS running, 0 AS done, 0 AS failed
+           :age_s(now(), g.oldest_keyed_at) AS keyed_s, 0 AS running, 0 AS done, 0 AS failed, 0 AS prefetched
     FROM :"schema".queued_groups(now()) AS g WHERE NOT $2::boolean AND g.for_worker
     UNION ALL
-    SELECT o.tenant, o.kind, o.queue, 0, 0, 0, NULL, NULL, 1, 0, 0
+    SELECT o.tenant, o.kind, o.queue, 0, 0, 0, NULL, NULL, 1, 0, 0, (o.id IN (:prefetched_jobs))::integer
     FROM :"schema".open_jobs AS o WHERE o.state = 'leased' AND o.place = 'worker'
     UNION ALL
-    SELECT r.tenant, r.kind, r.queue, 0, 0, 0, NULL, NULL, 0, (r.state = 'done')::integer, (r.state = 'failed')::integer
+    SELECT r.tenant, r.kind, r.queue, 0, 0, 0, NULL, NULL, 0, (r.state = 'done')::integer, (r.state = 'failed')::integer, 0
     FROM recent AS r WHERE r.place = 'worker'
 ), part AS MATERIALIZED (
     SELECT kind, queue, sum(jobs) AS jobs, sum(due) AS due, sum(keyed) AS keyed, max(due_s) AS due_s,
-           max(keyed_s) AS keyed_s, sum(running) AS running, sum(done) AS done, sum(failed) AS failed
+           max(keyed_s) AS keyed_s, sum(running) AS running, sum(done) AS done, sum(failed) AS failed,
+           sum(prefetched) AS prefetched
     FROM current WHERE 'all' = ANY ($1::text[]) OR coalesce('=' || tenant, 'none') = ANY ($1)
     GROUP BY kind, queue
     UNION ALL
     SELECT q.kind, g.queue, g.jobs, g.due, g.keyed, :age_s(q.counted_at, g.oldest_due_at),
-           :age_s(q.counted_at, g.oldest_keyed_at), 0, 0, 0
+           :age_s(q.counted_at, g.oldest_keyed_at), 0, 0, 0, 0
     FROM :"schema".queued_counts AS q CROSS JOIN jsonb_to_recordset(q.queues)
         AS g(queue text, jobs bigint, due bigint, keyed bigint, oldest_due_at timestamptz, oldest_keyed_at timestamptz)
     WHERE $2 AND q.scope = ANY ($1)
 ), counted AS (
     SELECT coalesce(p.queue, d.queue, 'default') AS queue, sum(p.running) AS running, sum(p.due) AS due,
            sum(p.keyed) AS keyed, sum(p.jobs - p.due - p.keyed) AS later, max(p.due_s) AS due_s, max(p.keyed_s) AS keyed_s,
-           sum(p.done) AS done, sum(p.failed) AS failed
+           sum(p.done) AS done, sum(p.failed) AS failed, sum(p.prefetched) AS prefetched
     FROM part AS p LEFT JOIN :"schema".default_queues() AS d ON p.queue IS NULL AND d.kind = p.kind
     GROUP BY 1
 ), worker AS MATERIALIZED (
@@ -58,7 +59,8 @@ SELECT queue, coalesce(c.running, 0)::bigint AS running, coalesce(c.due, 0)::big
        coalesce(c.failed * (SELECT factor FROM sample), 0)::bigint AS failed,
        CASE WHEN 'all' = ANY ($1) THEN (
            SELECT coalesce(sum(w.workers), 0)::bigint FROM worker AS w WHERE w.queues && ARRAY[queue, 'all']) END AS workers,
-       queue IN (SELECT paused.queue FROM paused) AS paused, count(*) OVER () AS total
+       queue IN (SELECT paused.queue FROM paused) AS paused, coalesce(c.prefetched, 0)::bigint AS prefetched,
+       count(*) OVER () AS total
 FROM counted AS c FULL JOIN named USING (queue)
 WHERE $6::text IS NULL OR queue = $6
 ORDER BY named.queue IS NULL, c.due_s DESC NULLS LAST, c.keyed_s DESC NULLS LAST, queue
