@@ -39,6 +39,7 @@ class FakeHost:
 
     schema = "rota"
     holder = HOLDER
+    last_progress = None
     written = None
 
     def __init__(self, *follow_ups: NewJob) -> None:
