@@ -212,6 +212,7 @@ class JobRun(Host):
         self.emitter = None
         self.failure_variables = None
         self.follow_ups = ()
+        self.last_progress = None
         self.payload_text = None
         self.steps = None
         self.stop_seen = False
