@@ -154,7 +154,7 @@ class TaskDecorators:
             rate: A rate limit across all workers: `rota.Rate(100, per_s=60)` starts at most 100 jobs in any 60 seconds.
             urgent_priority: With `limit="cpu"`, reserves a quarter of the CPUs for jobs of at least this priority.
             lease_s: How long a job may run without reporting progress before it is stopped, 1 to 86,400 seconds.
-            heartbeat_s: How often a job's progress is written, from 0.1 seconds to half of the lease.
+            heartbeat_s: How often a job's lease is renewed, from 0.1 seconds to half of the lease.
             max_tries: The number of tries (attempts) before a job fails, 1 to 1,000.
             retry: The backoff after a failed try: `rota.Fixed(...)` or `rota.Exponential(...)`. The default is a fixed
                 30 seconds.

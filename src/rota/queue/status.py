@@ -24,7 +24,7 @@ class JobStatus(Record, frozen=True):
         state: Its state. A job that waits for a retry is `State.QUEUED`.
         tries: The number of tries (attempts) so far, including one that is running.
         progress: The last stored arguments of `ctx.progress`: `fraction`, `text` and any others. A worker stores them
-            at each heartbeat and when the run ends.
+            about once a second, and when the run ends.
         result: The return value of a job that is `done`, as `App.result` returns it. Otherwise None.
         error: Why the last try failed, or why the job was postponed or cancelled. None for a job that is `done`.
         created_at: When the job was enqueued.

@@ -155,14 +155,15 @@ class Settings:
         _LEASE_NOT_SET,
         checks.seconds(1, 86_400),
         WORKERS,
-        "How long a job may run without reporting progress, unless its task sets this. To retry the jobs of a dead "
-        "machine sooner, set `recovery_s` instead.",
+        "The length of a job's lease, unless its task sets this. If you set it, a job that reports no progress stalls "
+        "within this time. By default, an `@app.task` has `task_stall_s` instead. To retry the jobs of a dead machine "
+        "sooner, set `recovery_s`.",
     )
     heartbeat_s: _Duration = _setting(
         30.0,
         checks.seconds(0.1, 43_200),
         WORKERS,
-        "How often a job's progress is written, unless its task sets this. It must be at most half of `lease_s`.",
+        "How often a job's lease is renewed, unless its task sets this. It must be at most half of `lease_s`.",
     )
     max_tries: int = _setting(
         3, checks.whole(1, 1000), WORKERS, "Tries (attempts) before a job fails, unless its task sets this."
