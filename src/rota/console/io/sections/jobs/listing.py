@@ -22,6 +22,7 @@ from rota.console.views import LIVE_S, Page, Redirect
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, Action
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
 from rota.queue.monitor.overview import JobCount, counted_at
 from rota.queue.monitor.search import SearchPage
@@ -74,6 +75,7 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
         inspector = inspector_of(call, database)
         previews, waits = await inspector.previews(page.jobs), await inspector.waits(page.jobs)
         substates, queues = await inspector.substates(page.jobs), await inspector.queues(page.jobs)
+        prefetched = await MonitorQueries(database).prefetched(page.jobs)
         steps = await inspector.current_steps(page.jobs) if params.workflows else {}
         return page, [
             listed_job(
@@ -82,6 +84,7 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
                 waits.get(job.id, ()),
                 substate=substates.get(job.id),
                 queues=queues.get(job.id, ()),
+                prefetched=job.id in prefetched,
                 step=steps.get(job.id),
             )
             for job in page.jobs
