@@ -33,7 +33,12 @@ def test_an_upgrade_keeps_every_row(site):
     assert site.json("migrate", "status")["missing"] == []
 
 
-@pytest.mark.ci
+# The later records contain the work of 0.3.0 and 0.4.0, and the earlier ones pass through the same migrations.
+@pytest.mark.parametrize(
+    "site",
+    [pytest.param(each, marks=pytest.mark.soak if each in ("0.3.0", "0.4.0") else pytest.mark.ci) for each in VERSIONS],
+    indirect=True,
+)
 def test_the_stored_data_is_shown_and_its_open_work_is_finished_after_an_upgrade(site):
     site.json("migrate", "up")
     assert_shows_jobs_history_schedules_pauses_and_devices(site)
