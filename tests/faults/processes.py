@@ -30,6 +30,12 @@ WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
 CAUSE_S_MAX = 4.0
 """How long a failed renewal or a pause can endanger a lease: the leases of threads are at most this long."""
+LEASE_ENDINGS = (
+    "heartbeats could not be written",
+    "job heartbeat not written for the lease time; stopped here",
+    "job stalled: the worker stopped a job that made no progress",
+)
+"""The log events of a lease that is running out. With leases of two seconds, a busy machine causes the last two."""
 
 
 def until(
@@ -121,11 +127,11 @@ def was_killed_by_its_watchdog(worker: WorkerProcess, pauses: Iterable[Pause] = 
     """Returns whether the worker's watchdog has killed it, and fails if the kill was needless.
 
     No handler of these tests holds the GIL. So a worker can miss a check only in the last moments of a lease: while it
-    is exiting, just after a renewal has failed, or just after one of these pauses.
+    is exiting, just after one of `LEASE_ENDINGS`, or just after one of these pauses.
     """
     if worker.wait() != -signal.SIGKILL or not (kills := worker.logged(EVENT)):
         return False
-    times = [_time_of(event) for event in worker.logged("heartbeats could not be written")]
+    times = [_time_of(event) for name in LEASE_ENDINGS for event in worker.logged(name)]
     times += [time.time() - (time.monotonic_ns() - one.to_ns) / 1e9 for one in pauses if one.pid == worker.pid]
     had_cause = worker.logged("this process ends") or any(_time_of(kills[0]) - at < CAUSE_S_MAX for at in times)
     assert had_cause, f"the watchdog killed a healthy worker\n{worker.tail()}"
