@@ -433,7 +433,7 @@ async def work(
     if not app.handlers and not is_configured(app.settings):
         await _deliver_only_webhooks(app)
     this_worker = app.worker(ends_process=True, metering=metering)
-    this_worker._is_burst = burst
+    this_worker._set_burst(burst)
     signals.reset_signals_in_forks()
     (on_signals_of_parent if supervised else on_signals)(this_worker.stop)
     health.follow(this_worker)

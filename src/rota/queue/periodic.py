@@ -7,7 +7,7 @@ clock changes like Debian's cron. All stored times are UTC.
 """
 
 import contextlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
@@ -271,7 +271,12 @@ def changed_due(row: PeriodicRow, schedule: Schedule) -> datetime:
 
 
 def reconcile(
-    rows: Sequence[PeriodicRow], *, declared: Mapping[str, Declared], now: datetime, gone_s: float = GONE_S
+    rows: Sequence[PeriodicRow],
+    *,
+    declared: Mapping[str, Declared],
+    now: datetime,
+    gone_s: float = GONE_S,
+    catching_up: Container[str] = (),
 ) -> list[PutPeriodic | MarkPeriodic]:
     """Returns the writes that bring the table `passes` in line with what the live workers declare.
 
@@ -282,6 +287,7 @@ def reconcile(
         declared: The declared passes, by name. See `latest`.
         now: The database's current time.
         gone_s: How long a pass may be undeclared before it is removed.
+        catching_up: The passes that make up for a run that was missed while they were removed.
     """
     known = {row.name: row for row in rows}
     writes: list[PutPeriodic | MarkPeriodic] = []
@@ -291,7 +297,7 @@ def reconcile(
         with contextlib.suppress(ValueError):
             if row is None:
                 writes.append(PutPeriodic(name, wanted, first_due(wanted, now=now), None))
-            elif (step := _declared_write(row, wanted)) is not None:
+            elif (step := _declared_write(row, wanted, catches_up=name in catching_up)) is not None:
                 writes.append(step)
     for row in rows:
         if row.name not in declared and (mark := _undeclared_write(row, now=now, gone_s=gone_s)) is not None:
@@ -311,11 +317,14 @@ def _undeclared_write(row: PeriodicRow, *, now: datetime, gone_s: float) -> Mark
     return None
 
 
-def _declared_write(row: PeriodicRow, wanted: Declared) -> PutPeriodic | MarkPeriodic | None:
+def _declared_write(row: PeriodicRow, wanted: Declared, *, catches_up: bool) -> PutPeriodic | MarkPeriodic | None:
     same = (row.schedule, row.priority, row.expires_s) == (wanted.schedule, wanted.priority, wanted.expires_s)
     schedule = parse(wanted.schedule)
     if row.removed_at is not None:
-        return PutPeriodic(row.name, wanted, next_due(schedule, due_at=row.due_at, now=row.now), row)
+        # The removal has cancelled the run at `due_at`.
+        restores_run = row.schedule == wanted.schedule and (catches_up or row.due_at > row.now)
+        due_at = row.due_at if restores_run else next_due(schedule, due_at=row.due_at, now=row.now)
+        return PutPeriodic(row.name, wanted, due_at, row)
     if row.open_state is None:
         if same:
             due_at = after_expiry(schedule, row.due_at, row.expires_s, now=row.now) or following(row)

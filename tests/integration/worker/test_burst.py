@@ -100,6 +100,17 @@ def test_a_burst_runs_what_is_due_and_logs_what_it_leaves(shop, migrated_dsn, ps
 
 
 @pytest.mark.ci
+def test_a_burst_runs_a_schedule_that_another_apps_worker_has_removed(shop, migrated_dsn, psql):
+    removed = """
+        INSERT INTO rota.passes (name, schedule, priority, extra, due_at, created_at, missing_since, removed_at)
+        SELECT 'scheduled', 'every 3600 s', 0, false, at, at, at, at FROM (SELECT now() - interval '1 min' AS at) AS t
+    """
+    psql(migrated_dsn, removed)
+    assert burst(shop, migrated_dsn, "--alone").status == 0
+    assert psql(migrated_dsn, "SELECT count(*) FROM rota.jobs WHERE kind = 'scheduled' AND state = 'done'") == "1"
+
+
+@pytest.mark.ci
 def test_a_child_that_is_not_forked_finds_the_app_of_a_blueprint(shop, migrated_dsn, psql):
     burst(shop, migrated_dsn, "--alone", enqueue="import shop, tasks; tasks.in_child.enqueue()", ROTA_FORK="false")
     assert psql(migrated_dsn, "SELECT state FROM rota.jobs WHERE kind = 'in_child'") == "done"

@@ -225,6 +225,9 @@ def test_a_removed_pass_has_no_queued_run() -> None:
 def test_redeclared_pass_keeps_its_scheduled_times() -> None:
     gone = replace(NONE_OPEN, due_at=NOW - 30.25 * HOUR, missing_since=NOW - DAY, removed_at=NOW - DAY)
     assert steps(gone, p=HOURLY) == [PutPeriodic("p", HOURLY, NOW + 0.75 * HOUR, gone)]
+    assert reconcile([gone], declared={"p": HOURLY}, now=NOW, catching_up={"p"})[0].due_at == gone.due_at
+    in_time = replace(gone, due_at=NOW + 0.5 * HOUR)
+    assert steps(in_time, p=HOURLY) == [PutPeriodic("p", HOURLY, in_time.due_at, in_time)]
 
 
 def test_unknown_schedule_format_is_left_alone() -> None:

@@ -42,6 +42,7 @@ class Registration:
 
     Attributes:
         started: Returns the counts of running jobs, given those of the jobs in slots.
+        is_burst: Whether the worker runs with `--burst`. Between two bursts, other workers may remove its passes.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Registration:
         declared: Mapping[str, DeclaredKind] | None = None,
     ) -> None:
         self.started: Callable[[Mapping[str, int]], Mapping[str, int]] = lambda in_slots: in_slots
+        self.is_burst = False
         self._declared = declared
         self._draining = False
         self._store = store
@@ -147,7 +149,8 @@ class Registration:
         if not rows and not declared:
             return
         now = rows[0].now if rows else max(server.seen_at for server in live)
-        for step in reconcile(rows, declared=declared, now=now, gone_s=self._gone_s):
+        catching_up = self._server.passes if self.is_burst else {}
+        for step in reconcile(rows, declared=declared, now=now, gone_s=self._gone_s, catching_up=catching_up):
             match step:
                 case PutPeriodic():
                     await self._put(step)

@@ -285,8 +285,6 @@ class Worker:
         )
         self._ask_for_replacement: Callable[[bool], None] | None = None
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
-        self._is_burst = False
-        """Whether the worker stops when nothing that it could run is due or running. Set it before `run`."""
         self._burst_error: Exception | None = None
         self._stopped_at: float | None = None
         planner = Planner(
@@ -437,6 +435,10 @@ class Worker:
         while len(self._executor):
             await self._executor.wait_idle()
         self._begin_stop("idle")
+
+    def _set_burst(self, is_burst: bool) -> None:
+        """Sets whether the worker stops when nothing that it could run is due or running. Call it before `run`."""
+        self._registration.is_burst = is_burst
 
     async def _end_burst(self) -> None:
         def is_busy() -> bool:
@@ -623,7 +625,7 @@ class Worker:
             loops.append(asyncio.create_task(self._supervised("journals", watched)))
         if self._recorder is not None:
             loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
-        if self._is_burst:
+        if self._registration.is_burst:
             loops.append(asyncio.create_task(self._end_burst()))
         log_missing_features()
         self._background.start(self._check_connections())
