@@ -11,6 +11,7 @@ from tests.integration.programs import ROTA, nothing_runs, running, until
 FACTS = {
     "a child job is done": "rota.jobs WHERE parent_id IS NOT NULL AND state = 'done'",
     "an exception has failed a job": "rota.jobs WHERE state = 'failed' AND last_error LIKE 'KeyError%' AND tries = 3",
+    "a library's error names the shop's line": "rota.jobs WHERE last_error LIKE '%JSONDecodeError%(shop.py:%'",
     "a job has snoozed": "rota.jobs WHERE state = 'queued' AND run_after > now() + '10m' AND kind = 'sync_inventory'",
     "a periodic task has run": "rota.jobs WHERE kind = 'refresh_exchange_rates' AND state = 'done'",
     "a batch has finished": "rota.jobs WHERE kind = 'send_statement' AND state = 'done'",

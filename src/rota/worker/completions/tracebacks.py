@@ -86,10 +86,15 @@ def place_of(error: BaseException) -> str | None:
 
 
 def _is_application(frame: FrameType) -> bool:
-    """Returns whether a frame is in the package of a task, or in a file that is neither Python's nor a library's."""
+    """Returns whether a frame is in the package of a task, or in a file that is neither Python's nor a library's.
+
+    Of Rota's own code, only the demos are applications.
+    """
     path, package = PurePath(frame.f_code.co_filename), _package_of(frame)
+    if package == "rota":
+        return str(frame.f_globals.get("__name__")).startswith("rota.demo.")
     # Generated code, frozen modules and Cython's frames have no absolute path.
-    if package == "rota" or not path.is_absolute():
+    if not path.is_absolute():
         return False
     return package in TASK_PACKAGES or (_INSTALLED.isdisjoint(path.parts) and not path.is_relative_to(_STDLIB))
 
