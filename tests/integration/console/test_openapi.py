@@ -17,7 +17,21 @@ CHECKS = (
 )  # fmt: skip
 """Which requests are accepted is not checked: that also depends on the jobs, and text parameters are lenient."""
 
+HOOKS = """
+from urllib.parse import urlencode
+
+import schemathesis
+
+
+@schemathesis.hook
+def filter_case(context, case):
+    # The HTTP server refuses a URL of 64 KiB in plain text, before the API sees it.
+    return not isinstance(case.query, dict) or len(urlencode(case.query, doseq=True, errors="replace")) < 60_000
+"""
+
 CONFIG = """
+hooks = "./hooks.py"
+
 [dictionaries.ids]
 values = {ids}
 
@@ -54,6 +68,7 @@ async def test_the_api_conforms_to_its_openapi_document(site, tmp_path):
     database = await site.app.database()
     await Accounts(database).add("checker", role="admin", payloads=True)
     _, token = await Tokens(database).create("checker", "schemathesis")
+    (tmp_path / "hooks.py").write_text(HOOKS)
     config = tmp_path / "schemathesis.toml"
     config.write_text(
         CONFIG.format(
