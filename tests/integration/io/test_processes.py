@@ -53,7 +53,7 @@ if how.startswith("exits") and starts < 3:
 if how == "kills itself" and starts < 3:
     os.kill(os.getpid(), signal.SIGKILL)
 while True:
-    time.sleep(60)
+    time.sleep(0.1)  # If a signal arrives just before a sleep, Python runs its handler only afterwards.
 """
 
 PARENT = """
