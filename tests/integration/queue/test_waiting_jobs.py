@@ -8,7 +8,7 @@ import pytest
 
 import rota
 from rota.io.postgres.database import Database, Target
-from rota.queue.job import Release
+from rota.queue.job import Outcome, Release
 from rota.queue.monitor.explain import explain
 from rota.queue.monitor.facts import Facts
 from rota.queue.monitor.io.health import check_waits
@@ -16,6 +16,9 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import is_deferred
 from rota.queue.steps import NEVER
+from tests.conformance.endings import end
+from tests.conformance.queues import Queue
+from tests.conformance.test_start_conditions import start_only
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
 
 # ruff: noqa: F811
@@ -52,6 +55,19 @@ async def test_why_names_every_event_that_a_job_waits_for(jobs):
     assert str(child) in join.details[0] and "no live worker runs its task" in join.details[0]
     (after,) = await why(jobs, await jobs.add(after=(run.id,)))
     assert after.code == "after" and f"{run.id}  order  waiting for signal approval" in after.details[0]
+
+
+async def test_why_names_the_duplicate_that_a_job_waits_for(jobs):
+    queue, key = Queue(jobs.store), rota.replace_key("k")
+    earlier = await queue.add("earlier")
+    first = await queue.add("work", dedupe=key, after=[earlier])
+    await end(queue, earlier)
+    lease = await start_only(queue, first)
+    twin = await queue.add("work", dedupe=key)
+    await queue.finish_one(lease, Outcome.RETRY, keyed=True)
+    await jobs.serve("work")
+    (after,) = await why(jobs, first)
+    assert after.words == "It is waiting for 1 earlier job to end." and str(twin) in after.details[0]
 
 
 async def test_a_job_that_was_postponed_after_its_signal_is_not_waiting(jobs):

@@ -1,4 +1,5 @@
 -- Returns the steps at which these jobs are suspended, or their `after`, for those that are queued and not due.
+-- The `after` of a job that has started is the duplicate to which it has left its work, if there is one.
 -- Parameters: $1 ids uuid[], $2 now timestamptz or null.
 -- Rows, in the order of each job's steps: job_id, type (of the step, or after), name (for a receive, its topic),
 --   since, due_at, jobs bigint and
@@ -28,10 +29,11 @@ FROM job CROSS JOIN clock CROSS JOIN LATERAL (
     FROM :"schema".steps AS s WHERE s.job_id = job.id AND job.lease_epoch > 0 AND s.suspended_epoch = job.lease_epoch
     UNION ALL
     SELECT 0, 'after', NULL, 'waiting', job.created_at, NULL, 0, NULL
-    WHERE job.lease_epoch = 0 AND job.run_after = clock.never
+    WHERE job.run_after = clock.never
 ) AS wait CROSS JOIN LATERAL (
     SELECT count(*) AS jobs, count(*) FILTER (WHERE d.state IS NULL) AS jobs_open FROM :"schema".dependencies AS d
     WHERE wait.type IN ('join', 'after') AND d.job_id = job.id AND d.step = coalesce(wait.name, '')
+      AND (wait.type = 'join' OR job.lease_epoch = 0 OR d.type = 'duplicate')
 ) AS awaited
 WHERE wait.type <> 'after' OR awaited.jobs > 0
 ORDER BY job.id, wait.number
