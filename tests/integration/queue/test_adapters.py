@@ -308,7 +308,9 @@ class TestUnsupportedConnections:
     def test_sync_async_mismatch_names_the_right_call(self, caller: Caller) -> None:
         caller.begin()
         right = (
-            r"Use `await app\.enqueue\(…\)` with it\." if caller.is_async else r"Use app\.sync\.enqueue\(…\) with it"
+            r"aenqueue\(…\)` or `await app\.enqueue\(…\)`"
+            if caller.is_async
+            else r"Use app\.sync\.enqueue\(…\) with it"
         )
 
         with pytest.raises(EnqueueError, match=right):

@@ -27,6 +27,7 @@ def test_an_app_on_one_database_shares_the_clients_that_serve_all() -> None:
     app = rota.App(dsn="postgresql://localhost/none")
     names = [name for name, member in inspect.getmembers(rota.App) if isinstance(member, cached_property)]
     assert [name for name in names if getattr(app.on("eu"), name) is not getattr(app, name)] == [
+        "jobs",
         "schedules",
         "webhooks",
     ]
