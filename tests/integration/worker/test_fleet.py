@@ -370,7 +370,7 @@ async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(benc
     due_at = row.due_at
     await server("c:1:old", daily="every 86400 s").refresh({}, now=True)
     back = (await passes(bench.store))["daily"]
-    assert (back.removed_at, back.due_at) == (None, due_at + timedelta(days=1)), "its schedule continues"
+    assert (back.removed_at, back.due_at) == (None, due_at), "the run that is still to come is not skipped"
     assert await open_runs(bench, "daily") == 1
 
 
