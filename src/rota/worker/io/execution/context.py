@@ -357,15 +357,15 @@ class Context(StepCalls):
             # Copy the values: they are written later, and the handler may change its objects in the meantime.
             progress = msgspec.json.decode(encode(facts, what="progress", bytes_max=FACTS_BYTES_MAX)) if facts else {}
             try:
+                if fraction is not None:
+                    fraction = float(fraction)
+                    progress["fraction"] = min(1.0, max(0.0, fraction))
                 if text is not None:
                     progress["text"] = cut_text(text, bytes_max=2000)
-                number = None if fraction is None else float(fraction)
             except (AttributeError, TypeError, ValueError):
                 raise TypeError(PROGRESS_USAGE) from None
-            if number is not None:
-                progress["fraction"] = min(1.0, max(0.0, number))
-                if not -FRACTION_ROUNDING <= number <= 1 + FRACTION_ROUNDING:
-                    self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
+            if fraction is not None and not -FRACTION_ROUNDING <= fraction <= 1 + FRACTION_ROUNDING:
+                self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
             self._host.last_progress = progress
         if step_should_stop() or self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
