@@ -8,6 +8,9 @@ import re
 import asyncpg
 import pytest
 
+from rota.model.ids import Holder
+from rota.queue.io.store import Store
+from rota.queue.job import ClaimRequest
 from tests.faults.processes import until
 from tests.faults.proxy import proxy
 from tests.integration.console.history import OWN, fill, shop
@@ -69,6 +72,18 @@ async def test_every_route_works_with_a_standby_and_none_fails_on_it(urls, serve
         await replica_becomes(client, "current")
         # A conflict with recovery can cancel any query.
         assert re.findall(r"ERROR:\s+(?!\s|canceling statement).*", log.read_text()[logged:]) == []
+
+
+async def test_prefetched_jobs_are_told_apart_while_the_standby_is_used(urls):
+    async with serving(shop(urls[0], console_replica_dsn=urls[1], **PATIENT)) as site:
+        client = await site.client()
+        await site.app.enqueue("shared", {})
+        await Store(await site.app.database()).claim([ClaimRequest("shared", 1, 600, 3)], holder=Holder("h:1:a"))
+        async with connection(urls[0]) as conn:
+            await conn.execute("UPDATE rota.open_jobs SET prefetch_epoch = lease_epoch")
+        overview, jobs = await client.get("/api/overview"), await client.get("/api/jobs")
+        assert overview.json()["total"]["prefetched"] == 1 and jobs.json()["jobs"][0]["prefetched"]
+        assert overview.headers["Rota-Replica"] == jobs.headers["Rota-Replica"] == "current"
 
 
 async def test_heavy_reads_use_the_standby_and_others_the_primary(urls, servers):

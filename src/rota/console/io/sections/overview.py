@@ -105,7 +105,7 @@ async def admin_jobs(call: Call, params: Params) -> AdminJobs:
 
 async def counts_and_failures(call: Call) -> Overview:
     """Reads the result of the admin endpoint."""
-    return await call.read(lambda database: MonitorQueries(database).overview(call.user.viewer))
+    return await call.read(lambda database: MonitorQueries(database, primary=call.database).overview(call.user.viewer))
 
 
 @section.operation("GET", "/overview", role=Role.VIEWER)
@@ -115,9 +115,12 @@ async def get_overview(call: Call, params: Params) -> QueueOverview:
 
 
 async def _counts_and_orphans(call: Call) -> tuple[QueueOverview, list[OrphanKind]]:
+    viewer = call.user.viewer
+
     async def load() -> tuple[QueueOverview, list[OrphanKind]]:
-        viewer = call.user.viewer
-        overview = await call.read(lambda database: MonitorQueries(database, spawn=call.spawn).overview(viewer))
+        overview = await call.read(
+            lambda database: MonitorQueries(database, spawn=call.spawn, primary=call.database).overview(viewer)
+        )
         orphans = await Store(call.database).orphan_kinds()
         return queue_overview(overview.counts, overview.failed, {one.kind for one in orphans}), orphans
 

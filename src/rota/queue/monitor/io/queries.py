@@ -55,11 +55,12 @@ class MonitorQueries:
     Args:
         database: The database.
         spawn: As for `Statistics`.
+        primary: As for `Statistics`.
     """
 
-    def __init__(self, database: Database, *, spawn: Spawn | None = None) -> None:
+    def __init__(self, database: Database, *, spawn: Spawn | None = None, primary: Database | None = None) -> None:
         self.database = database
-        self._statistics = Statistics(database, spawn=spawn)
+        self._statistics = Statistics(database, spawn=spawn, primary=primary)
 
     async def _fetch(self, name: str, *args: Any) -> list[Any]:
         return await self.database.fetch(queue_sql(name, self.database.target.schema), *args)

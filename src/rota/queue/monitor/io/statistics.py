@@ -5,6 +5,7 @@ running worker. A reader that cannot write gets the same numbers, more slowly.
 """
 
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -72,12 +73,19 @@ class Statistics:
         database: The database.
         spawn: If given, the shared count of a long queue is renewed with it, and the caller gets the previous count.
         failures: Receives the outcomes of `roll_up` and `keep_queue_counted`.
+        primary: The primary, if `database` may be its standby. Only a primary can tell which jobs are prefetched.
     """
 
     def __init__(
-        self, database: Database, *, spawn: Spawn | None = None, failures: HousekeepingFailures | None = None
+        self,
+        database: Database,
+        *,
+        spawn: Spawn | None = None,
+        failures: HousekeepingFailures | None = None,
+        primary: Database | None = None,
     ) -> None:
         self._sql = monitor_statements(database)
+        self._primary = None if primary is None else monitor_statements(primary)
         self._spawn = spawn
         self._failures = failures or HousekeepingFailures()
 
@@ -90,7 +98,16 @@ class Statistics:
             await self._catch_up()
         queued = await self._shared_queued_counts(scopes, access)
         rows = await self._sql.fetch("counts.sql", scopes, queued is None, ended, now)
-        return [*(queued or ()), *(JobCount(**{**row, "state": State(row["state"])}) for row in rows)]
+        counts = [*(queued or ()), *(JobCount(**{**row, "state": State(row["state"])}) for row in rows)]
+        primary = self._primary if access["is_standby"] else self._sql
+        if primary is None or not any(one.state is State.LEASED for one in counts):
+            return counts
+        prefetched = {row["kind"]: row["jobs"] for row in await primary.fetch("prefetched_counts.sql", scopes)}
+        # More jobs may have been claimed since the count.
+        return [
+            replace(one, prefetched=min(one.count, prefetched.get(one.kind, 0))) if one.state is State.LEASED else one
+            for one in counts
+        ]
 
     async def queues(self, scopes: Sequence[str], *, name: str | None) -> QueueList:
         """Describes the queues of these scopes' jobs. Returns none if the role may not read what that takes."""

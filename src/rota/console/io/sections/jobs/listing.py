@@ -75,7 +75,7 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
         inspector = inspector_of(call, database)
         previews, waits = await inspector.previews(page.jobs), await inspector.waits(page.jobs)
         substates, queues = await inspector.substates(page.jobs), await inspector.queues(page.jobs)
-        prefetched = await MonitorQueries(database).prefetched(page.jobs)
+        prefetched = await MonitorQueries(call.database).prefetched(page.jobs)
         steps = await inspector.current_steps(page.jobs) if params.workflows else {}
         return page, [
             listed_job(

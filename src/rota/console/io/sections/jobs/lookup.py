@@ -85,6 +85,7 @@ async def job_counts(call: Call) -> list[JobCount]:
     """Returns the user's jobs counted by kind and state, at most a few seconds old."""
 
     async def count(database: Database) -> list[JobCount]:
-        return await MonitorQueries(database, spawn=call.spawn).counts(ended=True, viewer=call.user.viewer)
+        queries = MonitorQueries(database, spawn=call.spawn, primary=call.database)
+        return await queries.counts(ended=True, viewer=call.user.viewer)
 
     return await call.cached("job counts", lambda: call.read(count))
