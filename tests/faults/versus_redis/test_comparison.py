@@ -32,7 +32,8 @@ def advantage(scenario, fact, on_redis, on_rota):
             return "Redis can repeat or lose a task when a worker's connection closes."
         case "mixture", Outcome("RETRY"), Outcome("right", 2, 0) | Outcome("MaxRetriesExceededError", 3, 1):
             return "On Redis, a retry can end before the previous run stores its state, which overwrites the result."
-        case "kill_with_backlog", Outcome("PENDING", runs=1), Outcome("WorkerLostError", runs=1, errbacks=1):
+        # Any worker may run the errback, and a concurrent scenario may kill that one before it has recorded this.
+        case "kill_with_backlog", Outcome("PENDING", runs=1), Outcome("WorkerLostError", runs=1, errbacks=1 | 2):
             return "On Redis, a killed task without acks_late stays pending, and its errback never runs."
     return None
 
