@@ -51,7 +51,9 @@ class TokenKeys:
     def __init__(self, keys: Sequence[bytes]) -> None:
         if not keys or any(len(key) < KEY_BYTES_MIN for key in keys):
             raise ValueError(f"A gateway needs a key of at least {KEY_BYTES_MIN} bytes for job tokens.")
-        self._keys = tuple(keys)
+        # PyJWT 2.16 has added this class, and warns of a key that is plain bytes.
+        key_class = getattr(jwt, "Key", None)
+        self._keys = tuple(key if key_class is None else key_class.load(key, _ALGORITHM) for key in keys)
 
     def __repr__(self) -> str:
         return f"TokenKeys({len(self._keys)})"
