@@ -1,10 +1,13 @@
 """`rota runner build-image` and `prune-images`, with real npm and Podman."""
 
 import asyncio
+import functools
 import json
 import os
 import shutil
 import subprocess
+import threading
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,6 +19,7 @@ from rota.runners.workspaces.image.io.additions import Additions
 from rota.runners.workspaces.image.io.build import build_from_machine
 from rota.runners.workspaces.image.io.store import CURRENT, ImageStore, find_image
 from rota.runners.workspaces.image.io.templates import DATA
+from rota.runners.workspaces.image.layout import TEMPLATE_PACKAGES
 from rota.runners.workspaces.io.detect import detect_runtime
 from rota.runners.workspaces.runtime import TEMPLATES, Image
 from rota.settings import Settings
@@ -126,6 +130,43 @@ def test_added_programs_and_fonts_are_in_the_image(folder):
 def test_an_outdated_lock_file_is_named(folder, template):
     (template / "package.json").write_text('{"version": "1.0.0", "dependencies": {"other": "file:words"}}')
     assert "from lock file" in build(folder, "--template", f"greeting={template}").err
+
+
+@pytest.fixture
+def registry(folder):
+    """Serves the files of a folder as an npm registry."""
+    files = folder / "registry"
+    files.mkdir()
+    with ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(SimpleHTTPRequestHandler, directory=files)) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield SimpleNamespace(files=files, url=f"http://127.0.0.1:{server.server_port}")
+        server.shutdown()
+
+
+def publish_and_lock(template, registry, version):
+    """Publishes a version of the template's package, and locks it with an empty npm cache, as on another machine."""
+    package = {"name": "words", "version": version}
+    (template / "words/package.json").write_text(json.dumps(package))
+    subprocess.run(["npm", "pack", "--pack-destination", registry.files], cwd=template / "words", check=True)
+    package["dist"] = {"tarball": f"{registry.url}/words-{version}.tgz"}
+    (registry.files / "words").write_text(json.dumps({"name": "words", "versions": {version: package}}))
+    (template / "package.json").write_text(json.dumps({"version": "1.0.0", "dependencies": {"words": version}}))
+    (template / "package-lock.json").unlink()
+    argv = ["npm", "install", "--package-lock-only", "--omit-lockfile-registry-resolved", "--no-audit"]
+    subprocess.run([*argv, f"--cache={template.parent / version}"], cwd=template, check=True)
+
+
+@pytest.mark.soak
+def test_a_package_that_is_newer_than_the_npm_cache_is_installed(folder, template, registry):
+    (template / ".npmrc").write_text(f"registry={registry.url}\ncache={folder / 'cache'}\n")
+    publish_and_lock(template, registry, "1.0.0")
+    subprocess.run(["npm", "ci", "--no-audit"], cwd=template, check=True)
+    publish_and_lock(template, registry, "1.1.0")
+    built = build(folder, "--template", f"greeting={template}")
+    assert built.status == 0, built.err
+    root = find_image(Settings(runner_state=str(folder / "state"))).root
+    installed = root / TEMPLATE_PACKAGES.lstrip("/") / "greeting/node_modules/words/package.json"
+    assert json.loads(installed.read_text())["version"] == "1.1.0"
 
 
 @pytest.mark.soak

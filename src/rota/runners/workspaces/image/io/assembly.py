@@ -79,11 +79,7 @@ def _install(node: Node, project: Path, root: RootFolder, inside: str, *, check:
         copy_project(project, copy)
         if (project / ".npmrc").is_file():
             shutil.copyfile(project / ".npmrc", copy / ".npmrc")
-        output_of(
-            *npm, "ci", "--ignore-scripts", "--install-links", "--include=dev", "--include=optional",
-            "--prefer-offline", "--no-audit", "--no-fund",
-            failure=f"npm cannot install the packages of {project / 'package.json'}", cwd=copy, timeout_s=SLOW_S,
-        )  # fmt: skip
+        _clean_install(npm, copy, failure=f"npm cannot install the packages of {project / 'package.json'}")
         if shutil.disk_usage(copy).free < FREE_BYTES_MIN:
             raise RunnerError(f"The disk of {root.path.parent.parent} is full. An image needs about 1 GB.")
         if check:
@@ -94,6 +90,18 @@ def _install(node: Node, project: Path, root: RootFolder, inside: str, *, check:
         (copy / "node_modules/.package-lock.json").unlink(missing_ok=True)
         (copy / "node_modules").rename(root.at(inside))
     root.add_libraries_below(inside)
+
+
+def _clean_install(npm: tuple[str | Path, ...], folder: Path, *, failure: str) -> None:
+    """Runs `npm ci`, which needs no network if npm's cache has every package."""
+    options = ("--ignore-scripts", "--install-links", "--include=dev", "--include=optional", "--no-audit", "--no-fund")
+    try:
+        output_of(*npm, "ci", *options, "--prefer-offline", failure=failure, cwd=folder, timeout_s=SLOW_S)
+    except RunnerError as error:
+        if "ETARGET" not in str(error):
+            raise
+        # npm found no such version, but its cached list of versions can be older than the lock file.
+        output_of(*npm, "ci", *options, "--prefer-online", failure=failure, cwd=folder, timeout_s=SLOW_S)
 
 
 def _set_modes(root: Path) -> None:
