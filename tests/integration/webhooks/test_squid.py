@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from rota.io.net.loopback import free_port
+from rota.io.net.loopback import free_port, is_listening
 from rota.webhooks.addresses import AddressRule
 from tests.integration.certificates import make_authority
 from tests.integration.webhooks.receivers import eventually, make_app, receiving, working
@@ -62,6 +62,7 @@ async def squid(secure, rules=""):
             try:
                 await eventually(lambda: process.poll() is not None or "Accepting HTTP" in log.read_text())
                 assert process.poll() is None, log.read_text()
+                await eventually(lambda: is_listening(port))  # Squid logs that line before it listens
                 yield f"127.0.0.1:{port}"
             finally:
                 process.kill()
@@ -94,7 +95,7 @@ async def test_a_worker_delivers_to_names_that_only_the_proxy_resolves(migrated_
 async def test_a_refused_tunnel_to_an_address_names_the_setting(receiver, secure, rules, statuses):
     async with squid(secure, rules) as proxy:
         responses = await post_each(urls_of(receiver, secure), proxy=proxy, resolver=FakeResolver("127.0.0.1"))
-    assert [response.status for response in responses] == statuses
+    assert [response.status for response in responses] == statuses, responses
     assert "status 403" in responses[0].error and "webhook_proxy_resolves" in responses[0].error
 
 
