@@ -46,7 +46,7 @@ from rota.settings import Settings
 
 DEVICE: Final = "studio-desktop"
 STOP_S: Final = 15.0
-"""How long a child may take to stop before it is killed."""
+"""How long a child may take to stop before it is killed, and the partner service to finish its slow answers."""
 
 
 async def run(*, stopping: asyncio.Event, port: int | None, duration_s: float | None, ffmpeg: str | None) -> None:
@@ -61,7 +61,7 @@ async def run(*, stopping: asyncio.Event, port: int | None, duration_s: float | 
     async with contextlib.AsyncExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rota-demo-")))
         database = stack.enter_context(EmbeddedPostgres(folder / "postgres"))
-        partner = HttpServer("The partner service", ListenAddress())
+        partner = HttpServer("The partner service", ListenAddress(), timeout_graceful_shutdown=STOP_S)
         await partner.start(partner_app(random))
         stack.push_async_callback(partner.stop)
 
