@@ -67,5 +67,9 @@ def test_a_message_that_came_in_time_beats_a_deadline_after_a_lost_run():
     STEPS.holds([86, 414, 522, 526, 850, 1066, 1358])
 
 
+def test_a_message_that_came_in_time_beats_a_timeout_after_a_lost_answer():
+    STEPS.holds([801897094])
+
+
 def test_the_signal_of_a_removed_wait_stays_for_the_next_round():
     STEPS.holds([545873365])

@@ -344,6 +344,22 @@ async def test_the_oldest_message_wins_also_within_one_transaction(bench, connec
 
 
 @pytest.mark.ci
+async def test_a_poll_of_several_topics_returns_every_message_before_a_timeout(bench):
+    app = bench.app
+
+    @app.job
+    async def flow(ctx):
+        polls = ({one: ctx.receive(f"{one}{number}", one, timeout_s=0) for one in "abc"} for number in range(4))
+        return [(await ctx.first(**calls))[1] for calls in polls]
+
+    job = await app.enqueue(flow)
+    for number, topic in enumerate("cbc"):
+        await app.send(job, topic, number)
+    await drain(app)
+    assert await app.result(job, timeout_s=WAIT_S) == [0, 1, 2, None]
+
+
+@pytest.mark.ci
 async def test_a_sender_that_may_not_enqueue_gets_a_copy_of_the_job(bench, connect, chat):
     conn = await connect()
     await conn.execute("""

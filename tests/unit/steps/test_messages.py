@@ -176,6 +176,45 @@ async def test_the_oldest_message_of_several_topics_wins(app, start, way, suspen
     assert len(runs) > 1 and runs == [list(range(len(topics)))] * len(runs)
 
 
+@pytest.mark.parametrize("plain", [False, True])
+async def test_a_message_that_came_in_time_beats_the_timeout_of_another_receive(app, start, plain):
+    runs = []
+
+    def calls(ctx):
+        return {topic: partial(ctx.receive, topic, topic, timeout_s=0) for topic in "ab"}
+
+    async def flow(ctx):
+        runs.append(await ctx.first(**calls(ctx)))
+        await ctx.sleep("replay", 60)
+
+    def plain_flow(ctx):
+        runs.append(ctx.first_sync(**calls(ctx)))
+        ctx.sleep_sync("replay", 60)
+
+    app.job("flow")(plain_flow if plain else flow)
+    queue, job = start(), await app.enqueue("flow")
+    await app.send(job, "b", "text")
+    await queue.drain(for_s=60)
+    await app.result(job)
+    assert len(runs) > 1 and runs == [("b", "text")] * len(runs)
+
+
+@pytest.mark.parametrize(("sent_s", "winner"), [(5, "b"), (15, "a")])
+async def test_a_late_run_decides_between_a_message_and_a_timeout_by_their_times(app, sent_s, winner):
+    @app.job
+    async def flow(ctx):
+        return (await ctx.first(a=ctx.receive("a", "a", timeout_s=10), b=ctx.receive("b", "b")))[0]
+
+    with in_memory(app, replay_steps=False) as queue:
+        job = await app.enqueue(flow)
+        await queue.drain(for_s=0)
+        queue.clock.advance(sent_s)
+        await app.send(job, "b", "text")
+        queue.clock.advance(20)
+        await queue.drain()
+        assert await app.result(job) == winner
+
+
 async def test_a_receive_that_waits_in_memory_wins_with_an_older_message(app):
     @app.job
     async def flow(ctx):

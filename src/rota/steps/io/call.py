@@ -4,6 +4,7 @@ import asyncio
 import math
 import threading
 import time
+from datetime import datetime
 
 from rota.queue.steps import Step, StepType
 
@@ -24,6 +25,7 @@ class Call:
         is_received: Whether the handler gets its outcome, or its cancellation, in turn.
         is_timeout: Whether it is the sleep for an `asyncio` timeout, and not a call of the handler.
         message_number: The message that a receive has taken, while its turn is not stored.
+        event_at: When that message was sent, or when the timeout of the receive was due, by the database's clock.
         is_compared: Whether the other receives have been made to ask the store since then.
         due_at: When its sleep, timeout or backoff ends, by `now`.
         recheck_at: When it asks the store again, if the run lasts that long.
@@ -36,6 +38,7 @@ class Call:
         "blocking",
         "cancellation",
         "due_at",
+        "event_at",
         "interruption",
         "is_abandoned",
         "is_compared",
@@ -70,6 +73,7 @@ class Call:
         self.cancellation: asyncio.CancelledError | None = None
         self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
         self.message_number: int | None = None
+        self.event_at: datetime | None = None
         self.is_compared = False
         self.due_at = self.recheck_at = math.inf
         self.interruption: BaseException | None = None
@@ -89,7 +93,7 @@ class Call:
         """Records that the handler has cancelled the call, which raises that in its turn."""
         assert self.task is not None, "only a task is cancelled"
         self.cancellation, self._cancellations = cancellation, self.task.cancelling()
-        self.message_number = None
+        self.message_number = self.event_at = None
 
     def now(self) -> float:
         """Returns the monotonic time of its event loop or thread."""

@@ -1,7 +1,7 @@
 """Gives the earliest turn among concurrent receives to the one with the oldest message.
 
 Each receive takes a message of its own topic, and stores its turn only once that turn has come. Until then, the
-receives can exchange their turns.
+receives can exchange their turns. One that has timed out gives way to a message that was sent in time.
 """
 
 import math
@@ -19,6 +19,8 @@ def oldest_receive(
     if any(call.name not in parked or call.is_waking for call in receives):
         return None
     holders = [call for call in receives if call.message_number is not None]
+    if first.message_number is None and not any(_is_in_time(call, first) for call in holders):
+        return first
     if not any(call.is_compared for call in holders):
         # A receive that waits may have asked the store before any of these messages were sent.
         for call in holders:
@@ -28,3 +30,8 @@ def oldest_receive(
                 release(call)
             return None
     return min(holders, key=lambda call: call.message_number or 0, default=first)
+
+
+def _is_in_time(holder: Call, timed_out: Call) -> bool:
+    assert holder.event_at is not None and timed_out.event_at is not None, "both have an outcome"
+    return holder.event_at <= timed_out.event_at

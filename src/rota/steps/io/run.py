@@ -561,7 +561,10 @@ class StepRun:
     async def _order_of(self, call: Call, step: Step) -> Order:
         """Returns the write that stores a turn. A receive may first exchange it with another: see `receive_order`."""
         if step.turn is None and step.message_number is not None:
-            call.message_number = step.message_number
+            call.message_number, call.event_at = step.message_number, step.ended_at
+            await self.branches.wait_for_turn(call)
+        elif step.turn is None and step.type is StepType.RECEIVE and step.state is StepState.TIMED_OUT:
+            call.event_at = step.due_at
             await self.branches.wait_for_turn(call)
         elif step.turn is None and self._is_beside_receive(call):
             # On a replay, a stored turn would precede a message whose earlier turn is not stored yet.

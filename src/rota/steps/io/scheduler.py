@@ -254,7 +254,7 @@ class Scheduler:
         name = self.turns.next()
         first = None if name is None else self.parked.get(name)
         if first is not None and first.is_ready and not self.turns.is_early(first.name):
-            if first.message_number is not None:
+            if first.event_at is not None:
                 if (oldest := oldest_receive(first, self.calls, self.parked, self.release)) is None:
                     return
                 self.turns.exchange(first.name, oldest.name)
