@@ -1,6 +1,5 @@
 """Celery's tasks, canvas and remote control on a shared worker of each kind, with each result backend."""
 
-import gc
 import json
 import shutil
 import socket
@@ -43,7 +42,11 @@ def shop(request, start, default_server, tmp_path_factory):
         dsn = stack.enter_context(default_server.database(template=default_server.template()))
         with Shop(folder, dsn, **conf) as shop, start(shop, "-c", "4", ROTA_POLL_S="0.2", ROTA_CANCEL_GRACE_S="1"):
             yield shop
-            gc.collect()  # A result unsubscribes from Redis when it is deleted.
+            if "result_backend" in conf:
+                # A result that is deleted after Redis has stopped would otherwise reconnect to unsubscribe.
+                consumer = shop.app.backend.result_consumer
+                consumer.stop()
+                consumer._pubsub = None
 
 
 VALUES = st.recursive(
