@@ -26,6 +26,7 @@ RELEASES: Final = {
     "0.3.0": "ae18cbd44126cb872bc45529e9ece9aa28b78484",
     "0.4.0": "2677af42a9255125b027a21ca7f464c7d4e86366",
     "0.5.0": "cb7427a0cd6b64b9dc9aae7927c3ff9be53a63f7",
+    "0.6.0": "9cbb3e6248b6b4aa8a50858bad85035c6ecbeaf3",
 }
 """The commit of each release before the version of this checkout, which is added when the next version starts."""
 ROTA: Final = ("-m", "rota.cli.main")

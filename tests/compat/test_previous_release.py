@@ -1,4 +1,4 @@
-"""The statements and processes of 0.4.0 and 0.5.0 work on this schema, and so do the running producers of 0.3.0."""
+"""The statements and processes of 0.4.0 and later work on this schema, and so do the running producers of 0.3.0."""
 
 import json
 
@@ -38,7 +38,7 @@ async def result_columns(dsn, statements):
         await conn.close()
 
 
-@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0", "0.6.0"])
 async def test_every_statement_can_be_prepared_and_keeps_its_columns(site, environ_of, dsn, version):
     site.write("")
     statements = json.loads(site.run(PRINT_STATEMENTS, **environ_of(version)))

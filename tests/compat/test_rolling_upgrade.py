@@ -21,9 +21,9 @@ def light_traffic(monkeypatch):
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_old_and_new_workers_share_the_work_after_an_upgrade_under_traffic(dsn, tmp_path):
-    old = {"PYTHONPATH": str(source_of("0.5.0"))}
+    old = {"PYTHONPATH": str(source_of("0.6.0"))}
     (folder := tmp_path / "celery").mkdir()
-    with Deployment(dsn, tmp_path, source_of("0.5.0")) as site, Shop(folder, dsn, worker_prefetch_multiplier=1) as shop:
+    with Deployment(dsn, tmp_path, source_of("0.6.0")) as site, Shop(folder, dsn, worker_prefetch_multiplier=1) as shop:
         site.install(ended=50, queued=5)
         site.start_traffic(producers=1, workers=1)
         with shop.celery_worker("-c", "1", name="old", **old) as old_worker:
@@ -53,7 +53,7 @@ def test_old_and_new_workers_share_the_work_after_an_upgrade_under_traffic(dsn, 
 
 @pytest.mark.soak
 def test_the_last_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path):
-    with Deployment(dsn, tmp_path, source_of("0.5.0")) as site:
+    with Deployment(dsn, tmp_path, source_of("0.6.0")) as site:
         site.install(ended=500, queued=50)
         site.start_traffic()
         holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
