@@ -84,6 +84,8 @@ CREATE TABLE :"schema".open_jobs (
     grace_until           timestamptz,
     placed_epoch          bigint,
     interrupted_epoch     bigint,
+    progress_step         integer,
+    replace_key           text,
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -111,6 +113,8 @@ CREATE INDEX open_jobs_lease ON :"schema".open_jobs (lease_until) WHERE state = 
 --   payload_notes              What the payload's JSON cannot show: see queue/payloads/note.py.
 --   progress, heartbeat_at     The last ctx.progress, and its time. A heartbeat_at one microsecond before started_at marks
 --                              a prefetched job, which may not have started: see prefetch.sql.
+--   progress_step              The number of the step in or after which the progress was reported, so that a retry clears
+--                              both together. 0 is before the first step, -1 before the last rota.Again, and null unknown.
 
 -- ## Retries and lost leases
 --   released_as, released_epoch  Why that run ended with the job queued again: retrying, suspended or scheduled. Sweeps and
@@ -131,6 +135,7 @@ CREATE INDEX open_jobs_cancel ON :"schema".open_jobs (leased_by) WHERE cancel_as
 --                              tables forever_keys and throttle_keys say.
 --   on_duplicate               With the scope queued: queued, replace, merge or debounce. Null: unknown.
 --   replaced_as                The id that the last duplicate to change the payload would have had.
+--   replace_key                Its replace or debounce key, even after it has released that. Only a manual retry reads it.
 CREATE UNIQUE INDEX open_jobs_open_key ON :"schema".open_jobs (dedupe_key) WHERE dedupe_scope = 'open';
 CREATE UNIQUE INDEX open_jobs_queued_key ON :"schema".open_jobs (dedupe_key)
     WHERE dedupe_scope = 'queued' AND state = 'queued';
@@ -229,7 +234,9 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 
 -- ## Ended jobs
 -- The columns mean the same as in open_jobs. Its own are finished_at, result, result_notes and runs_until, until which a
--- cancelled job may still be running. These triggers follow its rows:
+-- cancelled job may still be running. ended_with_dependency says that Rota has cancelled it because a job in its `after`
+-- did not succeed, and is null before release 0.7.0. Only such a job keeps expires_at and expires_s.
+-- These triggers follow the table's rows:
 --   job_failed, celery_job_ended                                     Count and report a job that has not succeeded.
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.
 --   jobs_deleted, steps_follow, messages_follow, streams_follow,     Delete or reopen what belongs to a job that is deleted
@@ -275,6 +282,11 @@ CREATE TABLE :"schema".ended_jobs (
     payload_notes   text,
     received_notes  text,
     result_notes    text,
+    progress_step   integer,
+    replace_key     text,
+    ended_with_dependency boolean DEFAULT false,
+    expires_at      timestamptz,
+    expires_s       double precision,
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.
@@ -299,3 +311,4 @@ CREATE INDEX ended_jobs_tenant
 CREATE INDEX ended_jobs_failed ON :"schema".ended_jobs (finished_at, id) WHERE state = 'failed';
 CREATE INDEX ended_jobs_execution ON :"schema".ended_jobs (execution_id)
     WHERE execution_id IS NOT NULL AND place = 'worker';
+CREATE INDEX ended_jobs_replace_key ON :"schema".ended_jobs (replace_key, id) WHERE replace_key IS NOT NULL;

@@ -29,6 +29,8 @@ CREATE TABLE :"schema".steps (
     result_notes    text,  -- what the JSON cannot show: see steps/result_notes.py
     watched_epoch   bigint,  -- the last run that has waited for this step in memory
     missed_turn     bigint,  -- no failure from this turn on had reached the branch that made the call
+    end_reason      text,  -- of its last try, like tries.end_reason
+    follows_failure boolean     NOT NULL DEFAULT false,  -- it was stored before its function ran: see begin_steps.sql
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor = 90, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 20000);
 -- The receives that a message can wake.
