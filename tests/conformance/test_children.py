@@ -41,6 +41,21 @@ async def test_a_spawn_adds_one_child_however_often_it_is_written(queue: Queue) 
     assert {name: getattr(row, name) for name in options} == options
 
 
+@pytest.mark.parametrize("began_in_time", [False, True])
+async def test_a_join_has_the_time_at_which_its_last_job_ended(queue: Queue, began_in_time) -> None:
+    lease = await started(queue)
+    children = await spawn(queue, lease, "a", "b")
+    if began_in_time:
+        await join(queue, lease, children)
+    for child in reversed(children):
+        queue.advance(1)
+        await queue.cancel(child)
+    last_end = queue.now
+    queue.advance(1)
+    step = await write(queue, Join(lease, "all", 100, tuple(children)))
+    assert (step.state, step.due_at, step.ended_at) == (StepState.DONE, last_end, queue.now)
+
+
 async def test_a_former_holder_spawns_and_joins_nothing(queue: Queue) -> None:
     stale = await started(queue)
     await queue.release_one(stale)

@@ -80,6 +80,18 @@ async def test_a_receive_keeps_its_timeout_when_another_takes_the_message(queue)
     assert await unread(queue, lease) == ["2"]
 
 
+async def test_a_message_after_the_timeout_stays_unread_although_the_worker_is_late(queue):
+    lease = await started(queue)
+    await write_all(queue, receive(lease, 1, timeout_s=30), receive(lease, 2, timeout_s=30))
+    queue.advance(30)
+    await send_all(queue, lease.job_id, "1")
+    queue.advance(10)
+    await send_all(queue, lease.job_id, "2")
+    first, second = await write_all(queue, receive(lease, 1), receive(lease, 2))
+    assert (first.result, second.state, second.result) == ("1", "timed_out", None)
+    assert await unread(queue, lease) == ["2"]
+
+
 async def test_a_key_is_a_duplicate_for_as_long_as_the_job_exists(queue):
     lease, other = await started(queue), await queue.add(delay_s=60)
     assert [await send(queue, lease.job_id, "chat", value, "k") for value in "12"] == [True, False]

@@ -77,14 +77,19 @@ async def test_a_signal_after_the_timeout_is_refused(queue):
     assert await write(queue, Wait(lease, "approval", 1, 30)) == step
 
 
-async def test_a_signal_wins_until_the_timeout_is_recorded(queue):
+async def test_the_time_of_a_signal_decides_although_the_worker_is_late(queue):
     lease = await started(queue)
-    await write(queue, Wait(lease, "approval", 1, 30))
-    due = await suspend(queue, lease, "approval")
-    queue.advance(40)
-    assert await signal(queue, lease.job_id, "approval") is True
+    await write_all(queue, Wait(lease, "early", 1, 30), Wait(lease, "late", 2, 30))
+    due = await suspend(queue, lease, "early", "late")
+    queue.advance(30)
+    assert await signal(queue, lease.job_id, "early") is True
+    queue.advance(10)
+    with pytest.raises(SignalRefused, match=r"'late'.* timed out"):
+        await signal(queue, lease.job_id, "late")
     assert await due_at(queue, lease.job_id) == due
-    assert (await write(queue, Wait(await queue.claim_one(lease.job_id), "approval", 1, 30))).state == "done"
+    lease = await queue.claim_one(lease.job_id)
+    steps = await write_all(queue, Wait(lease, "early", 1, 30), Wait(lease, "late", 2, 30))
+    assert [step.state for step in steps] == ["done", "timed_out"]
 
 
 async def test_a_signal_named_like_another_step_does_not_break_the_job(queue):

@@ -165,6 +165,8 @@ class StepChecks:
         """Checks the answer to a signal. `stored` is None if it was refused."""
         record = self._records[job_id][name]
         timed_out = record.step is not None and record.step.state is StepState.TIMED_OUT
+        if record.step is not None and record.signal is None and not record.step.abandoned:
+            timed_out |= (record.due_at or NEVER) < self._world.clock()
         expected = None if timed_out or self._rows[job_id].state in ENDED else record.signal is None
         if stored != expected:
             raise InvariantViolation(f"signals: the answer to {name} for {job_id} is {stored}, and not {expected}")

@@ -13,11 +13,11 @@ from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.steps import NEVER, Spawn, StepState, StepType, StoredSteps
 from rota.steps.io import run, step_try
-from rota.steps.io import scheduler as scheduling
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
+from rota.steps.turns import Turns
 from rota.worker.claiming.capacity import Slots
 from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -127,8 +127,8 @@ def _last_signal_wins(original: Any, steps: MemorySteps, job_id: Any, name: str,
     return stored
 
 
-def _accepts_late_signals(original: Any, step: Any) -> Any:
-    return original(structs.replace(step, state=StepState.WAITING))
+def _accepts_late_signals(original: Any, step: Any, at: Any) -> Any:
+    return original(structs.replace(step, state=StepState.WAITING, due_at=None), at)
 
 
 def _clears_signals(original: Any, steps: MemorySteps, job_id: Any, **options: Any) -> None:
@@ -220,7 +220,7 @@ _OF_CHATS: Final = (
     Mutation("delivery", "no successor starts", method(MemorySteps, "hand_over", _nothing)),
     Mutation("messages", "a message stays unread", around(Mailbox, "receive", _keeps_the_message)),
     Mutation("messages", "a loser keeps its message", method(Mailbox, "put_back", _nothing)),
-    Mutation("messages", "the first topic wins", method(scheduling, "oldest_receive", lambda first, *_: first)),
+    Mutation("messages", "the first topic wins", method(Turns, "exchange", _nothing)),
     Mutation("again", "the payload stays", around(outcomes, "split_payload", _keeps_the_payload)),
 )
 _OF_AGENTS: Final = (

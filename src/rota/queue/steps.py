@@ -77,7 +77,7 @@ class Step(Struct, frozen=True, gc=False):
         tries: How many tries of the step have ended. For a wait or a receive, how many values it has rejected.
         error_class: With `error`, why the latest failed try failed.
         epoch: The lease epoch of the run that last wrote it.
-        due_at: When a sleep ends, a wait times out, or the next try may start.
+        due_at: When a sleep ends, a wait times out, the next try may start, or the last job of a join has ended.
         due_in_s: The same, in seconds from the time at which the step was read, by the database's clock.
         child_id: The job that a spawn added.
         turn: The place of its outcome, or of its abandonment, in the order in which the handler receives them.
@@ -86,6 +86,7 @@ class Step(Struct, frozen=True, gc=False):
         notes: The notes on the result, or on those of a join; see `rota.queue.payloads.note`.
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
         missed_turn: No failure from this turn on had reached the branch that made the call. Only a retry reads it.
+        arrival: Orders the signals, messages and ends of jobs in a store in memory, whose clock may stand still.
     """
 
     name: str
@@ -108,6 +109,7 @@ class Step(Struct, frozen=True, gc=False):
     notes: str | None = None
     message_number: int | None = None
     missed_turn: int | None = None
+    arrival: int = 0
 
 
 class StoredSteps(Struct, frozen=True):

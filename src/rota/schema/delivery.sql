@@ -136,21 +136,40 @@ BEGIN
 END
 $$;
 
--- Returns the type and the state of a step, or nulls. It avoids a predicate lock like has_message.
-CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, OUT type text, OUT state text) LANGUAGE plpgsql AS $$
+-- Returns the type and the state of a step, or nulls. A wait has timed out once its timeout has passed, even if no
+-- worker has stored that yet. It avoids a predicate lock like has_message.
+CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, clock timestamptz, OUT type text, OUT state text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_read    boolean := false;
+    is_overdue boolean;
 BEGIN
     IF :"schema".is_serializable() THEN
         BEGIN
             INSERT INTO :"schema".steps AS s (job_id, name, type, state) VALUES (of_job, of_name, '', '')
             ON CONFLICT (job_id, name) DO UPDATE SET tries = s.tries
-            RETURNING nullif(s.type, ''), nullif(s.state, '') INTO type, state;
+            RETURNING nullif(s.type, ''), nullif(s.state, ''), s.due_at < clock AND NOT s.abandoned
+            INTO type, state, is_overdue;
             RAISE EXCEPTION 'undo';
         EXCEPTION
-            WHEN raise_exception THEN RETURN;
+            WHEN raise_exception THEN is_read := true;
             WHEN serialization_failure THEN NULL;
         END;
     END IF;
-    SELECT s.type, s.state INTO type, state FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
+    IF NOT is_read THEN
+        SELECT s.type, s.state, s.due_at < clock AND NOT s.abandoned INTO type, state, is_overdue
+        FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
+    END IF;
+    IF type = 'wait' AND state = 'waiting' AND is_overdue THEN
+        state := 'timed_out';
+    END IF;
+END
+$$;
+
+-- For the calls of the previous release's check_signal that are under way during an upgrade.
+CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, OUT type text, OUT state text) LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT s.type, s.state INTO type, state FROM :"schema".peek_step(of_job, of_name, NULL) AS s;
 END
 $$;
 

@@ -111,13 +111,15 @@ END
 $function$;
 
 -- Starts a join, or ends it if all its jobs have ended, and returns the step. The first write fixes its jobs.
+-- The due_at of a join that is done is when its last job ended. For a deleted job, wake_joins may have left that time.
 CREATE FUNCTION :"schema".write_join(
     of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], clock timestamptz
 ) RETURNS :"schema".steps
     LANGUAGE plpgsql VOLATILE SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
-    is_open boolean;
-    stored  :"schema".steps;
+    is_open  boolean;
+    last_end timestamptz;
+    stored   :"schema".steps;
 BEGIN
     IF :"schema".begin_step(of_job, of_epoch, of_name, of_number, 'join', clock) THEN
         IF of_job = ANY (jobs) THEN
@@ -145,7 +147,9 @@ BEGIN
     END IF;
     UPDATE :"schema".dependencies AS d SET final = true
     WHERE d.job_id = of_job AND d.step = of_name AND d.state <> 'done';
-    UPDATE :"schema".steps AS s SET state = 'done', epoch = of_epoch, ended_at = clock, due_at = NULL
+    SELECT max(coalesce((SELECT e.finished_at FROM :"schema".ended_jobs AS e WHERE e.id = d.awaited_id), stored.due_at))
+    INTO last_end FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.step = of_name;
+    UPDATE :"schema".steps AS s SET state = 'done', epoch = of_epoch, ended_at = clock, due_at = last_end
     WHERE s.job_id = of_job AND s.name = of_name
     RETURNING s.* INTO stored;
     RETURN stored;

@@ -264,7 +264,8 @@ END
 $$;
 
 -- Starts a receive, gives it the oldest unread message or lets it time out, and returns its row. Like a signal's, the
--- row's ended_at is when the message was sent. The caller has locked the job. For the timeout, see write_wait.
+-- row's ended_at is when the message was sent. A message that was sent after the receive's timeout stays unread. The
+-- caller has locked the job. For lock_timeout, see write_wait.
 CREATE FUNCTION :"schema".write_receive(of_job uuid, of_epoch bigint, of_name text, of_number integer, of_topic text,
                                         due timestamptz, clock timestamptz)
 RETURNS :"schema".steps LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off AS $$
@@ -289,7 +290,10 @@ BEGIN
     END IF;
     SELECT m.* INTO message FROM :"schema".messages AS m
     WHERE m.job_id = of_job AND m.name = of_topic AND m.value IS NOT NULL ORDER BY m.name, m.number LIMIT 1;
-    IF FOUND OR step.timeout_at <= clock THEN
+    IF step.started_at < clock AND step.timeout_at <= clock AND step.timeout_at < message.sent_at THEN
+        message := NULL;
+    END IF;
+    IF message.number IS NOT NULL OR step.timeout_at <= clock THEN
         UPDATE :"schema".steps AS s
         SET state = CASE WHEN message.number IS NULL THEN 'timed_out' ELSE 'done' END, epoch = of_epoch,
             ended_at = coalesce(message.sent_at, clock), due_at = s.timeout_at, topic = of_topic,

@@ -109,7 +109,8 @@ BEGIN
         RETURN NULL;
     ELSE
         SELECT j.state, j.place, s.type AS step_type, s.state AS step_state INTO job
-        FROM :"schema".jobs AS j CROSS JOIN :"schema".peek_step(NEW.job_id, NEW.name) AS s
+        FROM :"schema".jobs AS j
+        CROSS JOIN :"schema".peek_step(NEW.job_id, NEW.name, coalesce(NEW.at, clock_timestamp())) AS s
         WHERE j.id = NEW.job_id;
         IF NOT FOUND THEN
             RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE = format(

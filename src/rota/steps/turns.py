@@ -7,23 +7,15 @@ Every run receives them one at a time, by turn, and each only after it has made 
 
 import heapq
 from collections.abc import Iterable
-from datetime import datetime
 
-from rota.queue.steps import Step, StepState, StepType
+from rota.queue.steps import Step, StepState
+from rota.steps.events import Event, event_of
 
 
 def has_turn(step: Step | None) -> bool:
     """Returns whether the outcome or the abandonment of a step is stored with its turn."""
     # A manual retry leaves the old turn on the step that it reopens.
     return step is not None and step.turn is not None and (step.abandoned or step.state is not StepState.WAITING)
-
-
-def _ready_since(step: Step) -> datetime | None:
-    """Returns when a step without a turn could have continued, or None if it cannot yet or has a function to call."""
-    if step.state is not StepState.WAITING:
-        return max(filter(None, (step.started_at, step.ended_at)), default=None)
-    is_due = step.type is not StepType.STEP and step.due_in_s is not None and step.due_in_s <= 0
-    return step.due_at if is_due else None
 
 
 class Turns:
@@ -38,18 +30,18 @@ class Turns:
         self._stored: dict[str, int] = {}
         self._expected: dict[str, int] = {}
         """The stored calls that this run has yet to make, each with the turn that preceded it."""
-        ready: list[tuple[datetime, int, str]] = []
+        ready: list[tuple[Event, str]] = []
         for step in steps:
             if has_turn(step):
                 self._stored[step.name] = step.turn or 0
-            elif (since := _ready_since(step)) is not None:
-                ready.append((since, step.number or 0, step.name))
+            elif (event := event_of(step)) is not None:
+                ready.append((event, step.name))
             if step.after_turn is not None:
                 self._expected[step.name] = step.after_turn
         self._acted_on = max(self._expected.values(), default=0)
         self._replayed = self._last = max(self._stored.values(), default=0)
         # What happened while the job was suspended follows by time, and so do the steps that release 0.2.0 stored.
-        for _, _, name in sorted(ready):
+        for _, name in sorted(ready):
             self._expected.setdefault(name, self._last)
             self._stored[name] = self._last = self._last + 1
         self._held: dict[str, int] = {}

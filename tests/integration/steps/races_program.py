@@ -2,6 +2,8 @@
 
 import asyncio
 import time
+from datetime import datetime
+from functools import partial
 
 import rota
 
@@ -43,3 +45,22 @@ def blocking(ctx: rota.Context) -> list[str]:
         error_class = failure.error_class
     ctx.wait_sync("approval")
     return [winner, error_class]
+
+
+def auction(ctx: rota.Context, close: datetime) -> list[list[int]]:
+    """Returns the bids that came in time on two topics, whose races list the sleep first and last."""
+    accepted = []
+    for topic, step in (("first", 1), ("last", -1)):
+        bids = []
+        while True:
+            calls = [
+                ("closed", partial(ctx.sleep, f"{topic}-close-{len(bids)}", close)),
+                ("bid", partial(ctx.receive, f"{topic}-bid-{len(bids)}", topic)),
+            ]
+            winner, amount = ctx.first_sync(**dict(calls[::step]))
+            if winner == "closed":
+                break
+            bids.append(amount)
+        accepted.append(bids)
+    ctx.sleep_sync("replay", 0.01)
+    return accepted

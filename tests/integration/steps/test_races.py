@@ -1,6 +1,7 @@
 """Races and timeouts keep their outcome in coroutines, threads and child processes, with a real worker and database."""
 
 import asyncio
+from datetime import timedelta
 
 import pytest
 
@@ -32,6 +33,22 @@ async def test_a_late_signal_does_not_change_the_winner(bench, handler, isolatio
         await bench.app.signal(job, "approval")
         assert await bench.app.result(job, timeout_s=WAIT_S) == ["late", "TimeoutError"]
     assert "paid" in [step.name for step in await bench.app.steps(job) if step.abandoned]
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("isolation", ["thread", "process"])
+async def test_a_late_worker_takes_the_messages_that_came_before_the_end_of_a_sleep(bench, isolation):
+    app = bench.app
+    app.job("auction", isolation=isolation, max_tries=1)(program.auction)
+    close = await bench.value("SELECT now() - interval '1 minute'")
+    job = await app.enqueue("auction", close)
+    for topic in ("first", "last"):
+        for amount, before_s in ((10, 3), (20, 2), (30, 1), (99, -1)):
+            sent_at = close - timedelta(seconds=before_s)
+            await bench.value(f"SELECT rota.send('{job.id}', '{topic}', '{amount}', at => '{sent_at}')")
+    async with working(app):
+        assert await app.result(job, timeout_s=WAIT_S) == [[10, 20, 30]] * 2
+    assert await bench.value("SELECT array_agg(value) FROM rota.messages") == ["99", "99"]
 
 
 async def test_a_replay_needs_no_query_for_each_finished_join(bench, monkeypatch):

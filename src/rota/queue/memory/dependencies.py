@@ -26,6 +26,8 @@ class MemoryDependencies:
     def __init__(self, rows: MemoryRows) -> None:
         self._rows = rows
         self._copies: dict[JobId, dict[JobId, Dependency]] = {}
+        self._ends: dict[JobId, dict[JobId, tuple[datetime, int]]] = {}
+        """The time and the `Step.arrival` of the outcomes that each dependent has copied."""
         self._dependents: dict[JobId, set[JobId]] = {}
         self._after: dict[JobId, dict[JobId, bool]] = {}
         """The jobs of each `after`, and whether their failure cancels the dependent."""
@@ -45,16 +47,24 @@ class MemoryDependencies:
             if row is not None:
                 self._copies.setdefault(dependent, {})[job_id] = self._outcome(row, dependent)
                 self._dependents.setdefault(job_id, set()).add(dependent)
+                if row.finished_at is not None:
+                    self._ends.setdefault(dependent, {}).setdefault(job_id, (row.finished_at, 0))
 
     def outcomes(self, dependent: JobId, jobs: Iterable[JobId]) -> list[Dependency]:
         """Returns the copies that `dependent` has of the outcomes of `jobs`."""
         return [self._copies[dependent][job_id] for job_id in jobs]
+
+    def last_end(self, dependent: JobId, jobs: Iterable[JobId]) -> tuple[datetime | None, int]:
+        """Returns the time and the `Step.arrival` of the last outcome among `jobs`, which have all ended."""
+        return max((self._ends[dependent][job_id] for job_id in jobs), default=(None, 0))
 
     def copy_outcome(self, row: JobRow) -> list[JobId]:
         """Updates the copies of a job that has ended or was retried, and returns its dependents."""
         dependents = sorted(self._dependents.get(row.id, ()))
         for dependent in dependents:
             self._copies[dependent][row.id] = self._outcome(row, dependent)
+            if row.finished_at is not None:
+                self._ends.setdefault(dependent, {})[row.id] = row.finished_at, next(self._rows.arrivals)
         return dependents
 
     def delete_job(self, job_id: JobId) -> None:
@@ -62,6 +72,7 @@ class MemoryDependencies:
         for other in self._copies.pop(job_id, ()):
             self._dependents.get(other, set()).discard(job_id)
         self._dependents.pop(job_id, None)
+        self._ends.pop(job_id, None)
         self._after.pop(job_id, None)
         self.held.pop(job_id, None)
 

@@ -8,7 +8,7 @@ from msgspec import structs
 from rota.queue.arguments.signals import unread_problem
 from rota.queue.memory.rows import after
 from rota.queue.payloads.noted import notes_of
-from rota.queue.steps import Receive, Step, StepState
+from rota.queue.steps import NEVER, Receive, Step, StepState
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +20,7 @@ class Message:
     value: str
     key: str | None
     sent_at: datetime
+    arrival: int
 
 
 @dataclass(slots=True)
@@ -62,11 +63,13 @@ class Mailbox:
         """Returns the name of the messages that a receive takes."""
         return self._receivers[step].topic
 
-    def add(self, name: str, value: str, key: str | None, steps: dict[str, Step], at: datetime) -> list[str]:
+    def add(
+        self, name: str, value: str, key: str | None, steps: dict[str, Step], at: datetime, *, arrival: int
+    ) -> list[str]:
         """Stores a message, and returns the receives that it has made due."""
         self._keys.add((name, key))
         self.last_number += 1
-        self.unread.append(Message(self.last_number, name, value, key, at))
+        self.unread.append(Message(self.last_number, name, value, key, at, arrival))
         return self._wake(name, steps, at)
 
     def receive(self, step: Step, write: Receive, at: datetime) -> Step:
@@ -79,7 +82,11 @@ class Mailbox:
             step = structs.replace(step, epoch=write.lease.epoch, started_at=at)
         receiver = self._receivers[step.name]
         receiver.topic, step = write.topic, structs.replace(step, due_at=receiver.timeout_at)
-        receiver.taken = taken = next((message for message in self.unread if message.name == write.topic), None)
+        taken = next((message for message in self.unread if message.name == write.topic), None)
+        timeout_at = receiver.timeout_at or NEVER
+        if taken is not None and step.started_at != at and timeout_at <= at and timeout_at < taken.sent_at:
+            taken = None
+        receiver.taken = taken
         if taken is not None:
             self.unread.remove(taken)
             step = structs.replace(
@@ -89,8 +96,9 @@ class Mailbox:
                 notes=notes_of(taken.value),
                 ended_at=taken.sent_at,
                 message_number=taken.number,
+                arrival=taken.arrival,
             )
-        elif receiver.timeout_at is not None and receiver.timeout_at <= at:
+        elif timeout_at <= at:
             step = structs.replace(step, state=StepState.TIMED_OUT, ended_at=at)
         return step if step.state is StepState.WAITING else structs.replace(step, epoch=write.lease.epoch)
 

@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from itertools import count
 from operator import attrgetter
 from random import Random
 from typing import Any, Final
@@ -44,6 +45,7 @@ class MemoryRows:
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
         tenant_from: The job from which each job has inherited its tenant.
         awaited_results: The jobs whose results each job has waited for.
+        arrivals: Numbers the signals, messages and ends of jobs, for `Step.arrival`.
         notices: The notifications that LISTEN would have delivered, oldest first. Each is a kind that an idle worker
             waits for, or `!` followed by a holder that has a job to cancel. The reader clears the list.
     """
@@ -67,6 +69,7 @@ class MemoryRows:
         self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
         self.tenant_from: dict[JobId, JobId] = {}
         self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
+        self.arrivals = count(1)
         self.notices: list[str] = []
         self._again_epochs: dict[JobId, int] = {}
         self.on_run_after: Callable[[datetime], None] = lambda _run_after: None

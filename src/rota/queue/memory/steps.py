@@ -218,7 +218,10 @@ class MemorySteps:
         joins[write.name] = outcomes = self._dependencies.outcomes(job_id, jobs)
         if any(one.state is None for one in outcomes):
             return step
-        return structs.replace(step, state=StepState.DONE, epoch=write.lease.epoch, ended_at=at)
+        last_end, arrival = self._dependencies.last_end(job_id, jobs)
+        return structs.replace(
+            step, state=StepState.DONE, epoch=write.lease.epoch, ended_at=at, due_at=last_end, arrival=arrival
+        )
 
     def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
         """Replaces the notes of a step that is done, or with None those of the payload."""
@@ -269,7 +272,7 @@ class MemorySteps:
         """
         at, row, steps = self._rows.time(now), self._row(job_id), self._steps.get(job_id, {})
         step = steps.get(name) or Step(name, StepType.WAIT, StepState.WAITING)
-        refusal = _refusal(row, name, value) or _wait_refusal(step)
+        refusal = _refusal(row, name, value) or _wait_refusal(step, at)
         if refusal is None and name not in steps:
             unreceived = [one.result or "" for one in steps.values() if one.number is None]
             refusal = unread_problem("unreceived signals", [value, *unreceived])
@@ -278,7 +281,12 @@ class MemorySteps:
         if step.state is StepState.DONE:
             return False
         self._steps.setdefault(job_id, {})[name] = structs.replace(
-            step, state=StepState.DONE, result=str(value), notes=notes_of(value), ended_at=at
+            step,
+            state=StepState.DONE,
+            result=str(value),
+            notes=notes_of(value),
+            ended_at=at,
+            arrival=next(self._rows.arrivals),
         )
         if enqueue is not None:
             self._keep(row, enqueue).signals.append(name)
@@ -309,7 +317,8 @@ class MemorySteps:
             raise SignalRefused(f"The message {name!r} to job {job_id} was not stored: {refusal}.")
         if enqueue is not None:
             self._keep(row, enqueue).numbers.append(mailbox.last_number + 1)
-        if set(mailbox.add(name, value, key, self._steps.get(job_id, {}), at)) & set(self.waits_for(job_id)):
+        due = mailbox.add(name, value, key, self._steps.get(job_id, {}), at, arrival=next(self._rows.arrivals))
+        if set(due) & set(self.waits_for(job_id)):
             self._wake(job_id, at)
         return True
 
@@ -425,7 +434,13 @@ class MemorySteps:
         for step in waits:
             if step.state is StepState.DONE and step.after_turn is not None and (step.turn is None or step.abandoned):
                 signal = Step(
-                    step.name, step.type, step.state, result=step.result, notes=step.notes, ended_at=step.ended_at
+                    step.name,
+                    step.type,
+                    step.state,
+                    result=step.result,
+                    notes=step.notes,
+                    ended_at=step.ended_at,
+                    arrival=step.arrival,
                 )
                 self._steps[job_id][step.name] = signal
         if job_id in self._standby:
@@ -464,7 +479,7 @@ class MemorySteps:
         for name, joined in self._joins.get(job_id, {}).items():
             has_failure = steps[name].state is StepState.DONE and any(one.state is not State.DONE for one in joined)
             if has_failure and steps[name] in last_steps(steps.values()):
-                steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None)
+                steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None, due_at=None)
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
@@ -538,10 +553,11 @@ def _refusal(row: JobRow, name: str, value: str) -> str | None:
     return None if row.state in (State.QUEUED, State.LEASED) else f"the job has ended ({row.state})"
 
 
-def _wait_refusal(step: Step) -> str | None:
+def _wait_refusal(step: Step, at: datetime) -> str | None:
     """Returns why a signal cannot be stored in `step`, or None if it can or is a duplicate."""
     if step.type is not StepType.WAIT:
         return f"the job's step of that name is a {step.type}, not a wait"
     if step.state is StepState.CANCELLED:
         return "the job was cancelled while it waited for it"
-    return "the wait for it has timed out" if step.state is StepState.TIMED_OUT else None
+    is_overdue = step.state is StepState.WAITING and not step.abandoned and (step.due_at or at) < at
+    return "the wait for it has timed out" if is_overdue or step.state is StepState.TIMED_OUT else None

@@ -25,6 +25,7 @@ from rota.queue.failures import Failure
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
 from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success
+from rota.steps.events import event_of
 from rota.steps.idle import Evict
 from rota.steps.io.call import Call
 from rota.steps.io.job_clock import PAUSE_S, JobClock
@@ -119,6 +120,8 @@ class Branches:
             if replay.stored:
                 call.stored = replay.find(call.name, call.type)
                 replay.turns.begin(call.name)
+                # If its event came before the steps were loaded, they show every earlier event too.
+                call.is_compared = replay.turns.held(call.name) is not None
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
         if call.stored is not None or self.logs.is_holding:
             self.logs.called(call.name, call.stored)
@@ -221,6 +224,14 @@ class Branches:
         await self._park(call)
         self._services.progressed()
 
+    async def wait_for_turn_of_event(self, call: Call, step: Step) -> None:
+        """Like `wait_for_turn`, but the calls with earlier events than this step's come first."""
+        scheduler = self.scheduler
+        with scheduler.lock:
+            if not (call.is_next or scheduler.is_unrivalled(call)) and (event := event_of(step)) is not None:
+                scheduler.events.add(call, event)
+        await self.wait_for_turn(call)
+
     async def wait_for_event(
         self, call: Call, step: Step, failed: tuple[str, Failure | None] | None = None, *, ends_run: bool = False
     ) -> None:
@@ -243,6 +254,7 @@ class Branches:
                 self.scheduler.ending.add(call.name)
             if step.state is StepState.WAITING:
                 self.scheduler.turns.drop(call.name)
+                call.waiting, call.is_compared = step, False
         self._replay.wait_at(call.name, failed)
         try:
             while True:
@@ -252,6 +264,7 @@ class Branches:
                 if not ends_run and (call.type is not StepType.STEP or call.now() >= call.due_at):
                     break
         finally:
+            call.waiting = None
             self._replay.stop_waiting(call.name)
             self.scheduler.ending.discard(call.name)
         if self.on_wait is not None:

@@ -4,9 +4,9 @@ import asyncio
 import math
 import threading
 import time
-from datetime import datetime
 
 from rota.queue.steps import Step, StepType
+from rota.steps.events import Event
 
 
 class Call:
@@ -24,9 +24,9 @@ class Call:
         is_next: Whether its turn has come.
         is_received: Whether the handler gets its outcome, or its cancellation, in turn.
         is_timeout: Whether it is the sleep for an `asyncio` timeout, and not a call of the handler.
-        message_number: The message that a receive has taken, while its turn is not stored.
-        event_at: When that message was sent, or when the timeout of the receive was due, by the database's clock.
-        is_compared: Whether the other receives have been made to ask the store since then.
+        event: The event that has ended its step, while it may still exchange its turn. See `event_order`.
+        is_compared: Whether the waiting calls have been read from the store since that event.
+        waiting: Its step as it was last read, while it is parked until it queries the store again.
         due_at: When its sleep, timeout or backoff ends, by `now`.
         recheck_at: When it asks the store again, if the run lasts that long.
         interruption: What it raises when it continues.
@@ -38,7 +38,7 @@ class Call:
         "blocking",
         "cancellation",
         "due_at",
-        "event_at",
+        "event",
         "interruption",
         "is_abandoned",
         "is_compared",
@@ -46,7 +46,6 @@ class Call:
         "is_ready",
         "is_received",
         "is_timeout",
-        "message_number",
         "missed_turn",
         "name",
         "number",
@@ -57,6 +56,7 @@ class Call:
         "thread",
         "tries",
         "type",
+        "waiting",
     )  # fmt: skip
 
     released: asyncio.Future[None] | threading.Event
@@ -72,8 +72,8 @@ class Call:
         self.stored: Step | None = None
         self.cancellation: asyncio.CancelledError | None = None
         self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
-        self.message_number: int | None = None
-        self.event_at: datetime | None = None
+        self.event: Event | None = None
+        self.waiting: Step | None = None
         self.is_compared = False
         self.due_at = self.recheck_at = math.inf
         self.interruption: BaseException | None = None
@@ -93,7 +93,7 @@ class Call:
         """Records that the handler has cancelled the call, which raises that in its turn."""
         assert self.task is not None, "only a task is cancelled"
         self.cancellation, self._cancellations = cancellation, self.task.cancelling()
-        self.message_number = self.event_at = None
+        self.event = None
 
     def now(self) -> float:
         """Returns the monotonic time of its event loop or thread."""

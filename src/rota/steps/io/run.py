@@ -45,6 +45,7 @@ from rota.queue.steps import (
 )
 from rota.steps import arguments
 from rota.steps.cancellation import own_cancellation
+from rota.steps.events import EVENT_TYPES, has_event
 from rota.steps.io.branches import Branches
 from rota.steps.io.bystanders import Bystanders
 from rota.steps.io.call import Call
@@ -278,7 +279,7 @@ class StepRun:
             if call.stored is not None and action_for(call.stored) is Action.SUSPEND:
                 await branches.wait_for_event(call, call.stored)
             elif call.stored is not None:
-                await branches.wait_for_turn(call)
+                await branches.wait_for_turn_of_event(call, call.stored)
             write = Sleep(services.job.lease, name, call.number, seconds, after_turn=call.after_turn)
             while True:
                 step = branches.accepted(name, call.type, await services.write(write, blocking=False))
@@ -462,8 +463,9 @@ class StepRun:
                     raise branches.must_stop(name)
                 with writing(step is None or step.number is None) as write:
                     turn = branches.take_turn(call)
-                    is_open = is_typed or (called is StepType.RECEIVE and not branches.scheduler.is_alone(call))
-                    is_open = is_open or self._is_beside_receive(call)
+                    # Its turn then depends on the events of the other calls: see `event_order`.
+                    has_rivals = called in EVENT_TYPES and not branches.scheduler.is_unrivalled(call)
+                    is_open = is_typed or has_rivals
                     placed = structs.replace(
                         write, number=call.number, turn=None if is_open else turn, after_turn=call.after_turn
                     )
@@ -472,7 +474,7 @@ class StepRun:
                     step = await check(call, step)
                     if step.state is StepState.WAITING:
                         continue
-                if step.state is StepState.WAITING or services.replays:
+                if step.state is StepState.WAITING or (services.replays and not has_rivals):
                     await branches.wait_for_event(call, step, ends_run=step.state is not StepState.WAITING)
             return step
 
@@ -543,11 +545,13 @@ class StepRun:
                 advance(call, replay) if compensation is None else compensation.advance(call, replay, advance)
             )
             if step.turn != (replay.turns.held(call.name) or branches.take_turn(call)):
-                unstored = await self._order_of(call, step)
+                if has_event(step):
+                    await branches.wait_for_turn_of_event(call, step)
+                unstored = branches.order(call)
         if before_turn is not None and step is not None and step.state is StepState.DONE:
             await before_turn(step, replay)
-        if unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
-            branches.accepted(call.name, call.type, await self.services.write(unstored, blocking=blocking))
+        if step is not None and unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
+            await self._store_turn(call, step, unstored)
             unstored = None
         if branches.scheduler.idler is not None or not branches.scheduler.is_unrivalled(call):
             await branches.wait_for_turn(call)
@@ -558,25 +562,11 @@ class StepRun:
             branches.unstored[call.name] = unstored
         return step
 
-    async def _order_of(self, call: Call, step: Step) -> Order:
-        """Returns the write that stores a turn. A receive may first exchange it with another: see `receive_order`."""
-        if step.turn is None and step.message_number is not None:
-            call.message_number, call.event_at = step.message_number, step.ended_at
-            await self.branches.wait_for_turn(call)
-        elif step.turn is None and step.type is StepType.RECEIVE and step.state is StepState.TIMED_OUT:
-            call.event_at = step.due_at
-            await self.branches.wait_for_turn(call)
-        elif step.turn is None and self._is_beside_receive(call):
-            # On a replay, a stored turn would precede a message whose earlier turn is not stored yet.
-            await self.branches.wait_for_turn(call)
-        return self.branches.order(call)
-
-    def _is_beside_receive(self, call: Call) -> bool:
-        """Returns whether a sleep, wait or receive may be in a race with another receive."""
-        if call.is_timeout or call.type not in (StepType.SLEEP, *_TAKING):
-            return False
-        calls = self.branches.scheduler.calls.copy().values()
-        return any(other is not call and other.type is StepType.RECEIVE for other in calls)
+    async def _store_turn(self, call: Call, step: Step, order: Order) -> None:
+        """Stores the turn of a call that has concurrent calls, before the handler receives its outcome."""
+        self.branches.accepted(call.name, call.type, await self.services.write(order, blocking=call.blocking))
+        if self.services.replays and has_event(step):
+            await self.branches.wait_for_event(call, step, ends_run=True)
 
     async def loaded(self) -> Replay:
         """Returns the steps that earlier runs have stored."""

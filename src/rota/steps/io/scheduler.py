@@ -18,8 +18,8 @@ from rota.steps import idle
 from rota.steps.idle import Evict, Work
 from rota.steps.io.asyncio_check import check_asyncio
 from rota.steps.io.call import Call
+from rota.steps.io.event_order import EventOrder
 from rota.steps.io.idler import POLL_S, Idler
-from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
 from rota.steps.io.task_activity import Activity, Task, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_work
@@ -54,6 +54,7 @@ class Scheduler:
         turns: The order of the outcomes, once the stored steps are loaded.
         calls: The calls in progress, by name.
         parked: Those that wait for their turn or for an event.
+        events: Those whose turns depend on the times of their events.
         ending: The parked calls that need the run to end, whatever else the handler is doing.
         idler: Set once all calls have been parked.
     """
@@ -75,6 +76,7 @@ class Scheduler:
         self.turns = _NO_TURNS
         self.calls: dict[str, Call] = {}
         self.parked: dict[str, Call] = {}
+        self.events = EventOrder(self.calls, self.parked)
         self.ending: set[str] = set()
         self._services = services
         self._suspend = suspend
@@ -254,15 +256,21 @@ class Scheduler:
         name = self.turns.next()
         first = None if name is None else self.parked.get(name)
         if first is not None and first.is_ready and not self.turns.is_early(first.name):
-            if first.event_at is not None:
-                if (oldest := oldest_receive(first, self.calls, self.parked, self.release)) is None:
-                    return
-                self.turns.exchange(first.name, oldest.name)
-                first = oldest
-            first.is_next = True
-            self.release(first)
+            self._give_turn(first)
         elif len(self.parked) < len(self.calls) or not self._continue_if_idle(first, now):
             self._release_due(now)
+
+    def _give_turn(self, first: Call) -> None:
+        """Releases the call that holds the earliest turn, or gives that turn to a call with an earlier event."""
+        if first.event is not None:
+            if (earliest := self.events.earliest(self.release)) is None:
+                return
+            self.turns.exchange(first.name, earliest.name)
+            first = earliest
+        # A call that was refused a slot is not ready, and ends the run instead.
+        if first.is_ready:
+            first.is_next, first.event = True, None
+            self.release(first)
 
     def _continue_if_idle(self, first: Call | None, now: float) -> bool:
         """With all calls parked, acts if the handler cannot continue by itself. Returns whether it has acted."""
@@ -351,8 +359,9 @@ class Scheduler:
             return False
         if first.is_ready:
             self.turns.stop_expecting(first.name)
-            first.is_next = True
-        self.release(first, None if first.is_ready else _still_awaited(first))
+            self._give_turn(first)
+        else:
+            self.release(first, _still_awaited(first))
         return True
 
     def _activity(self, now: float) -> Activity:
@@ -379,15 +388,14 @@ class Scheduler:
         return activity
 
     def _release_due(self, now: float) -> None:
-        """Lets the waiting calls ask the store. A signal that has arrived by now precedes a sleep that ends now."""
+        """Lets the waiting calls ask the store."""
         if now < self._recheck_at:
             return
         waiting = [call for call in self.parked.values() if call.recheck_at < math.inf]
         if self._is_watched() and all(now < call.due_at for call in waiting):
             return
-        a_sleep_ends = any(call.type is StepType.SLEEP and call.due_at <= now for call in waiting)
-        for call in sorted(waiting, key=lambda call: (call.type is StepType.SLEEP, call.due_at)):
-            if call.recheck_at <= now or (a_sleep_ends and call.type not in (StepType.SLEEP, StepType.STEP)):
+        for call in sorted(waiting, key=lambda call: call.due_at):
+            if call.recheck_at <= now:
                 self.release(call)
         self._recheck_at = min((call.recheck_at for call in self.parked.values()), default=math.inf)
 

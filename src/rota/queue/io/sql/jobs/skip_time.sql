@@ -1,8 +1,8 @@
 -- Brings the due times of queued jobs and of their steps forward, for rota.testing. A job that waits without a timeout
--- keeps waiting.
+-- keeps waiting. Messages and signals that the job has yet to receive move too, so that they stay in time.
 -- Parameters: $1 kinds text[], $2 seconds float8.
 -- Rows: none.
--- Locks: the jobs and their waiting steps.
+-- Locks: the jobs with those steps and messages.
 -- Index: none needed; a test database is small.
 WITH moved AS (
     UPDATE :"schema".open_jobs AS j
@@ -13,6 +13,12 @@ WITH moved AS (
     RETURNING j.id
 ), held AS (
     UPDATE :"schema".key_holds AS h SET until = h.until - make_interval(secs => $2)
+), sent AS (
+    UPDATE :"schema".messages AS m SET sent_at = m.sent_at - make_interval(secs => $2)
+    FROM moved WHERE m.job_id = moved.id AND m.value IS NOT NULL
+), signalled AS (
+    UPDATE :"schema".steps AS s SET ended_at = s.ended_at - make_interval(secs => $2)
+    FROM moved WHERE s.job_id = moved.id AND s.type = 'wait' AND s.state = 'done' AND s.turn IS NULL
 )
 UPDATE :"schema".steps AS s
 SET due_at = s.due_at - make_interval(secs => $2), timeout_at = s.timeout_at - make_interval(secs => $2)
