@@ -1,13 +1,16 @@
 """`app.jobs` gives the same answers on PostgreSQL and in the in-memory queue."""
 
 from collections.abc import AsyncIterator
+from datetime import timedelta
 from uuid import UUID
 
 import pytest
 import pytest_asyncio
+from celery import Celery
 
 import rota
 from rota.queue.admin.answers import JobChanges
+from rota.queue.payloads.codec import SEALED
 from rota.testing import drain, in_memory
 from tests.conformance.queues import empty
 
@@ -129,3 +132,59 @@ async def test_actions_reach_all_matches_and_retry_awaited_jobs_first(program: P
     assert await program.jobs.count(state="queued") == 6
     with pytest.raises(rota.SettingsError, match="needs a condition"):
         await program.jobs.cancel()
+
+
+async def test_queues_and_ages(program: Program) -> None:
+    add, ids, jobs = program.add, program.ids, program.jobs
+    failed = await add()
+    await program.drain()
+    plain, mail, slow = await add(), await add(queue="mail"), await add(queue="slow")
+
+    assert await ids(queue="default") == [plain, failed]
+    assert await ids(queue=["mail", "slow"], newer_s=timedelta(hours=1), older_s=0) == [slow, mail]
+    assert await ids(since_s=3600) == [failed]
+    assert await ids(older_s=3600) == await ids(queue="none") == []
+    assert (await jobs.cancel(older_s=3600)).changed == (await jobs.retry(queue="mail")).changed == []
+    assert (await jobs.cancel(queue="mail")).changed == [mail]
+    assert (await jobs.retry(since_s=3600)).changed == [failed]
+
+
+async def test_a_cancellation_can_include_children(program: Program) -> None:
+    add, jobs, mine = program.add, program.jobs, {"metadata": {"user": 3}}
+    ended = await add(path="good", **mine)
+    await program.drain()
+    alone, parent, foreign = await add(**mine), await add(**mine), await add()
+    left, child, of_ended, of_foreign = [await add(parent=one) for one in (alone, parent, ended, foreign)]
+    grandchild = await add(parent=child)
+
+    assert await jobs.cancel(ids=[alone]) == JobChanges([alone], {})
+    assert await jobs.cancel(state="queued", children=True, **mine) == JobChanges([grandchild, child, parent], {})
+    assert await jobs.cancel(children=True, reason="Closed", **mine) == JobChanges([of_ended, left], {})
+    assert (await program.app.status(left)).error == "Closed"
+    assert await program.ids(state="queued") == [of_foreign, foreign]
+
+
+async def test_the_arguments_of_a_celery_task_are_found_by_name(program: Program) -> None:
+    celery = Celery(set_as_current=False)
+
+    @celery.task(name="mail", bind=True, autoretry_for=(OSError,), shared=False)
+    def mail(self, user, path=None, *, lang="en") -> None: ...
+
+    async def send(**payload) -> UUID:
+        return (await program.app.enqueue("mail", {SEALED: "", "args": [], "kwargs": {}} | payload)).id
+
+    ids, native = program.ids, await program.add(path="a")
+    by_position, by_name = await send(args=[7, "a"]), await send(kwargs={"user": "7", "lang": "de"})
+    await send(args=[8, 7], kwargs={"lang": "en"})
+    assert await ids(task=mail, payload={"user": 7}) == [by_name, by_position]
+    assert await ids(task=[mail], payload={"user": 7, "lang": "de"}) == [by_name]
+    assert await ids(task=[mail, program.load], payload={"path": "a"}) == [by_position, native]
+    with pytest.raises(rota.SettingsError, match="Pass the task itself"):
+        await ids(task="mail", payload={"user": 7})
+
+    hidden = await send(argsrepr="(secret)")
+    with pytest.raises(rota.SettingsError, match=f"job {hidden} has arguments that are hidden"):
+        await program.jobs.cancel(task=mail, payload={"user": 7})
+    assert await ids(task=mail, payload={"lang": "de"}) == [by_name]
+    await program.app.cancel(hidden)
+    assert (await program.jobs.cancel(task=mail, payload={"user": 7})).changed == [by_name, by_position]

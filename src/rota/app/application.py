@@ -59,6 +59,7 @@ if TYPE_CHECKING:
     from rota.objects.io.client import Objects, SyncObjects
     from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
     from rota.queue.client.io.batches import Batch
+    from rota.queue.client.io.callers_database import CallersDatabase
     from rota.queue.client.io.database_client import DatabaseClient
     from rota.queue.client.io.routing import Router
     from rota.queue.io.store import Store
@@ -75,6 +76,7 @@ else:
     Args = lazy_type("rota.interfaces.commands", "Args")
     Backend = lazy_type("rota.queue.client.io.backend", "Backend")
     Batch = lazy_type("rota.queue.client.io.batches", "Batch")
+    CallersDatabase = lazy_type("rota.queue.client.io.callers_database", "CallersDatabase")
     Completed = lazy_type("rota.interfaces.commands", "Completed")
     ComputeClients = lazy_type("rota.app.compute_clients", "ComputeClients")
     Database = lazy_type("rota.io.postgres.database", "Database")
@@ -439,11 +441,34 @@ class App(Declarations):
         self._router.database_of = function
         return function
 
+    def _joined(self, conn: Any, *, blocking: bool = False) -> "CallersDatabase | None":
+        """Returns the database for a call with `conn`. It is None without one, and for the in-memory queue."""
+        if conn is None or self._replacement is not None:
+            return None
+        from rota.queue.client.io.callers_database import CallersDatabase
+
+        # `app.sync` passes its own to the coroutines.
+        if isinstance(conn, CallersDatabase):
+            return conn
+        return CallersDatabase(conn, schema=self.settings.schema, blocking=blocking)
+
+    def _wait_for(self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T:
+        """Runs a method for `app.sync`. With `conn`, it runs in this thread, which owns that connection."""
+        if (joined := self._joined(options.get("conn"), blocking=True)) is None:
+            return self._backend.wait_for(lambda: method(*args, **options))
+        return joined.run_blocking(method(*args, **options | {"conn": joined}))
+
+    async def _backend_with(self, job: JobId, conn: Any) -> "Backend":
+        """Returns the backend on the caller's connection, or else that of the database which has this job."""
+        if (joined := self._joined(conn)) is not None:
+            return joined.backend()
+        return await self._router.with_job(job) if self._backend is self._router else self._backend
+
     async def _queue_with(self, *, job: JobId | None = None, batch: BatchId | None = None) -> "JobControl":
         """Returns the queue of the database that has this job or batch."""
         backend = self._backend
-        if backend is self._router and job is not None:
-            backend = await self._router.with_job(job)
+        if job is not None:
+            backend = await self._backend_with(job, None)
         elif backend is self._router and batch is not None:
             backend = await self._router.with_batch(batch)
         return await backend.asked()
@@ -717,6 +742,7 @@ class App(Declarations):
         children: bool = False,
         reason: str = "Cancelled by the program",
         force: bool = False,
+        conn: Any = None,
     ) -> State | None:
         """Cancels a job. A queued job is cancelled at once; a running job is asked to stop.
 
@@ -727,13 +753,15 @@ class App(Declarations):
             children: Also cancels the job's children and their descendants.
             reason: The reason, which is stored with each cancelled job.
             force: Skips the compensation, or interrupts it.
+            conn: Your own connection, as for `enqueue`. The job is cancelled only if its transaction commits, and is
+                locked until then. Without `conn`, the call commits on its own, also with `ROTA_ATOMIC_ENQUEUE`.
 
         Returns:
             `State.CANCELLED` if the job was queued, `State.RUNNING` if it is running and was asked to stop, or None
             if it had already ended. For a job that compensates, its state: `State.QUEUED` or `State.RUNNING`.
         """
         job = job_id_of(job_id)
-        queue = await self._queue_with(job=job)
+        queue = await (await self._backend_with(job, conn)).asked()
         return (await queue.cancel([job], children=children, reason=reason, force=force)).get(job)
 
     async def signal(
@@ -783,17 +811,23 @@ class App(Declarations):
         text = encode_message(name, value, key)
         return await self._sender.send(await self._recipient(job, conn), name, text, key, conn=conn)
 
-    async def find(self, key: Dedupe) -> Enqueued | None:
+    async def find(self, key: Dedupe, *, conn: Any = None) -> Enqueued | None:
         """Returns the job that holds a unique key, or None: `job = await app.find(rota.open_key("order-7"))`.
 
         That is the job which an enqueue with this key would return. With several databases, all are searched.
+
+        Args:
+            key: The job's `dedupe`.
+            conn: Your own connection, as for `enqueue`. Only its database is searched, as its transaction sees it.
 
         Raises:
             EnqueueError: The key is invalid.
             SettingsError: Jobs of several databases hold the key. Select one with `on`.
             DatabaseError: A database is unavailable or cannot be used.
         """
-        job_id = await self._backend.find(key_of(key), conn=None)
+        joined = self._joined(conn)
+        backend = self._backend if joined is None else joined.backend()
+        job_id = await backend.find(key_of(key), conn=None)
         return None if job_id is None else Enqueued(job_id, created=False)
 
     async def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
@@ -912,11 +946,12 @@ class App(Declarations):
 
     # Monitoring
 
-    async def status(self, job: UUID | str | Enqueued) -> "JobStatus":
+    async def status(self, job: UUID | str | Enqueued, *, conn: Any = None) -> "JobStatus":
         """Returns a job's state, progress and result, without waiting for it to end.
 
         Args:
             job: The job's ID, also as a string, or the value that `enqueue` returned.
+            conn: Your own connection, as for `enqueue`. The status includes the changes of its transaction.
 
         Raises:
             JobNotFound: No job has this ID.
@@ -928,7 +963,8 @@ class App(Declarations):
         from rota.queue.status import status_of
 
         job_id = job_id_of(job)
-        rows = await (await self._queue_with(job=job_id)).show(job_id)
+        backend = await self._backend_with(job_id, conn)
+        rows = await (await backend.asked()).show(job_id)
         if not rows:
             raise not_found(job_id)
         (row,) = rows
@@ -936,7 +972,7 @@ class App(Declarations):
         result = (
             None if row.result is None else self._registry.decode_result(row.kind, noted(row.result, row._result_notes))
         )
-        return status_of(row, result=result, waits=await self._backend.waits(job_id) if is_deferred(row) else ())
+        return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
 
     async def steps(self, job: UUID | str | Enqueued) -> "list[StepStatus]":
         """Returns a job's stored steps in order, followed by the signals that no wait has received yet.
@@ -1213,7 +1249,7 @@ def _blocking(
 ) -> Callable[Concatenate["SyncApp", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
     def call(sync: "SyncApp", /, *args: P.args, **options: P.kwargs) -> T:
-        return sync._app._backend.wait_for(lambda: method(sync._app, *args, **options))
+        return sync._app._wait_for(method, sync._app, *args, **options)
 
     return call
 

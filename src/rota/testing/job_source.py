@@ -1,19 +1,22 @@
 """Carries out the calls of `app.jobs` in the in-memory queue."""
 
 import json
+from datetime import datetime
 from typing import Any, Final
 
 from rota.errors import StepError
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
-from rota.queue.admin.bulk import selection, spared_runs
+from rota.queue.admin.answers import cancel_results
+from rota.queue.admin.bulk import ended_parents, selection, spared_runs
 from rota.queue.admin.io.job_source import PROGRAM, Found
 from rota.queue.admin.retry_order import awaited_first
+from rota.queue.admin.task_arguments import values_at
 from rota.queue.arguments.metadata import metadata_of
 from rota.queue.history.retry_plan import StepChoice
-from rota.queue.job import ENDED, JobRow
+from rota.queue.job import ENDED, JobRow, State
 from rota.queue.memory.store import MemoryStore
-from rota.queue.monitor.search import PayloadMatch, SearchFilter
+from rota.queue.monitor.search import Comparison, SearchFilter
 from rota.queue.monitor.waits import is_deferred
 from rota.testing.steps import waits_of
 from rota.testing.turns import rows_of
@@ -22,7 +25,7 @@ _REFUSALS: Final = {"held": ActionOutcome.KEY_HELD, "needs_choice": ActionOutcom
 
 
 class MemoryJobSource:
-    """Implements `rota.queue.admin.io.job_source.JobSource` for the filters that `filter_of` returns."""
+    """Implements `rota.queue.admin.io.job_source.JobSource` for the filters that `check_conditions` returns."""
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
@@ -36,18 +39,30 @@ class MemoryJobSource:
         """Counts all matching jobs."""
         return len(self._matching(wanted))
 
-    async def apply(
-        self, action: Action, wanted: SearchFilter, *, choice: StepChoice, reason: str | None
-    ) -> list[ActionResult]:
-        """Retries or cancels all matching jobs."""
+    async def clock(self) -> datetime:
+        """Returns the queue's current time."""
+        return self._store.clock()
+
+    async def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> list[ActionResult]:
+        """Retries all matching jobs."""
+        ids = self._selected(Action.RETRY, wanted)
+        return [ActionResult(one, self._retry(one, choice)) for one in awaited_first(ids, self._store.awaited(ids))]
+
+    async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:
+        """Cancels all matching jobs."""
+        ids = self._selected(Action.CANCEL, wanted)
+        parents = ids.copy()
+        if children and (ended := ended_parents(wanted)) is not None:
+            parents += [job.id for job in self._matching(ended)]
+        # A matching job may be cancelled as the dependent of another, before its own turn.
+        states = dict.fromkeys(ids, State.CANCELLED)
+        return cancel_results(states | self._store.cancel(parents, children=children, reason=reason))
+
+    def _selected(self, action: Action, wanted: SearchFilter) -> list[JobId]:
         selected = selection(action, wanted, actor=PROGRAM, as_of=self._store.clock())
-        assert selected is not None, "`states_for` has checked the states"
+        assert selected is not None, "`for_action` has checked the states"
         spared = spared_runs(self._store.passes(), wanted)
-        ids = [job.id for job in self._matching(selected) if job.id not in spared]
-        if action is Action.RETRY:
-            return [ActionResult(one, self._retry(one, choice)) for one in awaited_first(ids, self._store.awaited(ids))]
-        self._store.cancel(ids, reason=reason or f"Cancelled by {PROGRAM.name}")
-        return [ActionResult(job_id, ActionOutcome.CANCELLED) for job_id in ids]
+        return [job.id for job in self._matching(selected) if job.id not in spared]
 
     def _retry(self, job_id: JobId, choice: StepChoice) -> ActionOutcome:
         try:
@@ -69,13 +84,31 @@ class MemoryJobSource:
             and (not wanted.kinds or job.kind in wanted.kinds)
             and wanted.tenant in (None, job.tenant or "")
             and (wanted.ids is None or job.id in wanted.ids)
-            and all(_has(metadata_of(job.trace), match) for match in wanted.metadata)
-            and all(_has(json.loads(job.payload or "{}"), match) for match in wanted.payload)
+            and (not wanted.queues or not self._store.fleet.queues_of(job).isdisjoint(wanted.queues))
+            and _is_in_time(job, wanted)
+            and _has_fields(job, wanted)
         ]
 
 
-def _has(document: Any, match: PayloadMatch) -> bool:
-    stored = document.get(match.path[0]) if isinstance(document, dict) else None
+def _is_in_time(job: JobRow, wanted: SearchFilter) -> bool:
+    if wanted.since is not None and job.created_at < wanted.since:
+        return False
+    if wanted.until is not None and job.created_at > wanted.until:
+        return False
+    return wanted.ended_since is None or (job.finished_at is not None and job.finished_at >= wanted.ended_since)
+
+
+def _has_fields(job: JobRow, wanted: SearchFilter) -> bool:
+    payload = json.loads(job.payload or "{}")
+    if wanted.any_of_paths and not any(values_at(payload, path) for path in wanted.any_of_paths):
+        return False
+    has_payload = all(_has(payload, one) for one in wanted.payload_comparisons if one.kind in (None, job.kind))
+    return has_payload and all(_has(metadata_of(job.trace), one) for one in wanted.metadata_comparisons)
+
+
+def _has(document: Any, comparison: Comparison) -> bool:
+    match = comparison.match
+    stored = next((value for path in comparison.paths for value in values_at(document, path)), None)
     if isinstance(stored, str):
         return stored == match.value
     if match.as_json is None:

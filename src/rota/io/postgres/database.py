@@ -17,14 +17,15 @@ import importlib.resources
 import math
 import re
 import ssl
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Coroutine, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, TypeVar
 
 import asyncpg
 
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
 from rota.formats import dsn as dsns
+from rota.io.cancellation import run_shielded
 from rota.io.net.roots import missing_roots_hint
 from rota.io.postgres import fragments, framework, shortage, startup
 from rota.io.postgres.dual_errors import also_as
@@ -65,6 +66,7 @@ READ_ONLY_SOURCES: Final = {
 READ_ONLY_QUERY_TIMEOUT_S: Final = 2.0
 """The timeout of the query that finds out why the database is read-only."""
 
+T = TypeVar("T")
 Pooler = Literal["none", "transaction"]
 Connection = Any
 """An asyncpg connection, or the pool's proxy of one."""
@@ -544,6 +546,17 @@ class Database:
             if lock_timeout_ms != LOCK_TIMEOUT_MS:
                 await conn.execute(f"SET LOCAL lock_timeout = {lock_timeout_ms}")
             yield conn
+
+    async def run_whole(self, work: Coroutine[Any, Any, T]) -> T:
+        """Runs statements that belong together. If the task is cancelled meanwhile, it stops only after the last."""
+        result, was_cancelled = await run_shielded(work)
+        if was_cancelled:
+            raise asyncio.CancelledError
+        return result
+
+    async def pause(self, seconds: float) -> None:
+        """Waits between two attempts at a statement."""
+        await asyncio.sleep(seconds)
 
 
 async def _skip_reset(_connection: Connection) -> None:

@@ -36,11 +36,13 @@ class Framework(NamedTuple):
     Attributes:
         redirect: Sends apps to the test database while tests run.
         join_transaction: Wraps the backend of an enqueue or a signal, and supplies the open transaction.
+        describe_task: Returns a `ForeignTask` for one of the framework's own tasks, and None for anything else.
         migration_advice: The sentence of a `SchemaError` that says how to create or upgrade the schema.
     """
 
     redirect: Redirect | None = None
     join_transaction: Callable[[Any], Any] | None = None
+    describe_task: Callable[[object], Any] | None = None
     migration_advice: str = "Run: rota migrate up"
 
 

@@ -1,15 +1,15 @@
 """What `app.jobs` returns to a program."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec import structs
 
 from rota.model.ids import JobId
-from rota.queue.admin.actions import CHANGES, ActionResult
+from rota.queue.admin.actions import CHANGES, ActionOutcome, ActionResult
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.arguments.metadata import metadata_of
-from rota.queue.job import JobRow
+from rota.queue.job import JobRow, State
 from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import readable
 from rota.queue.record import Record
@@ -33,7 +33,8 @@ class JobChanges(Record, frozen=True):
     """What `app.jobs.retry` or `app.jobs.cancel` did.
 
     Attributes:
-        changed: The jobs that were queued again, cancelled or asked to stop, newest first.
+        changed: The jobs that were queued again, cancelled or asked to stop, newest first. They include children
+            and dependents.
         skipped: The jobs that were left unchanged, each with its reason, such as `key_held` or `needs_choice`. See
             docs/guide/managing-jobs.md.
     """
@@ -49,6 +50,14 @@ def listed_job(row: JobRow, *, result: Any, waits: Sequence[Waiting]) -> ListedJ
         payload=readable(HiddenFields().mask(row.payload or "{}")),
         metadata=metadata_of(row.trace),
     )
+
+
+def cancel_results(states: Mapping[JobId, State]) -> list[ActionResult]:
+    """Converts the states that a store's `cancel` returns."""
+    return [
+        ActionResult(job_id, ActionOutcome.CANCELLED if state is State.CANCELLED else ActionOutcome.STOPPING)
+        for job_id, state in states.items()
+    ]
 
 
 def changes_of(results: Sequence[ActionResult], *, named: Iterable[JobId]) -> JobChanges:

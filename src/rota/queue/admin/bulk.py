@@ -10,7 +10,7 @@ from uuid import UUID
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.job import State
+from rota.queue.job import ENDED, State
 from rota.queue.monitor.search import SearchFilter
 from rota.queue.periodic import PeriodicRow
 
@@ -107,6 +107,12 @@ def selection(action: Action, wanted: SearchFilter, *, actor: Actor, as_of: date
         due=False if action is Action.RUN_NOW else wanted.due,
         as_of=as_of,
     )
+
+
+def ended_parents(wanted: SearchFilter) -> SearchFilter | None:
+    """Selects the matching jobs that have ended, whose children a cancellation includes. None selects no job."""
+    states = tuple(state for state in wanted.possible_states if state in ENDED)
+    return replace(wanted, states=states) if states else None
 
 
 def spared_runs(passes: Iterable[PeriodicRow], wanted: SearchFilter) -> set[JobId]:

@@ -6,12 +6,17 @@ A missing value is an error, because leaving its condition out would select the 
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, TypedDict
+from dataclasses import dataclass, replace
+from math import inf
+from typing import Any, Final, Protocol, TypedDict
 from uuid import UUID
 
-from rota.errors import SettingsError
+from rota.errors import EnqueueError, SettingsError
+from rota.formats.durations import Duration, to_seconds
 from rota.formats.vocabulary import label
 from rota.queue.admin.actions import APPLIES_TO, Action
+from rota.queue.admin.task_arguments import ForeignTask, argument_paths
+from rota.queue.arguments.validation import checked_option
 from rota.queue.job import Enqueued, State
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.new_job import NO_TENANT, job_id_of
@@ -19,30 +24,66 @@ from rota.queue.payloads.codec import encode
 
 _STATES: Final = {name: state for state in State for name in (state.value, label(state))}
 _INTEGER: Final = re.compile(r"0|-?[1-9][0-9]*")
+_AGES: Final = ("older_s", "newer_s", "since_s")
+
+
+class _DjangoTask(Protocol):
+    """One of Django's tasks, which are not callable."""
+
+    @property
+    def module_path(self) -> str: ...
 
 
 class JobConditions(TypedDict, total=False):
     """The conditions of `app.jobs`. A job must meet all that are given.
 
     Attributes:
-        task: A task or its name, or several.
+        task: A task or its name, or several. It may be a task of Django or Celery.
         state: A `State` or its name, such as `"failed"`, or several.
         tenant: A tenant, or `rota.NO_TENANT` for the jobs without one.
         metadata: Up to ten keys of the metadata, each with its value. `7` and `"7"` match each other.
-        payload: The same for the payload, which holds a task's arguments by name.
+        payload: The same for the payload, which holds a task's arguments by name. The arguments of a Django
+            or Celery task are found only if `task` has that task.
         ids: Job IDs, also as strings, or the values that `enqueue` returned. An empty list matches no job.
+        queue: The name of a queue, or several.
+        older_s: Enqueued at least this long ago, by the database's clock: seconds or a `timedelta`.
+        newer_s: Enqueued at most this long ago.
+        since_s: Ended at most this long ago.
     """
 
-    task: str | Callable[..., Any] | Iterable[str | Callable[..., Any]]
+    task: str | Callable[..., Any] | _DjangoTask | Iterable[str | Callable[..., Any] | _DjangoTask]
     state: State | str | Iterable[State | str]
     tenant: str
     metadata: Mapping[str, object]
     payload: Mapping[str, object]
     ids: Iterable[UUID | str | Enqueued]
+    queue: str | Iterable[str]
+    older_s: Duration
+    newer_s: Duration
+    since_s: Duration
 
 
-def filter_of(conditions: JobConditions, *, name_of: Callable[[object], str]) -> SearchFilter:
-    """Converts the conditions. `name_of` returns the name of a task.
+@dataclass(frozen=True, slots=True)
+class CheckedConditions:
+    """The conditions of one call.
+
+    Attributes:
+        wanted: The filter, without the ages.
+        ages: The arguments of `SearchFilter.with_ages`, which needs the queue's clock.
+        foreign_tasks: The tasks of Django and Celery among them.
+        names: The other tasks that are given by name.
+    """
+
+    wanted: SearchFilter
+    ages: Mapping[str, float]
+    foreign_tasks: tuple[ForeignTask, ...]
+    names: tuple[str, ...]
+
+
+def check_conditions(
+    conditions: JobConditions, *, identify: Callable[[object], str | ForeignTask]
+) -> CheckedConditions:
+    """Converts the conditions. `identify` returns the name of one of Rota's own tasks, and describes any other.
 
     Raises:
         SettingsError: A name is unknown, or a value is missing or invalid.
@@ -55,30 +96,46 @@ def filter_of(conditions: JobConditions, *, name_of: Callable[[object], str]) ->
     tenant = conditions.get("tenant")
     if "tenant" in conditions and tenant is not NO_TENANT and not isinstance(_present("tenant", tenant), str):
         raise SettingsError(f"Invalid tenant={tenant!r}: use a string.")
-    return SearchFilter(
-        kinds=tuple(map(name_of, _values(conditions, "task"))),
+    given = _values(conditions, "task")
+    tasks = [identify(task) for task in given]
+    foreign = tuple(task for task in tasks if isinstance(task, ForeignTask))
+    payload = _matches(conditions, "payload")
+    wanted = SearchFilter(
+        kinds=tuple(dict.fromkeys(kind for task in tasks for kind in _kinds(task))),
         states=tuple(map(_state, _values(conditions, "state"))),
         tenant=tenant,
+        queues=tuple(map(_queue, _values(conditions, "queue"))),
         metadata=_matches(conditions, "metadata"),
-        payload=_matches(conditions, "payload"),
+        payload=payload,
+        arguments=argument_paths(foreign, [match.path[0] for match in payload]),
         ids=frozenset(map(job_id_of, _values(conditions, "ids"))) if "ids" in conditions else None,
     )
+    ages = {name: _age(name, value) for name, value in conditions.items() if name in _AGES}
+    names = tuple(task for task in given if isinstance(task, str) and task in tasks)
+    return CheckedConditions(wanted, ages, foreign, names)
 
 
-def states_for(action: Action, wanted: SearchFilter) -> tuple[State, ...]:
-    """Returns the states of the jobs that a program's action selects.
+def for_action(action: Action, conditions: CheckedConditions, *, children: bool = False) -> CheckedConditions:
+    """Returns the conditions with the states of the jobs that a program's action selects.
 
     Raises:
-        SettingsError: The filter is empty, or the action applies to none of its states.
+        SettingsError: There is no condition, or the action applies to none of the jobs that they can select.
     """
-    if wanted == SearchFilter():
+    wanted = conditions.wanted
+    if wanted == SearchFilter() and not conditions.ages:
         raise SettingsError(f"app.jobs.{action}() needs a condition, such as task=, metadata= or ids=.")
+    if action is Action.CANCEL and "since_s" in conditions.ages:
+        raise SettingsError("since_s= selects jobs that have ended, so none to cancel. Use newer_s=.")
     if wanted.states and set(wanted.states).isdisjoint(APPLIES_TO[action]):
         raise SettingsError(f"state= selects no job to {action}: use {', '.join(map(label, APPLIES_TO[action]))}.")
-    if action is Action.RETRY and not wanted.states and wanted.ids is None:
+    # With `children`, a parent may have any state.
+    if wanted.states or children:
+        return conditions
+    states: tuple[State, ...] = APPLIES_TO[action]
+    if action is Action.RETRY and wanted.ids is None:
         # A job that a user has cancelled must not come back with the failed ones.
-        return (State.FAILED,)
-    return wanted.states
+        states = (State.FAILED,)
+    return replace(conditions, wanted=replace(wanted, states=states))
 
 
 def _present(name: str, value: object) -> object:
@@ -92,10 +149,34 @@ def _values(conditions: Mapping[str, object], name: str) -> list[object]:
     if name not in conditions:
         return []
     given = conditions[name]
-    values = list(given) if isinstance(given, Iterable) and not isinstance(given, str | Enqueued) else [given]
+    # The proxy that Celery's `shared_task` returns claims to be iterable.
+    is_single = isinstance(given, str | Enqueued) or (name == "task" and callable(given))
+    values = list(given) if isinstance(given, Iterable) and not is_single else [given]
     if name != "ids":
         _present(name, values)
     return [_present(name, value) for value in values]
+
+
+def _kinds(task: str | ForeignTask) -> tuple[str, ...]:
+    if isinstance(task, str):
+        return (task,)
+    if not task.kinds:
+        raise SettingsError(f"Invalid task={task.name}: no backend in the Django setting TASKS is a RotaBackend.")
+    return task.kinds
+
+
+def _queue(name: object) -> str:
+    try:
+        return str(checked_option("queue", name))
+    except EnqueueError as error:
+        raise SettingsError(str(error)) from None
+
+
+def _age(name: str, given: object) -> float:
+    seconds = to_seconds(_present(name, given))
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds < inf:
+        raise SettingsError(f"Invalid {name}={given!r}: use a number of seconds or a timedelta, of at least 0.")
+    return seconds
 
 
 def _state(name: object) -> State:

@@ -46,6 +46,10 @@ class MemoryFleet:
         """Returns the declared limits of a job's kind, or None if the claims do not take the job."""
         return self._limits.get(job.kind) if self._serves(job) else None
 
+    def queues_of(self, job: JobRow) -> set[str]:
+        """Returns the queues under which a search finds a job. A kind that is not declared is in the default queue."""
+        return {job.queue} if job.queue else self._default_queues.get(job.kind, {DEFAULT_QUEUE})
+
     def _serves(self, job: JobRow) -> bool:
         own = {job.queue} if job.queue else self._default_queues.get(job.kind, set())
         return self.queues is None or not own.isdisjoint(self.queues)

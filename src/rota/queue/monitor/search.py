@@ -2,7 +2,7 @@
 
 import json
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from itertools import product
 from typing import Any, Final, Self
@@ -24,6 +24,9 @@ ID_TOLERANCE_S: Final = 60.0
 """How far the time in an id may be from `created_at`, which is the start of the enqueueing transaction."""
 LOWEST_ID: Final = JobId(UUID(int=0))
 HIGHEST_ID: Final = JobId(UUID(int=2**128 - 1))
+
+Path = tuple[str, ...]
+"""The keys and array indexes that lead to a field of a JSON document."""
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TIME_SHIFT: Final = 80
@@ -99,6 +102,24 @@ def _quote(text: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
+class ArgumentPaths:
+    """Where the jobs of some kinds store the field `path` of a condition: at the first of one or two `paths`."""
+
+    kinds: tuple[str, ...]
+    path: Path
+    paths: tuple[Path, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """The value of `match` at the first of `paths` that exists, for the jobs of one kind or with None for all."""
+
+    match: PayloadMatch
+    paths: tuple[Path, ...]
+    kind: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class SearchFilter:
     """Selects jobs. A job must meet every condition that is given. Times are inclusive and have a time zone.
 
@@ -121,6 +142,8 @@ class SearchFilter:
         queues: Any of these queues, as its option or as its kind's role.
         metadata: Fields of the metadata.
         ids: Any of these ids.
+        arguments: For those of `kinds` that do not have the fields of `payload` at the top level, where they are.
+        any_of_paths: The payload has any of these fields, with any value.
 
     Raises:
         SettingsError: There are too many payload or metadata fields.
@@ -145,6 +168,8 @@ class SearchFilter:
     queues: tuple[str, ...] = ()
     metadata: tuple[PayloadMatch, ...] = ()
     ids: frozenset[JobId] | None = None
+    arguments: tuple[ArgumentPaths, ...] = ()
+    any_of_paths: tuple[Path, ...] = ()
 
     def __post_init__(self) -> None:
         for what, matches in (("payload", self.payload), ("metadata", self.metadata)):
@@ -154,6 +179,12 @@ class SearchFilter:
         texts += [("queue", queue) for queue in self.queues]
         for name, text in (*texts, *(("task", kind) for kind in self.kinds)):
             check_text(name, text)
+
+    def with_ages(
+        self, now: datetime, *, older_s: float | None = None, newer_s: float | None = None, since_s: float | None = None
+    ) -> Self:
+        """Returns the filter with the times for these ages. `since_s` counts from a job's end, not from its enqueue."""
+        return replace(self, until=_ago(now, older_s), since=_ago(now, newer_s), ended_since=_ago(now, since_s))
 
     def plain(self) -> dict[str, Any]:
         """Returns the filter as JSON values."""
@@ -182,7 +213,24 @@ class SearchFilter:
         """Whether the indexes alone decide which jobs match."""
         times = (self.since, self.until, self.ended_since, self.ended_until, self.as_of)
         is_named = self.fingerprint is not None or self.worker is not None or self.ids is not None
-        return not (any(times) or self.payload or self.metadata or self.queues or is_named)
+        return not (any(times) or self.payload or self.any_of_paths or self.metadata or self.queues or is_named)
+
+    @property
+    def payload_comparisons(self) -> list[Comparison]:
+        """The conditions of `payload`, with the paths that each kind needs."""
+        if not self.arguments:
+            return [Comparison(match, (match.path,)) for match in self.payload]
+        paths = {(kind, one.path): one.paths for one in self.arguments for kind in one.kinds}
+        return [
+            Comparison(match, paths.get((kind, match.path), (match.path,)), kind)
+            for kind in self.kinds
+            for match in self.payload
+        ]
+
+    @property
+    def metadata_comparisons(self) -> list[Comparison]:
+        """The conditions of `metadata`."""
+        return [Comparison(match, (match.path,)) for match in self.metadata]
 
     @property
     def metadata_objects(self) -> list[str]:
@@ -259,6 +307,15 @@ class Matches:
     count: int
     next: JobId | None
     as_of: datetime | None = None
+
+
+def _ago(now: datetime, seconds: float | None) -> datetime | None:
+    if seconds is None:
+        return None
+    try:
+        return now - timedelta(seconds=seconds)
+    except OverflowError:
+        return datetime(1, 1, 2, tzinfo=UTC)
 
 
 def _id_at(time: datetime, offset_s: float) -> JobId:

@@ -1,8 +1,8 @@
 """`app.jobs`, which lists, counts, retries and cancels jobs by a filter."""
 
-from collections.abc import Callable, Coroutine
-from dataclasses import replace
-from functools import partial, wraps
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from functools import wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, Unpack, cast
 from uuid import UUID
 
@@ -10,16 +10,18 @@ from rota.errors import SettingsError
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action
 from rota.queue.admin.answers import JobChanges, ListedJob, changes_of, listed_job
-from rota.queue.admin.conditions import JobConditions, filter_of, states_for
-from rota.queue.admin.io.job_source import DatabaseJobSource, JobSource
+from rota.queue.admin.conditions import CheckedConditions, JobConditions, check_conditions, for_action
+from rota.queue.admin.io.job_source import PROGRAM, DatabaseJobSource, JobSource
+from rota.queue.admin.task_arguments import ForeignTask, check_named_task, obstacles
 from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry, kind_of
-from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
+from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import JobRow
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.new_job import job_id_of
-from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.codec import check_text, cut_text
 from rota.queue.payloads.noted import noted
+from rota.tasks.io.foreign_tasks import foreign_task
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -34,9 +36,9 @@ class _App(Protocol):
     _registry: Registry
     _replacement: Backend | None
 
-    @property
-    def _backend(self) -> Backend: ...
     def _at_home(self, tenant: str | None) -> "_App": ...
+    def _joined(self, conn: Any) -> Database | None: ...
+    def _wait_for(self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
     async def database(self) -> Database: ...
 
 
@@ -49,34 +51,41 @@ class _MemoryBackend(Protocol):
 class Jobs:
     """The type of `app.jobs`. `app.sync.jobs` has the same methods without `await`.
 
-    Each method takes the conditions `task`, `state`, `tenant`, `metadata`, `payload` and `ids`. It raises
-    `SettingsError` if one of them is None or empty, except that `ids=[]` matches no job. Like `App.status` and
-    `App.cancel`, the methods are not limited to the tenant of a running job. See docs/guide/managing-jobs.md.
+    Each method takes the conditions `task`, `state`, `tenant`, `queue`, `metadata`, `payload`, `ids`, `older_s`,
+    `newer_s` and `since_s`. It raises `SettingsError` if one of them is None or empty, except that `ids=[]` matches no
+    job. Like `App.status` and `App.cancel`, the methods are not limited to the tenant of a running job.
+
+    With `conn`, your own connection as for `App.enqueue`, a method runs in its transaction and sees that transaction's
+    jobs. See docs/guide/managing-jobs.md.
     """
 
     def __init__(self, app: _App) -> None:
         self._app = app
 
     async def list(
-        self, *, limit: int = 50, after: UUID | str | None = None, **conditions: Unpack[JobConditions]
+        self, *, limit: int = 50, after: UUID | str | None = None, conn: Any = None, **conditions: Unpack[JobConditions]
     ) -> list[ListedJob]:
         """Returns a page of matching jobs, newest first. A page with fewer than `limit` jobs is the last.
 
         Args:
             limit: The page size.
             after: The ID of the previous page's last job, or None for the first page. That job need not exist.
+            conn: Your own connection.
             **conditions: Which jobs. By default, all.
         """
         if type(limit) is not int or not 1 <= limit <= LIMIT_MAX:
             raise SettingsError(f"Invalid limit={limit!r}: use 1 to {LIMIT_MAX:,}, and after= for further pages.")
-        wanted, below = self._filter(conditions), HIGHEST_ID if after is None else job_id_of(after)
-        found = await (await self._source(wanted)).page(wanted, limit=limit, below=below)
+        checked = self._checked(conditions)
+        below = HIGHEST_ID if after is None else job_id_of(after)
+        async with self._source(checked, conn) as source:
+            found = await source.page(await _filter(checked, source), limit=limit, below=below)
         return [listed_job(job, result=self._result(job), waits=waits) for job, waits in found]
 
-    async def count(self, **conditions: Unpack[JobConditions]) -> int:
+    async def count(self, *, conn: Any = None, **conditions: Unpack[JobConditions]) -> int:
         """Returns the number of matching jobs. It is neither capped nor estimated, so a large count takes time."""
-        wanted = self._filter(conditions)
-        return await (await self._source(wanted)).count(wanted)
+        checked = self._checked(conditions)
+        async with self._source(checked, conn) as source:
+            return await source.count(await _filter(checked, source))
 
     async def retry(
         self,
@@ -100,38 +109,75 @@ class Jobs:
         if (from_step is not None) + restart + keep_steps > 1:
             raise SettingsError("Give only one of restart, from_step and keep_steps.")
         check_text("from_step", from_step)
-        return await self._apply(Action.RETRY, conditions, choice=StepChoice(from_step, restart, keep_steps))
+        choice = StepChoice(from_step, restart, keep_steps)
+        checked = for_action(Action.RETRY, self._checked(conditions))
+        async with self._source(checked, None) as source:
+            results = await source.retry(await _filter(checked, source), choice=choice)
+        return changes_of(results, named=checked.wanted.ids or ())
 
-    async def cancel(self, *, reason: str | None = None, **conditions: Unpack[JobConditions]) -> JobChanges:
+    async def cancel(
+        self,
+        *,
+        reason: str | None = None,
+        children: bool = False,
+        conn: Any = None,
+        **conditions: Unpack[JobConditions],
+    ) -> JobChanges:
         """Cancels the matching queued and running jobs, each as `App.cancel` does.
 
         Args:
             reason: The reason, which is stored with each job.
+            children: Also cancels the children of the matching jobs and their descendants, which need not match. A
+                matching parent may have ended, unless `state` excludes that.
+            conn: Your own connection. The jobs are cancelled only if its transaction commits, and are locked until
+                then.
             **conditions: At least one. The next run of a schedule in the code matches only if `task` or `ids` names it.
 
         Returns:
             The jobs that were cancelled or asked to stop, and those that were skipped.
         """
-        return await self._apply(Action.CANCEL, conditions, reason=reason)
+        reason = cut_text(reason or f"Cancelled by {PROGRAM.name}")
+        checked = for_action(Action.CANCEL, self._checked(conditions), children=children)
+        async with self._source(checked, conn) as source:
+            results = await source.cancel(await _filter(checked, source), reason=reason, children=children)
+        return changes_of(results, named=checked.wanted.ids or ())
 
-    async def _apply(
-        self, action: Action, conditions: JobConditions, *, choice: StepChoice = NO_CHOICE, reason: str | None = None
-    ) -> JobChanges:
-        wanted = self._filter(conditions)
-        wanted = replace(wanted, states=states_for(action, wanted))
-        results = await (await self._source(wanted)).apply(action, wanted, choice=choice, reason=reason)
-        return changes_of(results, named=wanted.ids or ())
+    def _checked(self, conditions: JobConditions) -> CheckedConditions:
+        return check_conditions(conditions, identify=self._identify)
 
-    def _filter(self, conditions: JobConditions) -> SearchFilter:
-        return filter_of(conditions, name_of=partial(kind_of, registry=self._app._registry))
+    def _identify(self, task: object) -> str | ForeignTask:
+        return foreign_task(task) or kind_of(task, registry=self._app._registry)
 
-    async def _source(self, wanted: SearchFilter) -> JobSource:
+    @asynccontextmanager
+    async def _source(self, conditions: CheckedConditions, conn: Any) -> AsyncIterator[JobSource]:
         if self._app._replacement is not None:
-            return cast(_MemoryBackend, self._app._replacement).job_source
-        return DatabaseJobSource(await self._app._at_home(wanted.tenant or None).database())
+            yield cast(_MemoryBackend, self._app._replacement).job_source
+        elif (joined := self._app._joined(conn)) is not None:
+            async with joined.transaction():
+                yield DatabaseJobSource(joined)
+        else:
+            yield DatabaseJobSource(await self._app._at_home(conditions.wanted.tenant or None).database())
 
     def _result(self, job: JobRow) -> Any:
         return job.result and self._app._registry.decode_result(job.kind, noted(job.result, job._result_notes))
+
+
+async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFilter:
+    """Returns the filter for the queue's current time.
+
+    Raises:
+        SettingsError: A condition on the payload cannot be checked in the jobs of a Django or Celery task.
+    """
+    wanted = conditions.wanted
+    if conditions.ages:
+        wanted = wanted.with_ages(await source.clock(), **conditions.ages)
+    for obstacle in obstacles(conditions.foreign_tasks, wanted):
+        for job, _ in await source.page(obstacle.jobs, limit=1, below=HIGHEST_ID):
+            raise obstacle.error(job)
+    for name in conditions.names if wanted.payload else ():
+        for newest, _ in await source.page(SearchFilter(kinds=(name,)), limit=1, below=HIGHEST_ID):
+            check_named_task(newest, wanted)
+    return wanted
 
 
 def _blocking(
@@ -139,7 +185,7 @@ def _blocking(
 ) -> Callable[Concatenate["SyncJobs", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
     def call(sync: "SyncJobs", /, *args: P.args, **options: P.kwargs) -> T:
-        return sync._app._backend.wait_for(lambda: method(Jobs(sync._app), *args, **options))
+        return sync._app._wait_for(method, Jobs(sync._app), *args, **options)
 
     return call
 

@@ -23,6 +23,11 @@ from rota.queue.client.placeholders import by_name, named, numbered
         ("SELECT/* $2 '%\n*/$1", "SELECT $1", "SELECT %(p1)s"),
         ("SELECT $1::text, x:y", "SELECT $1::text, x:y", "SELECT %(p1)s::text, x:y"),
         (
+            "$1, $1::text[], $2::double precision, $2, $10",
+            "$1, $1::text[], $2::double precision, $2, $10",
+            "(%(p1)s::text[]), %(p1)s::text[], %(p2)s::double precision, (%(p2)s::double precision), %(p10)s",
+        ),
+        (
             "f(CAST($2 AS jsonb), CAST($3 AS jsonb[]))",
             "f(CAST(CAST($2 AS text) AS jsonb), CAST($3 AS jsonb[]))",
             "f(CAST(CAST(%(p2)s AS text) AS jsonb), CAST(%(p3)s AS jsonb[]))",

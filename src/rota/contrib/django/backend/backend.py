@@ -10,7 +10,7 @@ from uuid import UUID
 
 from rota.app import App
 from rota.contrib.django import conf, discovery, project
-from rota.contrib.django.backend import checks, options, results
+from rota.contrib.django.backend import checks, options, results, searching
 from rota.contrib.django.backend.interface import (
     BaseTaskBackend,
     InvalidTask,
@@ -26,6 +26,7 @@ from rota.contrib.django.backend.registry import REGISTRY
 from rota.contrib.django.isolation import DATABASES
 from rota.errors import EnqueueError, SettingsError
 from rota.io import waiting
+from rota.io.postgres import framework
 from rota.model.ids import JobId
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
@@ -35,6 +36,8 @@ from rota.worker.handlers.job_options import check_names
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")
+
+framework.register(describe_task=searching.describe_task)
 
 
 @dataclasses.dataclass(frozen=True, init=False, kw_only=True)

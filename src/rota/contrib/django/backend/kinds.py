@@ -55,6 +55,11 @@ class Route:
         return f"{prefix}{self.task.module_path}{suffix}"
 
 
+def path_of(kind: str) -> str:
+    """Returns the task's module path in the name of a kind."""
+    return kind.partition("@")[0].rpartition(":")[2]
+
+
 def role_of(queue: str) -> str:
     """Returns the role of the workers that run a queue: its name, restricted to what a role's name may contain."""
     role = re.sub(r"[^a-z0-9_-]", "-", queue.lower())[:50]

@@ -3,7 +3,6 @@
 The jobs are locked first and judged afterwards, so an action never changes a job that a worker has claimed in between.
 """
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -198,7 +197,7 @@ class JobActions:
         settled: list[Any] = []
         contended: list[Any] = []
         for wait_s in LOCK_WAITS_S:
-            await asyncio.sleep(wait_s)
+            await self._database.pause(wait_s)
             contended = []
             for row in await self._sql.fetch("lock_jobs.sql", ids, tenant, conn=conn):
                 (contended if row["owned"] and row["state"] is None else settled).append(row)

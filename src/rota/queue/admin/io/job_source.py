@@ -1,12 +1,15 @@
 """Carries out the calls of `app.jobs` in PostgreSQL. Unlike the console, it continues a search to its end."""
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Sequence
+from datetime import datetime
 from typing import Final, Protocol
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.admin.actions import Action, ActionResult, Actor
-from rota.queue.admin.bulk import selection, spared_runs
+from rota.queue.admin.actions import CHANGES, Action, ActionResult, Actor
+from rota.queue.admin.answers import cancel_results
+from rota.queue.admin.bulk import ended_parents, selection, spared_runs
+from rota.queue.admin.io.actions import CHUNK_MAX
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import StepChoice
@@ -36,10 +39,16 @@ class JobSource(Protocol):
         """Counts all matching jobs."""
         ...
 
-    def apply(
-        self, action: Action, wanted: SearchFilter, *, choice: StepChoice, reason: str | None
-    ) -> Awaitable[list[ActionResult]]:
-        """Retries or cancels all matching jobs."""
+    def clock(self) -> Awaitable[datetime]:
+        """Returns the queue's current time."""
+        ...
+
+    def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> Awaitable[list[ActionResult]]:
+        """Retries all matching jobs."""
+        ...
+
+    def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> Awaitable[list[ActionResult]]:
+        """Cancels all matching jobs. `children` adds their descendants, and those of matching jobs that have ended."""
         ...
 
 
@@ -48,6 +57,7 @@ class DatabaseJobSource:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._store = Store(database)
         self._search = JobSearch(database, EVERYTHING)
 
     async def page(self, wanted: SearchFilter, *, limit: int, below: JobId | None) -> list[Found]:
@@ -64,19 +74,46 @@ class DatabaseJobSource:
 
     async def count(self, wanted: SearchFilter) -> int:
         """Counts the jobs themselves, because the summaries lag behind."""
-        count = 0
+        return sum([len(ids) async for ids in self._all_ids(wanted)])
+
+    async def clock(self) -> datetime:
+        """Returns the database's current time."""
+        return await self._store.clock()
+
+    async def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> list[ActionResult]:
+        """Retries all matching jobs, in several transactions."""
+        jobs = await self._matching(Action.RETRY, wanted)
+        return [result async for results in jobs.apply(Action.RETRY, choice=choice) for result in results]
+
+    async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:
+        """Cancels all matching jobs, in several transactions."""
+        if children:
+            # A handler may cancel its own job. It must not be stopped before it reaches the children.
+            return await self._database.run_whole(self._cancel_with_children(wanted, reason))
+        jobs = await self._matching(Action.CANCEL, wanted)
+        return [result async for results in jobs.apply(Action.CANCEL, reason=reason) for result in results]
+
+    async def _cancel_with_children(self, wanted: SearchFilter, reason: str) -> list[ActionResult]:
+        results = await self.cancel(wanted, reason=reason, children=False)
+        parents = {result.id for result in results if result.outcome in CHANGES}
+        if (ended := ended_parents(wanted)) is not None:
+            async for ids in self._all_ids(ended):
+                parents.update(ids)
+        ordered = sorted(parents)
+        for start in range(0, len(ordered), CHUNK_MAX):
+            states = await self._store.cancel(ordered[start : start + CHUNK_MAX], children=True, reason=reason)
+            results += cancel_results(states)
+        return results
+
+    async def _matching(self, action: Action, wanted: SearchFilter) -> MatchingJobs:
+        selected = selection(action, wanted, actor=PROGRAM, as_of=await self.clock())
+        assert selected is not None, "`for_action` has checked the states"
+        spared = spared_runs(await self._store.passes(), wanted)
+        return MatchingJobs(self._database, selected, actor=PROGRAM, excluded=spared)
+
+    async def _all_ids(self, wanted: SearchFilter) -> AsyncIterator[list[JobId]]:
         below: JobId | None = HIGHEST_ID
         while below is not None:
             found = await self._search.ids(wanted, limit=EXAMINED_MAX, below=below, examined_max=UNBOUNDED)
-            count, below = count + len(found.ids), found.next
-        return count
-
-    async def apply(
-        self, action: Action, wanted: SearchFilter, *, choice: StepChoice, reason: str | None
-    ) -> list[ActionResult]:
-        """Retries or cancels all matching jobs, in several transactions."""
-        store = Store(self._database)
-        selected = selection(action, wanted, actor=PROGRAM, as_of=await store.clock())
-        assert selected is not None, "`states_for` has checked the states"
-        jobs = MatchingJobs(self._database, selected, actor=PROGRAM, excluded=spared_runs(await store.passes(), wanted))
-        return [result async for results in jobs.apply(action, reason=reason, choice=choice) for result in results]
+            yield found.ids
+            below = found.next

@@ -45,7 +45,7 @@ async def fetch_on(conn: Any, text: str, args: Sequence[Any], *, schema: str) ->
 
     Args:
         conn: A connection of asyncpg (pooled or not), psycopg or SQLAlchemy.
-        text: The statement, with parameters $1 to $n, each inside a CAST.
+        text: The statement, with parameters $1 to $n, each with a cast.
         args: The parameters. JSON is passed as text.
         schema: The schema that the statement uses, for error messages.
 

@@ -5,7 +5,6 @@ statements as possible, and follow-up jobs are enqueued in the transaction of th
 the lease, so a worker that has lost it cannot change the job.
 """
 
-import asyncio
 import contextlib
 import json
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -19,7 +18,6 @@ import asyncpg
 from msgspec import structs
 
 from rota.errors import DatabaseAway
-from rota.io.cancellation import run_shielded
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
 from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease
@@ -435,13 +433,10 @@ class Completions(Enqueueing, Fleet):
         targets = set(ids)
         if not children:
             return await self._cancel(targets, reason=reason, force=force, now=now)
-        # A handler may cancel its own job. Without the shield, it could be stopped before it reaches the children.
-        states, cancelled = await run_shielded(
+        # A handler may cancel its own job. It must not be stopped before it reaches the children.
+        return await self.database.run_whole(
             self._cancel_with_descendants(targets, reason=reason, force=force, now=now)
         )
-        if cancelled:
-            raise asyncio.CancelledError
-        return states
 
     async def _cancel_with_descendants(
         self, targets: set[JobId], *, reason: str, force: bool, now: datetime | None

@@ -1,7 +1,7 @@
 """The search behind `rota jobs list`, whose pages are complete unless it searches by a field, worker or queue."""
 
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
@@ -45,19 +45,5 @@ async def list_page(
 
 def search_filter(job_filter: JobFilter, *, now: datetime) -> SearchFilter:
     """Converts a filter with ages to one with times."""
-    return SearchFilter(
-        kinds=job_filter.kinds or (),
-        states=job_filter.states or (),
-        tenant=job_filter.tenant,
-        since=_ago(now, job_filter.newer_s),
-        until=_ago(now, job_filter.older_s),
-    )
-
-
-def _ago(now: datetime, seconds: float | None) -> datetime | None:
-    if seconds is None:
-        return None
-    try:
-        return now - timedelta(seconds=seconds)
-    except OverflowError:
-        return datetime(1, 1, 2, tzinfo=UTC)
+    wanted = SearchFilter(kinds=job_filter.kinds or (), states=job_filter.states or (), tenant=job_filter.tenant)
+    return wanted.with_ages(now, older_s=job_filter.older_s, newer_s=job_filter.newer_s)

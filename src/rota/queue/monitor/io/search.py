@@ -178,13 +178,16 @@ class JobSearch:
         """Returns the first `limit` of these jobs that match."""
         if wanted.ids is not None:
             candidates = [job_id for job_id in candidates if job_id in wanted.ids]
-        fields = (*wanted.payload, *wanted.metadata)
+        in_payload = wanted.payload_comparisons
+        fields = [*in_payload, *wanted.metadata_comparisons]
+        other_paths = [_array_literal(one.paths[1]) if one.paths[1:] else None for one in fields]
         return await self._ids(
             "matches.sql", candidates, limit, wanted.kinds or None, wanted.possible_states, *self._tenants(wanted),
             wanted.due, wanted.batch_id, wanted.parent_id, wanted.since, wanted.until, wanted.ended_since,
-            wanted.ended_until, wanted.as_of, [_array_literal(match.path) for match in fields],
-            [match.as_text for match in fields], [match.as_json for match in fields],
-            wanted.substates or None, wanted.worker, wanted.queues or None, len(wanted.payload),
+            wanted.ended_until, wanted.as_of, [_array_literal(one.paths[0]) for one in fields],
+            [one.match.as_text for one in fields], [one.match.as_json for one in fields],
+            wanted.substates or None, wanted.worker, wanted.queues or None, len(in_payload),
+            [one.kind for one in fields], other_paths, [_array_literal(path) for path in wanted.any_of_paths] or None,
         )  # fmt: skip
 
     async def _ids(self, name: str, *args: Any) -> list[JobId]:

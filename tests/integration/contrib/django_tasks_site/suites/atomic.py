@@ -15,7 +15,7 @@ from django.db import connection, connections, transaction
 from django.test import override_settings
 from store.jobs import app
 from store.models import Signal
-from store.tasks import add
+from store.tasks import add, third_time
 
 import rota
 from rota.contrib.django import project
@@ -172,6 +172,43 @@ class Atomic(unittest.TestCase):
             several, key = project.DjangoApp(), rota.open_key("routed")
             job = several.on("default").sync.enqueue("note", dedupe=key)
             assert [several.sync.signal(key, "go"), async_to_sync(several.signal)(job, "go")] == [True, False]
+
+    def test_a_reminder_is_replaced_in_the_transaction(self):
+        def reschedule(user):
+            app.sync.jobs.cancel(task=add, payload={"a": user}, conn=connection)
+            return add.using(delay_s=3600).enqueue(user).id
+
+        def reminders():
+            return [str(job.id) for job in app.sync.jobs.list(task=add, payload={"a": "ann"}, state="queued")]
+
+        old, other = reschedule("ann"), reschedule("bob")
+        with rolled_back():
+            new = reschedule("ann")
+            assert app.sync.status(new, conn=connection).state == "queued"
+            with pytest.raises(rota.JobNotFound):
+                app.sync.status(new)
+            assert reminders() == [old]
+        assert reminders() == [old]
+        with transaction.atomic():
+            reschedule("ann")
+            new = reschedule("ann")
+        assert reminders() == [new]
+        with rolled_back():
+            app.sync.cancel(other)
+        assert app.sync.status(other).state == "cancelled"
+
+    def test_a_task_is_found_on_each_queue_and_backend(self):
+        def ids(**conditions):
+            return [str(job.id) for job in app.sync.jobs.list(**conditions)][::-1]
+
+        copies = (add, add.using(queue_name="Mail.Out"), add.using(backend="patient"))
+        added = [copies[0].enqueue("x", "y").id, copies[1].enqueue("x", b="y").id, copies[2].enqueue(b="y", a="x").id]
+        add.enqueue("y", "x")
+        for task in copies:
+            assert ids(task=task, payload={"a": "x", "b": "y"}) == added
+        assert ids(task="store.tasks.add@Mail.Out", payload={"a": "x"}) == added[1:2]
+        with pytest.raises(rota.SettingsError, match="no argument 'context'"):
+            ids(task=third_time, payload={"context": 1})
 
     def test_errors_name_the_fix(self):
         for task, error in ((add, TypeError), (note, rota.PayloadError)):

@@ -10,7 +10,8 @@
 --   already locked (held_rows.sql).
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($3::timestamptz, now()) AS now
+    -- An application's transaction may have begun long before its request.
+    SELECT coalesce($3::timestamptz, now()) AS now, coalesce($3, statement_timestamp()) AS asked_at
 ), held AS MATERIALIZED (
     SELECT given.id, locked.state, locked.leased_by, locked.batch_id, locked.place, locked.compensates
     FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
@@ -23,18 +24,18 @@ WITH clock AS MATERIALIZED (
     RETURNING j.*
 ), kept AS (
     INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, :carried_columns)
-    SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2, progress, :carried_columns
+    SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2::text, progress, :carried_columns
     FROM ended CROSS JOIN clock
 ), asked AS (
     UPDATE :"schema".open_jobs AS j
-    SET cancel_asked_at = coalesce(j.cancel_asked_at, clock.now),
+    SET cancel_asked_at = coalesce(j.cancel_asked_at, clock.asked_at),
         last_error = CASE WHEN j.cancel_asked_at IS NULL THEN $2 ELSE j.last_error END
     FROM held CROSS JOIN clock
     WHERE j.id BETWEEN held.id AND held.id AND held.state = 'leased' AND NOT held.compensates
     RETURNING j.leased_by
 ), requested AS (
     UPDATE :"schema".open_jobs AS j
-    SET compensation_asked_at = clock.now, compensation_epoch = j.lease_epoch, compensation_reason = $2,
+    SET compensation_asked_at = clock.asked_at, compensation_epoch = j.lease_epoch, compensation_reason = $2,
         last_error = $2, run_after = least(j.run_after, clock.now)
     FROM held CROSS JOIN clock
     WHERE j.id BETWEEN held.id AND held.id AND held.compensates AND j.compensation_asked_at IS NULL

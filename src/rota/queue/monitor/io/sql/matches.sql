@@ -5,13 +5,16 @@
 --   timestamptz. For each field: $15 path text[] (an array literal), $16 value as text text[], $17 value as JSON
 --   text[]; a field matches if it equals either value. Also null for any: $18 the substates of queued jobs text[],
 --   $19 worker text, $20 queues text[]. Then $21 how many of the fields are in the payload integer; the rest are in the
---   metadata.
+--   metadata. For each field again: $22 the only kind that it applies to text[] (null: all), $23 its path if the first
+--   does not exist text[] (null: none). $24 paths of which the payload has at least one text[] (null: any).
 -- Rows: one: ids uuid[], newest first.
 -- Locks: none.
 -- Index: the primary keys, one lookup in each for every id.
 WITH field AS MATERIALIZED (
-    SELECT f.path::text[] AS path, f.as_text, f.as_json::jsonb AS as_json, f.number <= $21::integer AS in_payload
-    FROM unnest($15::text[], $16::text[], $17::text[]) WITH ORDINALITY AS f (path, as_text, as_json, number)
+    SELECT f.path::text[] AS path, f.as_text, f.as_json::jsonb AS as_json, f.number <= $21::integer AS in_payload,
+           f.kind, f.other_path::text[] AS other_path
+    FROM unnest($15::text[], $16::text[], $17::text[], $22::text[], $23::text[])
+         WITH ORDINALITY AS f (path, as_text, as_json, kind, other_path, number)
 )
 SELECT ARRAY(
     SELECT j.id
@@ -29,9 +32,11 @@ SELECT ARRAY(
            OR (SELECT :substate(now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($18))
       AND (cardinality($15) = 0 OR NOT EXISTS (
           SELECT FROM field CROSS JOIN LATERAL (
-              SELECT CASE WHEN field.in_payload THEN j.payload
-                          ELSE substr(j.trace, nullif(strpos(j.trace, E'\n{'), 0))::jsonb END #> field.path AS value
+              SELECT CASE WHEN field.in_payload THEN coalesce(j.payload #> field.path, j.payload #> field.other_path)
+                          ELSE substr(j.trace, nullif(strpos(j.trace, E'\n{'), 0))::jsonb #> field.path END AS value
               OFFSET 0) AS stored
-          WHERE (stored.value #>> '{}' = field.as_text OR stored.value = field.as_json) IS NOT TRUE))
+          WHERE (field.kind IS NULL OR field.kind = j.kind)
+            AND (stored.value #>> '{}' = field.as_text OR stored.value = field.as_json) IS NOT TRUE))
+      AND ($24::text[] IS NULL OR EXISTS (SELECT FROM unnest($24) AS path WHERE j.payload #> path::text[] IS NOT NULL))
     ORDER BY given.number
     LIMIT $2::integer) AS ids
