@@ -229,8 +229,8 @@ class Queue:
         return result
 
     async def retry_many(self, *ids: JobId) -> list[JobId]:
-        result: list[JobId] = await self.call("retry_many", ids, now=self.now)
-        return result
+        plans = await self.call("retry_jobs", ids, now=self.now)
+        return sorted(plan.id for plan in plans.values() if plan.outcome == "queued")
 
     async def page(self, *, limit: int = 100, below: JobId | None = None, **wanted: Any) -> list[JobRow]:
         rows = await self.call("page", JobFilter(**wanted), limit=limit, below=below, now=self.now)

@@ -315,7 +315,8 @@ class SideBySide(RuleBasedStateMachine):
     def retry_many(self, data: st.DataObject) -> None:
         failed = self.runner.run(self.store.failed(now=self.now))
         assert failed == self.mirror.failed(now=self.now)
-        self.both("retry_many", [job.id for job in failed[:2]] + data.draw(st.lists(st.sampled_from(self.ids))))
+        ids = [job.id for job in failed[:2]] + data.draw(st.lists(st.sampled_from(self.ids)))
+        self.both("retry_jobs", list(dict.fromkeys(ids)))
 
     def sweep(self, data: st.DataObject) -> None:
         self.now += timedelta(seconds=data.draw(st.sampled_from([25.0, 0.0, 1.0, 65.0])))

@@ -67,7 +67,7 @@ async def test_a_retry_reopens_only_the_abandoned_steps_that_nothing_depends_on(
         Order(lease, "flight", 3, StepType.STEP, True, turn=3, after_turn=1),
         Succeeded(lease, "refund", 4, "1", turn=4, after_turn=3),
     )
-    await queue.finish_one(lease, Outcome.FAILED, error="Step 'hotel' failed")
+    await queue.finish_one(lease, Outcome.FAILED, failed_step="hotel")
     await queue.call("retry", lease.job_id, keep_steps=True, now=queue.now)
     assert await order_of(queue, lease) == {
         "primary": ("waiting", 1, 0, True), "hotel": ("waiting", 2, 1, False), "refund": ("done", 4, 3, False),

@@ -22,8 +22,6 @@ from rota.queue.steps import (
     Succeeded,
     Wait,
 )
-from rota.steps.tries import step_failed
-from rota.worker.completions.transitions import describe_error
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID
 from tests.conformance.step_calls import due_at, load, signal, started, states, suspend, write, write_all
 
@@ -220,16 +218,13 @@ async def test_a_job_that_is_cancelled_while_it_is_suspended_ends(queue):
 
 
 @pytest.mark.parametrize("method", ["retry", "retry_many"])
-@pytest.mark.parametrize(
-    ("error", "undone"),
-    [("StepFailed: Step 'ship' failed after 3 tries", "failed"), ("Step 'charge' failed after 1 try", "waiting")],
-)
-async def test_a_retry_gives_new_tries_to_the_step_that_ended_the_job(queue, method, error, undone):
+@pytest.mark.parametrize(("failed_step", "undone"), [("ship", "failed"), ("charge", "waiting")])
+async def test_a_retry_gives_new_tries_to_the_step_that_ended_the_job(queue, method, failed_step, undone):
     lease = await started(queue)
     await write(queue, failed(lease, "charge", 1))
     await write(queue, Succeeded(lease, "undo", 2, "1"))
     await write(queue, failed(lease, "ship", 3, tries=3))
-    await queue.finish_one(lease, Outcome.FAILED, error=error)
+    await queue.finish_one(lease, Outcome.FAILED, error="Step 'charge' failed", failed_step=failed_step)
     queue.advance(5)
     await getattr(queue, method)(lease.job_id)
     if undone == "waiting":
@@ -241,18 +236,6 @@ async def test_a_retry_gives_new_tries_to_the_step_that_ended_the_job(queue, met
 
     lease = await queue.claim_one(lease.job_id)
     assert (await write(queue, failed(lease, "ship", 3, retry_in_s=1))).tries == 1
-
-
-@pytest.mark.parametrize("name", ["it's", "a\"b'c", "C:\\new", "a\nb", "a  b", "(.*"])
-async def test_a_retry_finds_any_name_in_the_error_of_the_job(queue, name):
-    lease = await started(queue)
-    steps = await write_all(queue, failed(lease, "handled", 1), failed(lease, name, 2))
-    await write(queue, Succeeded(lease, "undo", 3, "1"))
-    # The step's own error quotes that of another job.
-    error = step_failed(structs.replace(steps[1], error=str(step_failed(steps[0]))))
-    await queue.finish_one(lease, Outcome.FAILED, error=describe_error(error))
-    await retry(queue, lease.job_id, keep_steps=True)
-    assert await states(queue, lease.job_id) == {"handled": "failed", name: "waiting", "undo": "done"}
 
 
 async def test_a_retry_ends_the_backoff_of_a_step_but_not_a_sleep(queue):
@@ -309,12 +292,10 @@ async def test_retention_deletes_the_steps_with_their_job(queue, outcome):
     assert await states(queue, other.job_id) == {"a": "done"}
 
 
-@pytest.mark.parametrize(
-    ("error", "expected"), [("Declined", ("failed", "{}")), ("Step 'pay' failed after 1 try", ("waiting", None))]
-)
-async def test_a_retry_keeps_a_stored_exception_unless_it_has_become_a_failure(queue, error, expected):
+@pytest.mark.parametrize(("failed_step", "expected"), [(None, ("failed", "{}")), ("pay", ("waiting", None))])
+async def test_a_retry_keeps_a_stored_exception_unless_it_has_become_a_failure(queue, failed_step, expected):
     lease = await started(queue)
     await write(queue, structs.replace(failed(lease, "pay", 1), result="{}"))
-    await queue.finish_one(lease, Outcome.FAILED, error=error)
+    await queue.finish_one(lease, Outcome.FAILED, failed_step=failed_step)
     await retry(queue, lease.job_id)
     assert [(step.state, step.result) for step in (await load(queue, lease.job_id)).steps] == [expected]

@@ -111,17 +111,6 @@ class ReferenceJobs(MemoryJobs):
             if above is None or row.id > above
         ][:limit]
 
-    def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
-        """Requeues the failed jobs that have no open- or queued-scope key, and returns their ids."""
-        at, queued = self._rows.time(now), []
-        for job_id in sorted(ids):
-            row = self._rows.ended.get(job_id)
-            if row is None or row.state is not State.FAILED or row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
-                continue
-            if self.retry(job_id, now=at).outcome == "queued":
-                queued.append(job_id)
-        return queued
-
     def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
         ended_since = EPOCH if since_s is None else after(at, -since_s)
         return sorted(

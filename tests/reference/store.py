@@ -75,7 +75,6 @@ class ReferenceStore(MemoryStore):
         self.logs = jobs.logs
         self.failed_count = jobs.failed_count
         self.failed = jobs.failed
-        self.retry_many = jobs.retry_many
         self.page = jobs.page
         self.forever_holder = jobs.forever_holder
         self.unclaimed = jobs.unclaimed

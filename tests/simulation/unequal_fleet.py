@@ -11,12 +11,12 @@ from unittest.mock import patch
 
 from rota.interfaces.commands import Call
 from rota.interfaces.machines import Attempt
+from rota.io.without_loop import without_loop
 from rota.slots.client import claim_share, demand
 from rota.slots.client.io import health
 from rota.slots.messages import Done, Receipt, Want
 from rota.slots.server.events import CommandEnded
 from rota.slots.server.policy import Rules
-from rota.steps.io.step_try import without_loop
 from tests.reference.machines import ReferenceMachines
 from tests.simulation import fleet
 from tests.simulation.checks import InvariantViolation

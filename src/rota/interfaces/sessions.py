@@ -21,6 +21,8 @@ CompileMode = Literal["Reencode", "StreamCopy"]
 
 READ_BYTES_MAX: Final = 4 * 1024 * 1024
 """The largest file that `Session.read` returns, as set by the protocol. Publish larger files instead."""
+NO_RUNNER_WAIT_S: Final = 60.0
+"""A job that found no runner runs again after this delay, as for an exec slot. `runner_waits.sql` has it too."""
 NO_ORG: Final = "default"
 """The organisation of a session that has no tenant."""
 

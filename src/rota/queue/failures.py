@@ -31,11 +31,13 @@ class Failure(Struct, frozen=True, gc=False):
         error_class: The exception's class with its module, or a name such as `Stalled` for a failure without one.
         cause: Text that is equal for failures with the same cause. Only its hash is stored.
         traceback: The formatted traceback, redacted and truncated.
+        step: The step or join that has raised the exception.
     """
 
     error_class: str | None
     cause: str = ""
     traceback: str | None = None
+    step: str | None = None
 
 
 class JobFailure(Struct, frozen=True):

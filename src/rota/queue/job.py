@@ -18,7 +18,7 @@ from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease
 from rota.queue.conditions import Conditions
 from rota.queue.failures import Failure, from_message
-from rota.queue.history.tries import TryEnd
+from rota.queue.history.tries import EndReason, TryEnd
 from rota.queue.limits import NO_LIMITS, Limits, Override
 from rota.queue.record import Record
 
@@ -444,6 +444,9 @@ class Finish(Struct, frozen=True, gc=False):
             and is retried after this delay even if `outcome` is `FAILED`.
         queue: For `RETRY`, the queue to which the job moves.
         payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`Reported`).
+        progress_step: The step in or after which `progress` was reported.
+        failed_step: For `FAILED` and `CANCELLED`, the step whose failure has ended the job.
+        undo_jobs: Likewise, the jobs that the run has enqueued after a failure.
     """
 
     lease: Lease
@@ -461,11 +464,19 @@ class Finish(Struct, frozen=True, gc=False):
     first_try_wait_s: float | None = None
     queue: str | None = None
     payload: str | None = None
+    progress_step: int | None = None
+    failed_step: str | None = None
+    undo_jobs: tuple[JobId, ...] = ()
 
 
 def as_first_try(finish: Finish) -> Finish:
     """Returns the completion of an interrupted try that has finished a step."""
     return structs.replace(finish, outcome=Outcome.RETRY, wait_s=finish.first_try_wait_s or 0.0, follows=None)
+
+
+def as_cancelled(finish: Finish) -> Finish:
+    """Returns the completion of a success that has come too late, because the job was cancelled."""
+    return Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress, progress_step=finish.progress_step)
 
 
 def failure_to_store(finish: Finish) -> Failure | None:
@@ -498,6 +509,8 @@ class Release(Struct, frozen=True, gc=False):
     alone: bool = False
     waits_for: tuple[str, ...] = ()
     failure: Failure | None = None
+    progress_step: int | None = None
+    end_reason: EndReason = EndReason.OTHER
 
 
 class Swept(Struct, frozen=True, gc=False):
@@ -661,11 +674,7 @@ class BatchCounts(Record, frozen=True, gc=False):
 
 
 class Retried(Struct, frozen=True, gc=False):
-    """The result of a manual retry.
-
-    `outcome` is `queued`, or the reason why not: `leased`, `done`, `runner`, `held` (the job `holder` has its key),
-    `cancelled` (it runs after a job without success) or `needs_choice` (steps have run after its failure).
-    """
+    """The result of a manual retry. `outcome` and `holder` are those of its `RetryPlan`."""
 
     id: JobId
     outcome: str

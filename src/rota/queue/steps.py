@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue.history.tries import EndReason
 from rota.queue.job import NewJob, State
 
 NAME_LENGTH_MAX: Final = 200
@@ -87,6 +88,7 @@ class Step(Struct, frozen=True, gc=False):
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
         missed_turn: No failure from this turn on had reached the branch that made the call. Only a retry reads it.
         arrival: Orders the signals, messages and ends of jobs in a store in memory, whose clock may stand still.
+        follows_failure: Whether `Begin` has stored it. Only a retry reads it.
     """
 
     name: str
@@ -110,6 +112,12 @@ class Step(Struct, frozen=True, gc=False):
     message_number: int | None = None
     missed_turn: int | None = None
     arrival: int = 0
+    follows_failure: bool = False
+
+
+def has_reached(failure_turn: int, *, after_turn: int, missed_turn: int | None) -> bool:
+    """Returns whether the branch that made a call had received the failure with this turn."""
+    return after_turn >= failure_turn and (missed_turn is None or missed_turn > failure_turn)
 
 
 class StoredSteps(Struct, frozen=True):
@@ -146,6 +154,10 @@ class _Write(_Ordered, frozen=True, gc=False):
     number: int
 
 
+class Begin(_Write, frozen=True, gc=False, tag=True):
+    """Stores a step as due before its function is first called, because it follows a failure and may be an undo."""
+
+
 class Succeeded(_Write, frozen=True, gc=False, tag=True):
     """Try number `tries` of a step returned `result`, which is JSON text, after `ran_s` seconds.
 
@@ -171,6 +183,7 @@ class Failed(_Write, frozen=True, gc=False, tag=True):
     tries: int = 1
     ran_s: float = 0.0
     result: str | None = None
+    end_reason: EndReason = EndReason.OTHER
 
 
 class Sleep(_Write, frozen=True, gc=False, tag=True):
@@ -234,7 +247,7 @@ class Interrupt(_Write, frozen=True, gc=False, tag=True):
     reason: str
 
 
-StepWrite = Succeeded | Failed | Sleep | Wait | Spawn | Join | Order | Receive | Discard | Interrupt
+StepWrite = Begin | Succeeded | Failed | Sleep | Wait | Spawn | Join | Order | Receive | Discard | Interrupt
 
 
 class Rejected(Struct, frozen=True, gc=False):

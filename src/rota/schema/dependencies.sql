@@ -245,31 +245,6 @@ CREATE TRIGGER dependent_moved AFTER UPDATE OF run_after ON :"schema".open_jobs
     FOR EACH ROW WHEN (NEW.own_run_after IS NOT NULL AND NEW.run_after <> :never)
     EXECUTE FUNCTION :"schema".dependent_moved();
 
--- Reopens the joins of a retried job that returned a failure, unless another step has begun since. That failure is
--- probably why the job failed, and the failed jobs may have been retried.
-CREATE FUNCTION :"schema".reopen_last_joins(of_job uuid) RETURNS void
-    LANGUAGE plpgsql VOLATILE AS $function$
-DECLARE
-    of_name text;
-BEGIN
-    FOR of_name IN
-        UPDATE :"schema".steps AS s SET state = 'waiting', ended_at = NULL, due_at = NULL
-        WHERE s.job_id = of_job AND s.state = 'done'
-          AND s.name = ANY (ARRAY(SELECT d.step FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.final))
-          AND NOT EXISTS (SELECT FROM :"schema".steps AS later
-                          WHERE later.job_id = of_job AND later.number > s.number AND later.started_at >= s.ended_at)
-        RETURNING s.name
-    LOOP
-        WITH outdated AS (
-            DELETE FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.step = of_name AND d.final
-            RETURNING d.*
-        )
-        INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step, kind, state, error, other_tenant)
-        SELECT job_id, awaited_id, position, type, step, kind, state, error, other_tenant FROM outdated;
-    END LOOP;
-END
-$function$;
-
 -- Jobs have left ended_jobs. Those that are open again were retried, and the others were deleted.
 CREATE FUNCTION :"schema".update_dependencies_of_removed_jobs() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -321,9 +296,6 @@ BEGIN
     -- A transaction that is ending one of these jobs cannot see that its dependent is open again.
     SELECT d.awaited_id, false, NULL
     FROM held JOIN :"schema".dependencies AS d ON d.job_id BETWEEN held.id AND held.id WHERE d.state IS NULL;
-
-    PERFORM :"schema".reopen_last_joins(r.id) FROM unnest(retried) AS r(id)
-    WHERE (SELECT true FROM :"schema".dependencies AS d WHERE d.job_id = r.id LIMIT 1);
     RETURN NULL;
 END
 $function$;
@@ -468,9 +440,10 @@ BEGIN
         RETURNING o.*, failed.reason
     ), kept AS (
         INSERT INTO :"schema".ended_jobs
-            (state, finished_at, run_after, last_error, payload_notes,
+            (state, finished_at, run_after, last_error, ended_with_dependency, expires_at, expires_s, payload_notes, replace_key,
              id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name}))
-        SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason, payload_notes,
+        SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason, true, expires_at, expires_s,
+               payload_notes, replace_key,
                id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name})
         FROM ended
     ), started AS (

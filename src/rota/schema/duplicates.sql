@@ -120,6 +120,9 @@ BEGIN
         UPDATE :"schema".open_jobs AS j
         SET payload = new_payload, payload_notes = notes, received_notes = NULL,
             on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
+            -- The progress is a position in the old payload, to which a merge only appends.
+            progress = CASE WHEN way = 'merge' THEN j.progress END,
+            replace_key = CASE WHEN way <> 'merge' THEN j.dedupe_key END,
             -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
             priority = greatest(j.priority, coalesce(duplicate.priority, 0)),
@@ -258,7 +261,8 @@ BEGIN
         SET tenant = CASE WHEN o.tenant = twin.tenant THEN o.tenant END,
             started_at = coalesce(twin.started_at, o.started_at)
         WHERE o.id = outcome.job_id;
-        UPDATE :"schema".open_jobs AS o SET payload = twin.payload, payload_notes = twin.payload_notes, received_notes = NULL
+        UPDATE :"schema".open_jobs AS o
+        SET payload = twin.payload, payload_notes = twin.payload_notes, received_notes = NULL, progress = NULL
         WHERE o.id = outcome.job_id AND twin.state <> 'done' AND o.on_duplicate IS DISTINCT FROM 'queued';
         WITH ended AS (DELETE FROM :"schema".open_jobs AS o WHERE o.id = outcome.job_id RETURNING o.*)
         INSERT INTO :"schema".ended_jobs

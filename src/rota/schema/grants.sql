@@ -180,3 +180,5 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
 GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded, :"schema".begin_machine_trial,
     :"schema".machine_rank TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".apply_retries, :"schema".apply_step_changes, :"schema".reopen_join,
+    :"schema".older_failed_step, :"schema".older_end_reason TO PUBLIC;

@@ -629,14 +629,14 @@ BEGIN
                         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
                          execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
                          queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate,
-                         payload_notes)
+                         payload_notes, replace_key)
                     VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
                             job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
                             job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
                             job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
                             job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
                             job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END,
-                            :notes_of(job))
+                            :notes_of(job), CASE WHEN job.dedupe_scope IN ('replace', 'debounce') THEN job.dedupe_key END)
                     ON CONFLICT DO NOTHING;
                     EXIT WHEN FOUND;
                 END IF;

@@ -41,6 +41,44 @@ CREATE FUNCTION :"schema".defer_success(of_job uuid, of_epoch bigint, held_by te
                                         payloads jsonb[]) RETURNS TABLE (batch_id uuid)
     LANGUAGE sql AS $$ SELECT :"schema".add_pending_success(of_job, of_epoch, held_by, result, NULL, jobs, payloads) $$;
 
+-- Programs before 0.7.0 leave it to the trigger steps_follow to prepare the steps of a job that they retry. The next two
+-- functions are the rule of those releases. queue/history/retry_steps.py has the current one, with its reasons.
+CREATE FUNCTION :"schema".continue_steps(of_job uuid, job_error text, due timestamptz)
+RETURNS void LANGUAGE plpgsql AS $function$
+DECLARE
+    failed_step text := :"schema".older_failed_step(of_job, job_error);
+    since       bigint;
+BEGIN
+    WITH reopened AS (
+        UPDATE :"schema".steps AS s SET state = 'waiting', result = NULL, tries = 0, ended_at = NULL, due_at = due
+        WHERE s.job_id = of_job AND s.type = 'step' AND NOT s.abandoned
+          AND (s.state = 'waiting' OR s.state = 'failed' AND (
+              s.name = failed_step
+              OR s.result IS NULL AND
+                 NOT EXISTS (SELECT FROM :"schema".steps AS later
+                             WHERE later.job_id = of_job AND later.number > s.number
+                               AND later.started_at >= s.ended_at AND NOT later.abandoned)))
+        RETURNING s.turn
+    )
+    SELECT least(min(reopened.turn), (SELECT max(s.after_turn) FROM :"schema".steps AS s WHERE s.job_id = of_job))
+    INTO since FROM reopened;
+    DELETE FROM :"schema".steps AS s
+    WHERE s.job_id = of_job AND s.abandoned AND s.turn > since AND (s.state <> 'done' OR s.type = 'join');
+    UPDATE :"schema".steps AS s SET abandoned = false, turn = NULL
+    WHERE s.job_id = of_job AND s.abandoned AND s.turn > since;
+END
+$function$;
+CREATE FUNCTION :"schema".reopen_last_joins(of_job uuid) RETURNS void
+    LANGUAGE plpgsql VOLATILE AS $function$
+BEGIN
+    PERFORM :"schema".reopen_join(of_job, s.name) FROM :"schema".steps AS s
+    WHERE s.job_id = of_job AND s.state = 'done'
+      AND s.name = ANY (ARRAY(SELECT d.step FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.final))
+      AND NOT EXISTS (SELECT FROM :"schema".steps AS later
+                      WHERE later.job_id = of_job AND later.number > s.number AND later.started_at >= s.ended_at);
+END
+$function$;
+
 -- The rest serves the calls that are under way during the upgrade from 0.4.0, and so have that release's bodies. The next
 -- release can drop it.
 CREATE FUNCTION :"schema".store_signal(of_job uuid, of_name text, value text, clock timestamptz) RETURNS boolean

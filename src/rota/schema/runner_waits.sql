@@ -33,12 +33,11 @@ WHERE CASE WHEN s.unserved_at IS NULL THEN true
            WHEN o.lease_epoch = r.execution_epoch THEN s.unserved_at >= now() - interval '5 seconds'
            ELSE o.lease_epoch = r.execution_epoch + 1 END;
 
--- Ends the minute (NO_RUNNER_WAIT_S) for which NoRunner has postponed a job or a step, once an idle runner would take
--- its session. A delay that the program has chosen stays. A gateway may not write steps itself.
+-- Ends the delay for which NoRunner has postponed a job or a step, once an idle runner would take its session. A delay
+-- that the program has chosen has another end_reason, and stays. A gateway may not write steps itself.
 CREATE FUNCTION :"schema".wake_session_callers() RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
-    no_runner constant text := 'No runner%took this%';  -- the messages of no_runner in runners/client/targets.py
     job record;
 BEGIN
     IF NOT EXISTS (SELECT FROM :"schema".runner_jobs WHERE unserved_at > now() - interval '60 seconds') THEN
@@ -47,10 +46,10 @@ BEGIN
     FOR job IN
         WITH idle AS MATERIALIZED (:idle_runners(now()))
         SELECT o.* FROM :"schema".session_callers AS j CROSS JOIN LATERAL (
-            SELECT o.id, o.run_after, o.interrupted_epoch = o.lease_epoch AND o.last_error LIKE no_runner AS was_requeued
+            -- An older release has not stored whether the program chose the delay.
+            SELECT o.id, o.lease_epoch, o.run_after, j.unserved_at + interval '55 seconds' <= o.run_after AS has_usual_delay
             FROM :"schema".open_jobs AS o
             WHERE o.id = j.caller_id AND :unindexed(o.state) = 'queued' AND o.run_after > now()
-              AND o.run_after - j.unserved_at BETWEEN interval '55 seconds' AND interval '65 seconds'
               AND EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, now()))
             FOR UPDATE SKIP LOCKED
         ) AS o
@@ -58,9 +57,14 @@ BEGIN
     LOOP
         UPDATE :"schema".steps SET due_at = now() WHERE job_id = job.id AND name IN (
             SELECT s.name FROM :"schema".steps AS s
-            WHERE s.job_id = job.id AND s.state = 'waiting' AND s.due_at = job.run_after AND s.error LIKE no_runner
+            WHERE s.job_id = job.id AND s.state = 'waiting' AND s.due_at = job.run_after
+              AND coalesce(s.end_reason, CASE WHEN job.has_usual_delay THEN :"schema".older_end_reason(s.error) END) = 'no_runner'
             FOR NO KEY UPDATE SKIP LOCKED);
-        IF FOUND OR job.was_requeued THEN
+        IF FOUND OR EXISTS (
+            SELECT FROM :"schema".tries AS t
+            WHERE t.job_id = job.id AND t.epoch = job.lease_epoch AND t.ended = 'given_back'
+              AND coalesce(t.end_reason, CASE WHEN job.has_usual_delay THEN :"schema".older_end_reason(t.error) END) = 'no_runner')
+        THEN
             UPDATE :"schema".open_jobs SET run_after = now() WHERE id = job.id;
         END IF;
     END LOOP;

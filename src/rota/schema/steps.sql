@@ -275,42 +275,8 @@ BEGIN
 END
 $function$;
 
--- Prepares the steps of an ended job that is retried, and is due at `due`. A step that waits for its next try gets all
--- its tries again. So does a failed step that the job's error names first, or after which no other step has begun. The
--- handler has dealt with any other failed step, and its later steps depend on that. For the same reason, an abandoned
--- step gets another chance only if it followed one of those failures, or if no other step has begun since.
--- A failed step with a result has raised one of its outcomes, and is reopened only if the job's error names it.
-CREATE FUNCTION :"schema".continue_steps(of_job uuid, job_error text, due timestamptz)
-RETURNS void LANGUAGE plpgsql AS $function$
-DECLARE
-    -- The message of StepFailed has the name as a Python literal, with each run of whitespace reduced to one space.
-    named   text := $$[Ss]tep ["'](.*?)["'] failed$$;
-    escapes text := $$(\\[nrt]|[\\\s'])+$$;
-    since   bigint;
-BEGIN
-    WITH reopened AS (
-        UPDATE :"schema".steps AS s SET state = 'waiting', result = NULL, tries = 0, ended_at = NULL, due_at = due
-        WHERE s.job_id = of_job AND s.type = 'step' AND NOT s.abandoned
-          AND (s.state = 'waiting' OR s.state = 'failed' AND (
-              regexp_replace(substring(job_error, named), escapes, ' ', 'g')
-                  = regexp_replace(s.name, escapes, ' ', 'g')
-              OR s.result IS NULL AND
-                 NOT EXISTS (SELECT FROM :"schema".steps AS later
-                             WHERE later.job_id = of_job AND later.number > s.number
-                               AND later.started_at >= s.ended_at AND NOT later.abandoned)))
-        RETURNING s.turn
-    )
-    SELECT least(min(reopened.turn), (SELECT max(s.after_turn) FROM :"schema".steps AS s WHERE s.job_id = of_job))
-    INTO since FROM reopened;
-    DELETE FROM :"schema".steps AS s
-    WHERE s.job_id = of_job AND s.abandoned AND s.turn > since AND (s.state <> 'done' OR s.type = 'join');
-    UPDATE :"schema".steps AS s SET abandoned = false, turn = NULL
-    WHERE s.job_id = of_job AND s.abandoned AND s.turn > since;
-END
-$function$;
-
--- Deletes the steps of the jobs that have left ended_jobs, or continues them if the job is open again. As a trigger, it
--- also covers programs that know no steps.
+-- Deletes the steps of the jobs that have left ended_jobs, unless they are open again. If a program of an earlier release
+-- has retried them, and not apply_retries, it continues their steps.
 CREATE FUNCTION :"schema".follow_deleted_jobs() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
@@ -320,9 +286,11 @@ DECLARE
 BEGIN
     DELETE FROM :"schema".steps AS s WHERE s.job_id = ANY (gone);
     DELETE FROM :"schema".step_generations AS g WHERE g.job_id = ANY (gone);
-    PERFORM :"schema".continue_steps(d.id, d.last_error, o.run_after)
-    FROM deleted AS d JOIN :"schema".open_jobs AS o ON o.id BETWEEN d.id AND d.id
-    WHERE d.state <> 'done';
+    IF current_setting('rota.retry_is_planned', true) IS DISTINCT FROM 'on' THEN
+        PERFORM :"schema".continue_steps(d.id, d.last_error, o.run_after), :"schema".reopen_last_joins(d.id)
+        FROM deleted AS d JOIN :"schema".open_jobs AS o ON o.id BETWEEN d.id AND d.id
+        WHERE d.state <> 'done';
+    END IF;
     RETURN NULL;
 END
 $function$;

@@ -5,7 +5,7 @@ from typing import Final
 from rota.errors import JobEnded, StepError, StepFailed
 
 FROM_JOIN: Final = "_from_join"
-"""The attribute that marks an error as the stored outcome of a join."""
+"""The attribute that marks an error as the stored outcome of a join. Its value is the name of the join."""
 DROPPED: Final = "_dropped_by_step"
 """The attribute of a restored exception that has the name of its step for each attribute that was not stored."""
 
@@ -21,6 +21,14 @@ def final_error(error: BaseException) -> BaseException | None:
         isinstance(error, JobEnded | TimeoutError) and FROM_JOIN in vars(error)
     )
     return error if is_final else None
+
+
+def failed_step(error: BaseException) -> str | None:
+    """Returns the step or join that has raised this error, or the final error in this group."""
+    final = final_error(error)
+    if isinstance(final, StepFailed):
+        return final.step or None
+    return None if final is None else vars(final).get(FROM_JOIN)
 
 
 def _dropped(error: AttributeError, step: str) -> StepError:

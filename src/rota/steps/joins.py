@@ -49,7 +49,7 @@ def join_results(
 def join_timed_out(name: str, timeout_s: float) -> TimeoutError:
     """Returns the error that every run gets from a join whose jobs have not ended in time."""
     error = TimeoutError(f"The jobs of step {name!r} did not end within {timeout_s:g} seconds")
-    setattr(error, FROM_JOIN, True)
+    setattr(error, FROM_JOIN, name)
     return error
 
 
@@ -70,5 +70,5 @@ def _error(name: str, outcome: Dependency) -> JobEnded:
         error = JobCancelled(f"{job} was cancelled: {reason}", job_id=outcome.id)
     else:
         error = JobFailed(f"{job} {outcome.state}: {reason}", job_id=outcome.id)
-    setattr(error, FROM_JOIN, True)
+    setattr(error, FROM_JOIN, name)
     return error

@@ -73,6 +73,7 @@ class Replay:
         turns: The order of the outcomes.
         stored: The steps of earlier runs, by name.
         position: How far the run has got among them.
+        highest_called: The highest number of a step that the run has called.
         joins: The jobs of some joins, by name.
         cancellation: The reason of the job's cancellation, if a stored step raises it.
     """
@@ -90,6 +91,7 @@ class Replay:
         )
         self.stored = {step.name: step for step in stored.steps}
         self.position = Position(self.stored)
+        self.highest_called = 0
         self._numbers = itertools.count(1 + max([step.number or 0 for step in stored.steps], default=0))
         self._bytes = sum([_size(step.result) for step in stored.steps if step.result is not None])
         self._waits: dict[str, tuple[str, Failure | None] | None] = {}
@@ -130,8 +132,9 @@ class Replay:
         """Returns a step's position: the stored one, or else the next. Raises `StepError` for too many steps."""
         self.position.called[name] = self.turns.received
         if stored is not None and stored.number is not None:
+            self.highest_called = max(self.highest_called, stored.number)
             return stored.number
-        number = next(self._numbers)
+        number = self.highest_called = next(self._numbers)
         if number > STEPS_MAX:
             raise StepError(
                 f"Step {name!r} is one too many: a job has at most {STEPS_MAX:,} steps. "

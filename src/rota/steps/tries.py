@@ -12,6 +12,7 @@ from rota.errors import StepFailed
 from rota.queue.declarations.error_rules import Ancestry, forbid_retry
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
+from rota.queue.history.tries import EndReason
 from rota.queue.outcomes import Cancelled
 from rota.queue.retry import WAIT_S_MAX, Fixed, RetryWaits, wait_after
 from rota.queue.steps import POSTPONED, Step
@@ -45,6 +46,7 @@ class FailedTry(Struct, frozen=True):
     ancestries: tuple[Ancestry, ...] = ()
     final: bool = False
     after_s: float | None = None
+    end_reason: EndReason = EndReason.OTHER
 
     @property
     def is_postponed(self) -> bool:

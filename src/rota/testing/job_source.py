@@ -10,9 +10,9 @@ from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.answers import cancel_results
 from rota.queue.admin.bulk import ended_parents, selection, spared_runs
 from rota.queue.admin.io.job_source import PROGRAM, Found
-from rota.queue.admin.retry_order import awaited_first
 from rota.queue.admin.task_arguments import values_at
 from rota.queue.arguments.metadata import metadata_of
+from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import ENDED, JobRow, State
 from rota.queue.memory.store import MemoryStore

@@ -28,6 +28,7 @@ from rota.model.lease import Lease, Renewal
 from rota.queue.arguments.validation import checked_option
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import from_message
+from rota.queue.history.retry_plan import APPLIED
 from rota.queue.history.tries import Try
 from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State
 from rota.queue.memory.store import MemoryStore
@@ -159,7 +160,13 @@ class Memory:
         )  # fmt: skip
 
     def retry(
-        self, job: JobId | Enqueued, *, from_step: str | None = None, restart: bool = False, keep_steps: bool = False
+        self,
+        job: JobId | Enqueued,
+        *,
+        from_step: str | None = None,
+        restart: bool = False,
+        keep_steps: bool = False,
+        keep_signals: bool = False,
     ) -> None:
         """Queues a job again, like `rota jobs retry`. A job with steps continues where it stopped.
 
@@ -168,6 +175,7 @@ class Memory:
             from_step: Runs this step and all later ones again.
             restart: Runs all steps again.
             keep_steps: Continues even if steps have run after the failure.
+            keep_signals: With `from_step` or `restart`, keeps the signals that the job has received.
 
         Raises:
             AssertionError: The job is done or running, another job has its key, or steps have run after its failure
@@ -175,12 +183,14 @@ class Memory:
             JobNotFound: The queue has no such job.
             StepError: The job has no step `from_step`.
         """
-        retried = self._store.retry(job_id_of(job), from_step=from_step, restart=restart, keep_steps=keep_steps)
+        retried = self._store.retry(
+            job_id_of(job), from_step=from_step, restart=restart, keep_steps=keep_steps, keep_signals=keep_signals
+        )
         if retried.outcome == "needs_choice":
             raise AssertionError(
                 f"Job {retried.id} ran steps after its failure: pass restart, from_step or keep_steps."
             )
-        if retried.outcome != State.QUEUED:
+        if retried.outcome not in APPLIED:
             reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
             raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")
 

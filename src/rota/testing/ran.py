@@ -343,6 +343,7 @@ async def run_handler(
     write = _own_completion(job, host, returned, error, random) or _settled(job, host, returned, error, random)
     write = transitions.with_follow_ups(write, host.follow_ups)
     if host.steps is not None:
+        write = transitions.with_aftermath(write, host.steps.aftermath)
         write = with_first_try_wait(write, job, kind=kind, random=random)
     if isinstance(error, Suspended):
         error = host.error_of_step()

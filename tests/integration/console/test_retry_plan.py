@@ -17,7 +17,7 @@ async def undone_trip(jobs):
     await run.step("flight")
     await run.failed_try("hotel", None)
     await run.step(f"cancel {MARKUP}")
-    await jobs.store.finish([Finish(run.lease, Outcome.FAILED, error="Step 'hotel' failed after 1 try")])
+    await jobs.store.finish([Finish(run.lease, Outcome.FAILED, error="Full", failed_step="hotel")])
     return run.id, *mails
 
 

@@ -27,7 +27,7 @@ ONLY_OPEN = {
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs",
 }  # fmt: skip
-ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until"}
+ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until", "ended_with_dependency"}
 SET_BY_RETRIES = {"state", "run_after", "tries"}
 
 
@@ -58,7 +58,7 @@ ENDINGS = {
     "deadline": Ending("expire.sql", "expired", ("last_error", "run_after")),
     "success on a runner": Ending("end_jobs.sql", "done"),
 }
-RETRIES = {"one": "retry.sql", "many": "retry_many.sql", "operator": "retry_locked.sql"}
+RETRIES = {"one": "apply_retries", "operator": "apply_retries"}
 
 
 class Path(NamedTuple):
@@ -88,7 +88,9 @@ async def follow(store: Store, job_id: JobId, path: Path) -> None:
     await _end(store, Lease(job_id, 1), path.ending)
     ended = await stored_row(store, job_id)
     assert ended["state"] == ending.state, path
-    assert _kept(ended, "state", *ending.sets) == _kept(before, "state", *ending.sets), path
+    # Only a retry reads the step of the progress.
+    changed = ("state", *ending.sets, *(["progress_step"] if ending.state == "done" else []))
+    assert _kept(ended, *changed) == _kept(before, *changed), path
     if path.retry is not None:
         await _retry(store, ended, path.retry)
         retried = await stored_row(store, job_id)
@@ -113,7 +115,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     await store.database.fetch(
         """UPDATE rota.open_jobs
            SET state = $2, place = $3, leased_by = $4, lease_epoch = 1, tries = 1, own_run_after = NULL,
-               compensates = true, received_notes = '{}',
+               compensates = true, received_notes = '{}', replace_key = 'k', progress_step = 1,
                started_at = now() - interval '2 s', heartbeat_at = now() - interval '1 s', progress = '{"done": 1}',
                lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run'
            WHERE id = $1 AND set_config('rota.program', '9999', true) <> ''""",
@@ -178,7 +180,5 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:  # noqa: PLR091
 async def _retry(store: Store, row: dict[str, Any], retry: str) -> None:
     if retry == "operator":
         await JobActions(store.database).apply(Action.RETRY, [row["id"]], actor=Actor("ann", None))
-    elif retry == "many" and row["dedupe_scope"] not in ("open", "queued"):
-        await store.retry_many([row["id"]])
     else:
         await store.retry(row["id"])

@@ -36,10 +36,10 @@ FIRST = {
         ("claim.sql", "claim_turns.sql"), ("unnest($1::text[])", f"unnest((SELECT $1::text[] WHERE {GATE}))")
     ),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
-    "finish.sql": ("result_notes)\n)", f"result_notes)\n    WHERE {GATE}\n)"),
-    "renew.sql": ("lease_s, progress)\n)", f"lease_s, progress)\n    WHERE {GATE}\n)"),
+    "finish.sql": ("undo_jobs)\n)", f"undo_jobs)\n    WHERE {GATE}\n)"),
+    "renew.sql": ("progress_step)\n)", f"progress_step)\n    WHERE {GATE}\n)"),
     "succeed.sql": ("($1, $2, $3)", f"((SELECT $1::uuid[] WHERE {GATE}), $2, $3)"),
-    "retry.sql": ("WHERE e.id = $1 FOR UPDATE", f"WHERE e.id = $1 AND {GATE} FOR UPDATE"),
+    "retry.sql": ("CAST($1 AS text)", f"(SELECT $1::text WHERE {GATE})"),
 }
 """Where to insert the wait in these statements. The others read the clock before any row, so they wait there."""
 CLOCK = ("now()) AS now", f"(SELECT now() WHERE {GATE})) AS now")
@@ -57,7 +57,7 @@ class Held(Store):
         if name == "apply_dependency_changes.sql":  # It precedes sweep.sql, and these jobs have no dependencies.
             return text
         held = text.replace(*FIRST.get(name, CLOCK), 1)
-        assert held != text or name == "retry_facts.sql", f"{name} cannot be held"
+        assert held != text or name in ("retry_facts.sql", "cancelled_again.sql"), f"{name} cannot be held"
         return held
 
 

@@ -10,6 +10,7 @@ from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue import audit, json_input
 from rota.cli.queue.job_ids import find
+from rota.cli.queue.retries import KeepSignals, checked_choice
 from rota.cli.queue.running import opened_app
 from rota.errors import PayloadError, SettingsError, StepError
 from rota.formats.textfiles import TextFileError, read_text
@@ -19,7 +20,8 @@ from rota.queue.admin.actions import REFUSALS, ActionOutcome, Actor
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.manual import NOT_ENDED, NOT_ORDINARY, is_ordinary
-from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_text
+from rota.queue.history.retry_plan import StepChoice
+from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX
 
 
 def correct(  # noqa: PLR0917 - the options of a command
@@ -30,6 +32,7 @@ def correct(  # noqa: PLR0917 - the options of a command
         str | None, typer.Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
     ] = None,
     keep_steps: Annotated[bool, typer.Option("--keep-steps", help="Continue with the steps' old results.")] = False,
+    keep_signals: KeepSignals = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -40,7 +43,7 @@ def correct(  # noqa: PLR0917 - the options of a command
     """
     if restart + keep_steps + (from_step is not None) > 1:
         raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
-    check_text("--from-step", from_step)
+    choice = checked_choice(StepChoice(from_step, restart, keep_steps, keep_signals))
     text = _read(payload)
 
     async def run() -> None:
@@ -51,20 +54,22 @@ def correct(  # noqa: PLR0917 - the options of a command
             # The payload may have been copied from the console.
             restored = HiddenFields(program.settings.console_hidden_fields).restore(text, job.payload or "")
             try:
-                result = await JobActions(await program.database()).correct(
-                    job.id, restored, restart=restart, from_step=from_step, keep_steps=keep_steps,
-                    actor=Actor(current_actor(), None),
-                )  # fmt: skip
+                actions = JobActions(await program.database())
+                result = await actions.correct(job.id, restored, choice, actor=Actor(current_actor(), None))
             except StepError as error:
                 raise SettingsError(f"{error} Add --restart, --from-step NAME or --keep-steps.") from None
             if result.outcome is ActionOutcome.RETRIED:
                 details = {"id": str(job.id), "restart": restart, "from_step": from_step, "keep_steps": keep_steps}
                 await audit.record(program, "correct_job", details, as_json=as_json)
+                for note in result.notes:
+                    warn(note, as_json=as_json)
                 if job.dedupe_key:
                     warn(f"The job keeps its uniqueness key, {job.dedupe_key}.", as_json=as_json)
         reasons = REFUSALS | {ActionOutcome.QUEUED: NOT_ENDED}
         if as_json:
-            terminal.print_json(msgspec.to_builtins(result))
+            terminal.print_json(
+                msgspec.to_builtins({"id": result.id, "outcome": result.outcome, "holder": result.holder})
+            )
         elif result.outcome in reasons:
             terminal.write(f"{job.id} was not changed. {reasons[result.outcome]}\n")
         else:

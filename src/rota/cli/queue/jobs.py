@@ -32,7 +32,7 @@ from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
-from rota.queue.payloads.codec import check_text, readable
+from rota.queue.payloads.codec import readable
 
 app = typer.Typer(
     help="Add, list, inspect, retry, cancel and delete jobs.",
@@ -230,6 +230,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     keep_steps: Annotated[
         bool, typer.Option("--keep-steps", help="Continue even if steps have run after the failure.")
     ] = False,
+    keep_signals: retries.KeepSignals = False,
     dependents: Annotated[
         bool, typer.Option("--dependents", help="Also retry cancelled dependents and failed parents.")
     ] = False,
@@ -240,7 +241,8 @@ def retry(  # noqa: PLR0917 - the options of a command
     """Run failed or cancelled jobs again, with their tries reset to 0. A job scheduled for later becomes due at once.
 
     A job with steps continues: its finished steps do not run again, unless --from-step or --restart clears them. If
-    steps have run after its failure, such as a refund, it needs one of those options or --keep-steps.
+    steps have run after its failure, such as a refund, it needs one of those options or --keep-steps. Steps that are
+    cleared lose their progress, and their signals unless you add --keep-signals.
 
     With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation.
     """
@@ -252,12 +254,7 @@ def retry(  # noqa: PLR0917 - the options of a command
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
     if many and failed == bool(state):
         raise SettingsError("A filter needs the state of the jobs: add --failed or --state, but not both.")
-    if from_step is not None and restart:
-        raise SettingsError("Give either --from-step or --restart, not both.")
-    choice = StepChoice(from_step, restart, keep_steps)
-    if keep_steps and choice.clears:
-        raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
-    check_text("--from-step", from_step)
+    choice = retries.checked_choice(StepChoice(from_step, restart, keep_steps, keep_signals))
     if many:
         wanted = filters.parse_filter(
             kinds=kind,

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Annotated
 
 import msgspec
 import typer
@@ -10,28 +11,46 @@ import typer
 from rota.cli.options import confirm
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.names import suggestion
-from rota.errors import StepError
+from rota.errors import SettingsError, StepError
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, ActionResult, Actor, outlasts_run_now
 from rota.queue.admin.io.actions import JobActions
-from rota.queue.admin.io.retries import cancelled_again, read_awaited, read_dependents, read_plans
+from rota.queue.admin.io.retries import preview, read_awaited, read_dependents
 from rota.queue.admin.io.statements import admin_statements
-from rota.queue.admin.retry_order import awaited_first
-from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, listed
+from rota.queue.history.retry_order import awaited_first
+from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, as_retried, listed, plan_of
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
+from rota.queue.payloads.codec import check_text
 from rota.settings import shortened
+
+KeepSignals = Annotated[
+    bool, typer.Option("--keep-signals", help="With --restart or --from-step, keep the signals that the job received.")
+]
 
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
 CHOOSE = "Choose --restart, or --from-step with the first step that was undone. If none was, use --keep-steps."
 JOBS_SHOWN = 20
 """The most jobs in each list of a plan. The JSON output has all of them."""
+_PLAN_FIELDS = ("id", "kind", "state", "outcome", "holder", "repeats", "awaited", "notes")
 _SKIPS = (ActionOutcome.LOCKED, ActionOutcome.NEEDS_CHOICE, ActionOutcome.NO_SUCH_STEP)
+
+
+def checked_choice(choice: StepChoice) -> StepChoice:
+    """Returns the options about steps. Raises `SettingsError` if they contradict each other."""
+    if choice.from_step is not None and choice.restart:
+        raise SettingsError("Give either --from-step or --restart, not both.")
+    if choice.keep_steps and choice.clears:
+        raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
+    if choice.keep_signals and not choice.clears:
+        raise SettingsError("--keep-signals needs --restart or --from-step. Any other retry keeps the signals anyway.")
+    check_text("--from-step", choice.from_step)
+    return choice
 
 
 async def retry_each(
@@ -53,12 +72,13 @@ async def retry_each(
             await _require_step(store, job_id, choice.from_step)
     database = store.database
     others = await read_dependents(database, ids)
-    plans = await read_plans(database, ids, choice, dependents=others)
+    plans = await preview(database, ids, choice, dependents=others)
     own = {job_id: await read_dependents(database, [job_id]) if as_json and others else [] for job_id in ids}
     reports = {}
     for job_id in awaited_first(ids, await read_awaited(database, ids)):
         if not dry_run:
-            reports[job_id] = await _retry(store, job_id, choice)
+            plans[job_id], words = await _retry(store, job_id, choice)
+            reports[job_id] = as_retried(plans[job_id], choice), words
         elif plan := plans.get(job_id):
             reports[job_id] = Retried(job_id, plan.outcome, plan.holder), _predict(plan)
     if with_dependents and not dry_run:
@@ -92,18 +112,18 @@ async def _require_step(store: Store, job_id: JobId, name: str) -> None:
         raise StepError(f"Job {job_id} has no step {shortened(name)!r}.{suggestion(name, names) or known}")
 
 
-async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[Retried, str]:
-    """Retries one job. Returns the outcome and its description, which says so if the job still cannot continue."""
+async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[RetryPlan, str]:
+    """Retries one job. Returns the plan and its description, which says so if the job still cannot continue."""
     from_step, restart = choice.from_step, choice.restart
     queries = WaitQueries(store.database)
     before = (await queries.waits_by_id([job_id])).get(job_id, [])
-    result = await store.retry(job_id, from_step=from_step, restart=restart, keep_steps=choice.keep_steps)
-    rows = await store.show(job_id) if result.outcome == "queued" else []
+    result = plan_of(job_id, await store.retry_jobs([job_id], choice))
+    rows = await store.show(job_id) if result.outcome in APPLIED else []
     if not rows:
         return result, _describe(result)
     (row,) = rows
-    if await cancelled_again(store.database, [job_id]):
-        return Retried(job_id, "cancelled"), f"was cancelled again: {row.last_error}"
+    if result.outcome == "cancelled":
+        return result, f"was cancelled again: {row.last_error}"
     waits = (await queries.waits(rows)).get(job_id, [])
     if not waits and choice.clears:
         return result, f"is queued, and runs again from {'its first step' if restart else f'step {from_step}'}"
@@ -126,7 +146,7 @@ class RetryMatching(FilterCommand):
 
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         self.matching.update(ids)
-        plans = await read_plans(database, ids, self.choice)
+        plans = await preview(database, ids, self.choice)
         self.noted.extend(plan for plan in plans.values() if plan.notes)
         self.dependents.update(set(await read_dependents(database, ids)) - self.matching)
         self.dependents.difference_update(ids)
@@ -160,7 +180,10 @@ class RetryMatching(FilterCommand):
         return super()._summary(counts, outcomes, **flags) | self._plan_json()
 
     def _plan_json(self) -> dict[str, object]:
-        plan = {"plans": [*self.noted, *self.left], "dependents": sorted(self.dependents)}
+        plan = {
+            "plans": [_plan_as_json(one) for one in (*self.noted, *self.left)],
+            "dependents": sorted(self.dependents),
+        }
         return {name: msgspec.to_builtins(value) for name, value in plan.items() if value}
 
 
@@ -244,8 +267,12 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
 
 def _details_json(job_id: JobId, dependents: Sequence[JobId], plans: Mapping[JobId, RetryPlan]) -> dict[str, object]:
     notes = plans[job_id].notes if job_id in plans else []
-    details = {"notes": notes, "dependents": [plans[other] for other in dependents if other in plans]}
+    details = {"notes": notes, "dependents": [_plan_as_json(plans[other]) for other in dependents if other in plans]}
     return {name: msgspec.to_builtins(value) for name, value in details.items() if value}
+
+
+def _plan_as_json(plan: RetryPlan) -> dict[str, object]:
+    return {name: getattr(plan, name) for name in _PLAN_FIELDS}
 
 
 def _predict(plan: RetryPlan) -> str:

@@ -25,7 +25,7 @@ from rota.queue.steps import POSTPONED, STEPS_MAX, StepState, StepType
 
 STATE_STYLES = {
     "done": "green", "failed": "bold red", "timed out": "yellow", "waiting": "cyan", "retrying": "yellow",
-    "cancelled": "yellow",
+    "cancelled": "yellow", "running": "cyan", "interrupted": "yellow",
 }  # fmt: skip
 
 
@@ -91,6 +91,8 @@ def _details(step: TimelineStep, row: JobRow) -> Text:
     match step.type, step.state:
         case _ if step.abandoned:
             return Text("cancelled by the task")
+        case _ if step.is_in_first_try:
+            return Text("")
         case StepType.STEP, StepState.WAITING if step.error_class == POSTPONED:
             return terminal.plain(f"{f'continues {due}: ' if due else ''}{step.error}")
         case _, StepState.CANCELLED:

@@ -122,7 +122,8 @@ def job_outcome(result: ActionResult) -> JobOutcome:
     """Adds the words to a result."""
     outcome = result.outcome
     message = f"The job was {CHANGES[outcome]}." if outcome in CHANGES else REFUSALS[outcome]
-    return JobOutcome(result.id, outcome in CHANGES, outcome, message, result.holder)
+    notes = result.notes if outcome in CHANGES else ()
+    return JobOutcome(result.id, outcome in CHANGES, outcome, " ".join([message, *notes]), result.holder)
 
 
 def summary(results: Sequence[JobOutcome]) -> str:

@@ -19,6 +19,7 @@ BAR_WIDTH_MIN: Final = 0.8
 TONES: Final = {
     "done": "success", "failed": "danger", "timed out": "warning", "waiting": "info", "retrying": "warning",
     "unfinished": "neutral", "abandoned": "neutral", "postponed": "info", "cancelled": "neutral",
+    "running": "info", "interrupted": "warning",
 }  # fmt: skip
 
 

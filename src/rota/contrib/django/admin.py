@@ -7,12 +7,18 @@ from django.http import HttpRequest
 
 from rota.contrib.django import conf
 from rota.contrib.django.models import Job
-from rota.queue.admin.io.retries import retry_sync
+from rota.io.without_loop import without_loop
+from rota.model.ids import JobId
+from rota.queue.admin.io.statements import admin_sql
 from rota.queue.client.io import adapters
-from rota.queue.history.retry_plan import listed
+from rota.queue.history.retry_order import awaited_first
+from rota.queue.history.retry_plan import RetryPlan, listed
+from rota.queue.io.retries import retry_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.steps import NEVER
 
+NOTES_SHOWN = 20
+"""The most jobs whose plans are shown after a retry."""
 _NOT_RETRIED = {
     "held": "another job holds their key",
     "runner": "a runner job has one terminal state",
@@ -65,12 +71,25 @@ class JobAdmin(admin.ModelAdmin):
     @admin.action(description="Retry, with the tries reset", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: Any) -> None:
         """Requeues the selected ended jobs, and reports how many were requeued."""
-        outcomes, dependents = retry_sync(_fetch, [job.pk for job in queryset], schema=conf.schema())
+        ids = [job.pk for job in queryset]
+        given = [*map(str, ids)]
+        edges = [(row["job_id"], row["awaited_id"]) for row in _fetch(admin_sql("awaited.sql", conf.schema()), given)]
+        plans: dict[JobId, RetryPlan] = {}
+        # One statement per job, as for a cancellation.
+        for job_id in awaited_first(ids, edges):
+            plans |= without_loop(retry_jobs(_run, [job_id]))
+        rows = _fetch(admin_sql("ended_dependents.sql", conf.schema()), given, None, None)
+        self._report(request, list(plans.values()), [row["id"] for row in rows], selected=len(ids))
+
+    def _report(self, request: HttpRequest, plans: list[RetryPlan], dependents: list[JobId], *, selected: int) -> None:
+        outcomes = [plan.outcome for plan in plans]
         requeued = outcomes.count("queued")
-        self.message_user(request, f"{requeued} of {len(queryset)} jobs are back in the queue.")
+        self.message_user(request, f"{requeued} of {selected} jobs are back in the queue.")
         for outcome, reason in _NOT_RETRIED.items():
             if outcome in outcomes:
                 self.message_user(request, f"Some were not retried: {reason}.", messages.WARNING)
+        for plan in [plan for plan in plans if plan.outcome == "queued" and plan.notes][:NOTES_SHOWN]:
+            self.message_user(request, f"Job {plan.id}: {' '.join(plan.notes)}", messages.WARNING)
         if dependents:
             self.message_user(request, f"Dependents were not retried: {listed('job', dependents)}.", messages.WARNING)
 
@@ -84,6 +103,10 @@ class JobAdmin(admin.ModelAdmin):
         states = [row["state"] for job_id in ids for row in _fetch(cancel, [job_id], reason, None, False)]
         cancelled = states.count("cancelled")
         self.message_user(request, f"{cancelled} jobs are cancelled, {len(states) - cancelled} were asked to stop.")
+
+
+async def _run(name: str, *args: Any) -> list[Any]:
+    return _fetch(queue_sql(name, conf.schema()), *args)
 
 
 def _fetch(sql: str, *args: Any) -> list[Any]:

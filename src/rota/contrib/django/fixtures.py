@@ -140,9 +140,18 @@ class _Loader:
             return None
         if job.place != "worker" or is_built_in(job.kind):
             return "a dump has no runner sessions or webhook deliveries"
-        if not job.dump and job._may_have_steps and _may_be_waiting(job):
+        if not job.dump and job._may_have_steps and self._may_be_waiting(job):
             return "it may be waiting at a step or for other jobs, and the fixture has no steps or dependencies"
         return None if self._take_keys(job, dump) else "another job holds its key"
+
+    def _may_be_waiting(self, job: Any) -> bool:
+        """Returns whether an open job in the fixture of an older release may wait at a step or for other jobs."""
+        if job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit"):
+            return True
+        if job.started_at is None:
+            return False
+        # A suspension counts no try.
+        return not job.tries or self._run("SELECT {}.older_end_reason(%s)", job.last_error) == "step_failed"
 
     def _take_keys(self, job: Any, dump: Dump) -> bool:
         if job.dedupe_scope in ("open", "forever") or job.dedupe_scope == job.state == "queued":
@@ -166,13 +175,6 @@ class _Loader:
     def _run(self, statement: str, *values: Any) -> Any:
         self._cursor.execute(statement.format(self._schema), values)
         return self._cursor.fetchone()[0] if self._cursor.description else None
-
-
-def _may_be_waiting(job: Any) -> bool:
-    """Returns whether an open job's fields suggest a wait at a step or for other jobs. A suspension counts no try."""
-    if job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit"):
-        return True
-    return job.started_at is not None and (not job.tries or (job.last_error or "").startswith(("Step '", 'Step "')))
 
 
 def _table_of(job: Any) -> str:

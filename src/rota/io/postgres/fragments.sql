@@ -22,7 +22,7 @@
 -- Those that the fastest paths of a success keep. The others matter only to a retry.
 :success_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
-    tenant_from, payload_notes, :each_kept({name})
+    tenant_from, payload_notes, replace_key, :each_kept({name})
 
 -- The job j as a ClaimedJob, with Unix timestamps.
 :claimed_columns =
@@ -204,6 +204,10 @@
         WHEN e.order_key IS NOT NULL AND e.order_key = (SELECT other.order_key FROM (:any_key_holder) AS other)
         THEN jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL)
         ELSE '{}' END)
+
+-- Whether Rota has cancelled the ended job e, because a job in its `after` did not succeed.
+:ended_with_dependency =
+    coalesce(e.ended_with_dependency, :"schema".older_end_reason(e.last_error) = 'dependency')
 
 -- Whether the ended job with this id has no such duplicate.
 :may_retry(id) =

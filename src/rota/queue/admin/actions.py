@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 
 from rota.model.ids import JobId
+from rota.queue.history.retry_plan import RetryPlan
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.waits import Waiting, WaitType
 
@@ -135,11 +136,33 @@ def is_periodic(kind: str, key: str | None) -> bool:
 
 
 class ActionResult(Struct, frozen=True, gc=False):
-    """The outcome of an action for one job. For `key_held`, `holder` is the other job, if the actor may see it."""
+    """The outcome of an action for one job.
+
+    For `key_held`, `holder` is the other job, if the actor may see it. `notes` are those of a retry's plan.
+    """
 
     id: JobId
     outcome: ActionOutcome
     holder: JobId | None = None
+    notes: tuple[str, ...] = ()
+
+
+_RETRY_OUTCOMES: Final = {
+    "queued": ActionOutcome.RETRIED,
+    "leased": ActionOutcome.RUNNING,
+    "done": ActionOutcome.DONE,
+    "runner": ActionOutcome.RUNNER_JOB,
+    "no_such_step": ActionOutcome.NO_SUCH_STEP,
+    "needs_choice": ActionOutcome.NEEDS_CHOICE,
+    "held": ActionOutcome.KEY_HELD,
+    "cancelled": ActionOutcome.CANCELLED_AGAIN,
+    "blocked": ActionOutcome.CANCELLED_AGAIN,
+}
+
+
+def result_of(plan: RetryPlan) -> ActionResult:
+    """Returns the result of a retry, given the plan that was applied."""
+    return ActionResult(plan.id, _RETRY_OUTCOMES[plan.outcome], notes=tuple(plan.notes))
 
 
 class Subject(Struct, frozen=True, gc=False):

@@ -64,12 +64,19 @@ class TimelineStep:
         """How many signals or messages did not fit its type. `error` is about the last one."""
         return self.tries if self.type in (StepType.WAIT, StepType.RECEIVE) else 0
 
+    @property
+    def is_in_first_try(self) -> bool:
+        """Whether its function was called and has not ended. Only a step after a failure is stored that early."""
+        return self.type is StepType.STEP and self.state is StepState.WAITING and not (self.tries or self.error_class)
+
     def label(self, job_state: State) -> str:
         """Returns its state for people, such as `timed out`, `retrying`, or `unfinished` if its job has ended."""
         if self.abandoned:
             return "abandoned"
         if self.state is not StepState.WAITING:
             return self.state.value.replace("_", " ")
+        if self.is_in_first_try:
+            return "running" if job_state is State.LEASED else "interrupted"
         if job_state in ENDED:
             return "unfinished"
         if self.error_class == POSTPONED:

@@ -1,31 +1,41 @@
-"""Decides what a manual retry does to a job. Every way to retry asks `plan_retry`.
+"""Plans a manual retry. Every way to retry asks `plan_retries`, and the stores only apply its changes.
 
-A retry gives new tries to the steps at which the job stopped. If the task has received the failure of such a step and
-has then called other steps, those may have undone its earlier work. A replay in which the step succeeds would skip
-them, and would end as done on results that are untrue. So the operator must choose what becomes of the steps.
+A job that is retried must end as a fresh one would, or its plan must name the difference. If the task has received the
+failure of a step and has then called other steps, those may have undone its earlier work. A replay in which the step
+succeeds would skip them, and would end as done on results that are untrue. So the operator must choose what becomes of
+the steps. docs/guide/managing-jobs.md has the table of what a job keeps.
 """
 
-import re
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from datetime import UTC, datetime
+from itertools import chain
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
+from rota.errors import JobNotFound, StepError
 from rota.model.ids import JobId
-from rota.queue.job import ENDED, State
-from rota.queue.steps import FAILED, STEP, WAITING, Step, StepType
+from rota.queue.history.retry_order import awaited_first
+from rota.queue.history.retry_steps import StepChanges, called_after, continued
+from rota.queue.job import ENDED, Retried, State
+from rota.queue.steps import FAILED, NEVER, Step, StepState, StepType
 
 NAMES_SHOWN: Final = 3
 """The most steps or jobs that one sentence names."""
+APPLIED: Final = ("queued", "cancelled")
+"""The outcomes with which a job is requeued. With the second, its `after` cancels it again at once."""
 
 
 class StepChoice(Struct, frozen=True):
-    """The operator's choice: to clear a step and all later ones, to clear all steps, or to keep them all."""
+    """The operator's choice: to clear a step and all later ones, to clear all steps, or to keep them all.
+
+    With `keep_signals`, the waits that are cleared receive their signals again.
+    """
 
     from_step: str | None = None
     restart: bool = False
     keep_steps: bool = False
+    keep_signals: bool = False
 
     @property
     def clears(self) -> bool:
@@ -36,12 +46,16 @@ class StepChoice(Struct, frozen=True):
 NO_CHOICE: Final = StepChoice()
 
 
-class RetryFacts(Struct, frozen=True):
-    """The stored facts that decide the retry of a job.
+class RetryFacts(Struct, frozen=True, kw_only=True):
+    """The stored facts that decide the retry of a job. Those without a description are its columns.
 
     Attributes:
-        steps: At least the first step that has failed or is chosen, and all later ones.
+        steps: At least the first step that is unfinished, failed, abandoned or chosen, and all later ones. Also all
+            waits, and the step that was called last.
+        failed_step: The step whose failure has ended the job.
+        undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
         holder: The job that has taken its uniqueness key.
+        newer: The newest job with its replace key and another payload that has started.
         after: The jobs without success that would cancel it again.
         joins: For each join that has returned a failure, the jobs that have not been retried since.
         celery_group: The ID of its group or chord.
@@ -50,23 +64,56 @@ class RetryFacts(Struct, frozen=True):
     id: JobId
     kind: str
     state: State
-    error: str | None
-    steps: list[Step]
-    holder: JobId | None = None
+    now: datetime
+    run_after: datetime
+    epoch: int = 0
     for_runner: bool = False
+    has_steps: bool = False
+    steps: list[Step] = []
+    failed_step: str | None = None
+    undo_jobs: list[JobId] = []
+    has_progress: bool = False
+    progress_step: int | None = None
+    ended_with_dependency: bool = False
+    expires_at: datetime | None = None
+    expires_s: float | None = None
+    holder: JobId | None = None
+    newer: JobId | None = None
     after: list[JobId] = []
     joins: dict[str, list[JobId]] = {}
     celery_group: str | None = None
 
 
-class RetryPlan(Struct, frozen=True):
+class RetryChanges(Struct, frozen=True, omit_defaults=True):
+    """What a store changes in a job, unless it has left this `state` or `epoch`.
+
+    An ended job is queued with new tries, and a queued job's backoff ends. The job is due at once and has no deadline,
+    unless `run_after` is given with the deadline that it keeps.
+    """
+
+    id: JobId
+    state: State
+    epoch: int
+    steps: StepChanges | None = None
+    clears_progress: bool = False
+    run_after: datetime | None = None
+    expires_at: datetime | None = None
+    expires_s: float | None = None
+
+
+class RetryPlan(Struct, frozen=True, kw_only=True):
     """What a retry does to a job.
 
     Attributes:
-        outcome: As in `Retried`, or `no_such_step`, or `blocked` for a dependent that would fail again.
+        outcome: `queued`, or the reason why not: `leased`, `done`, `runner`, `no_such_step`, `needs_choice` (steps have
+            run after its failure), `held` (the job `holder` has its key), `cancelled` (it runs after a job without
+            success), or `blocked` for a dependent that would fail again.
         repeats: The failed steps and joins that get another try.
         awaited: The jobs that it depends on, which did not succeed and are not retried.
-        notes: Sentences on whatever else keeps the job, or its workflow, from succeeding.
+        signals: The signals that it discards.
+        undo_jobs: The jobs that may have undone work which it keeps.
+        newer: A job whose newer payload it may overwrite.
+        notes: Sentences on these and on whatever else makes it differ from a fresh job.
     """
 
     id: JobId
@@ -76,27 +123,60 @@ class RetryPlan(Struct, frozen=True):
     holder: JobId | None
     repeats: list[str]
     awaited: list[JobId]
+    signals: list[str]
+    undo_jobs: list[JobId]
+    newer: JobId | None
     notes: list[str]
+    changes: RetryChanges
 
 
-def plan_retry(
-    job: RetryFacts, choice: StepChoice, *, retried: Set[JobId] = frozenset(), is_dependent: bool = False
-) -> RetryPlan:
-    """Decides the retry of a job.
+def plan_retries(
+    jobs: Sequence[RetryFacts], choice: StepChoice, *, dependents: Collection[JobId] = ()
+) -> dict[JobId, RetryPlan]:
+    """Plans the retry of several jobs together, each behind those that it waits for.
 
     Args:
-        job: Its facts.
-        choice: What becomes of its steps.
-        retried: The jobs that are retried before it.
-        is_dependent: Whether it is included only because it has ended with another job.
+        jobs: Their facts.
+        choice: What becomes of their steps.
+        dependents: Those that are included only because they have ended with another job. They get no choice.
     """
-    continues = job.state in ENDED and job.state is not State.DONE and not choice.clears
-    steps = job.steps if continues else []
-    failed = [step for step in stopped_at(steps, job.error) if step.state is FAILED]
-    joins = [step.name for step in last_steps(steps) if step.name in job.joins]
-    later = [] if choice.keep_steps else _called_after(failed, steps, job.error)
-    repeats = [*(step.name for step in failed), *joins]
-    stays = {step.name for step in steps if _has_failed(step) or step.name in job.joins}.difference(repeats)
+    by_id = {job.id: job for job in jobs}
+    edges = [(job.id, other) for job in jobs for other in chain(job.after, *job.joins.values())]
+    plans, retried = {}, set[JobId]()
+    for job_id in awaited_first(list(by_id), edges):
+        is_dependent = job_id in dependents
+        own_choice = NO_CHOICE if is_dependent else choice
+        plans[job_id] = _plan(by_id[job_id], own_choice, retried=retried, is_dependent=is_dependent)
+        if plans[job_id].outcome == "queued":
+            retried.add(job_id)
+    return plans
+
+
+def plan_of(job_id: JobId, plans: Mapping[JobId, RetryPlan]) -> RetryPlan:
+    """Returns the plan of one job. Raises `JobNotFound` if it has none."""
+    if job_id not in plans:
+        raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
+    return plans[job_id]
+
+
+def as_retried(plan: RetryPlan, choice: StepChoice) -> Retried:
+    """Returns the outcome of an applied plan. Raises `StepError` if the job lacks the chosen step."""
+    if plan.outcome == "no_such_step":
+        raise StepError(f"Job {plan.id} has no step {choice.from_step!r}. `rota jobs show {plan.id}` lists its steps.")
+    return Retried(plan.id, plan.outcome, plan.holder)
+
+
+def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_dependent: bool) -> RetryPlan:
+    """Plans the retry of one job. `retried` has the jobs that are retried before it."""
+    clears_from = _first_cleared(job, choice)
+    continues = job.state in ENDED and job.state is not State.DONE and not choice.restart
+    steps = continued(job.steps, job.failed_step, job.joins) if continues else StepChanges()
+    steps = structs.replace(steps, clears_from=clears_from, keeps_signals=choice.keep_signals and choice.clears)
+
+    reopened = set(steps.reopened)
+    failed = [step for step in job.steps if step.name in reopened and step.state is FAILED]
+    later = [step.name for step in called_after(failed, job.steps, job.failed_step)]
+    joins = [] if choice.clears else steps.joins
     after = set(job.after) - retried
     awaited = after.union(*(job.joins[name] for name in joins)) - retried
 
@@ -104,79 +184,118 @@ def plan_retry(
         "leased": job.state is State.LEASED,
         "runner": job.for_runner and job.state in ENDED,
         "done": job.state is State.DONE,
-        "no_such_step": choice.from_step not in (None, *(step.name for step in job.steps)),
-        "needs_choice": later,
+        "no_such_step": choice.clears and clears_from is None,
+        "needs_choice": later and not (choice.keep_steps or choice.clears),
         "held": job.holder is not None,
         "blocked": is_dependent and (awaited or (job.joins and not joins)),
         "cancelled": after,
     }
-    notes = []
+    outcome = next((name for name, applies in refusals.items() if applies), "queued")
+
+    changes = RetryChanges(
+        job.id,
+        job.state,
+        job.epoch,
+        steps=None if steps == StepChanges() else steps,
+        clears_progress=_clears_progress(job, clears_from),
+    )
+    if job.ended_with_dependency:
+        changes = structs.replace(changes, run_after=job.run_after)
+    if job.ended_with_dependency and (is_dependent or outcome == "cancelled"):
+        changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
+
+    plan = RetryPlan(
+        id=job.id,
+        kind=job.kind,
+        state=job.state,
+        outcome=outcome,
+        holder=job.holder if outcome == "held" else None,
+        repeats=[] if choice.clears else [*(step.name for step in failed), *joins],
+        awaited=sorted(awaited),
+        signals=[] if choice.keep_signals else _received_signals(job, clears_from),
+        undo_jobs=job.undo_jobs if job.has_steps or job.has_progress else [],
+        newer=job.newer,
+        notes=[],
+        changes=changes,
+    )
+    if outcome in ("leased", "runner", "done", "no_such_step"):
+        return plan
+    notes = [*(_step_notes(job, steps, failed, later) if continues else ()), *_notes(job, plan)]
+    return structs.replace(plan, notes=notes)
+
+
+def _first_cleared(job: RetryFacts, choice: StepChoice) -> int | None:
+    if choice.restart:
+        return 0
+    return next((step.number for step in job.steps if step.name == choice.from_step), None)
+
+
+def _clears_progress(job: RetryFacts, clears_from: int | None) -> bool:
+    """Progress goes with the work that reported it. An earlier release has not stored which work that was."""
+    if clears_from is None or not job.has_progress:
+        return False
+    return job.progress_step is None or job.progress_step >= clears_from
+
+
+def _received_signals(job: RetryFacts, clears_from: int | None) -> list[str]:
+    if clears_from is None:
+        return []
+    cleared = [step for step in job.steps if (step.number or 0) >= clears_from]
+    return [step.name for step in cleared if step.type is StepType.WAIT and step.state is StepState.DONE]
+
+
+def _step_notes(job: RetryFacts, steps: StepChanges, failed: Sequence[Step], later: Sequence[str]) -> Iterator[str]:
     if later:
-        notes.append(f"After {listed('step', repeats)} failed, the task ran {listed('step', later)}.")
-    if stays:
-        notes.append(f"The failure of {listed('step', sorted(stays))} stays, unless you retry from there.")
+        yield f"After {listed('step', [step.name for step in failed])} failed, the task ran {listed('step', later)}."
+    repeated = {*steps.reopened, *steps.joins, *steps.deleted}
+    kept = [step for step in job.steps if steps.clears_from is None or (step.number or 0) < steps.clears_from]
+    failures = {step.name for step in kept if _has_failed(step) or step.name in job.joins}
+    if stays := failures - repeated:
+        yield f"The failure of {listed('step', sorted(stays))} stays, unless you retry from there."
+
+
+def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
+    if plan.undo_jobs:
+        yield f"Its failure has enqueued {listed('job', plan.undo_jobs)}, which may undo its work."
+    if plan.signals:
+        # Unlike steps and jobs, all of them are named, because each may have to be sent again.
+        names = listed("signal", plan.signals, shown=len(plan.signals))
+        yield f"It discards {names} and waits again, unless you keep its signals."
+    if plan.changes.clears_progress:
+        yield "Its progress is cleared."
+    if plan.newer is not None:
+        yield f"Job {plan.newer} has run since, with the same key and a newer payload. This job has the older one."
+    yield from _time_notes(job, plan.changes)
     if job.celery_group is not None:
-        notes.append(
+        yield (
             f"It is part of the Celery group {job.celery_group}. If that is a chord which has failed, its callback "
             "does not run: send the chord again."
         )
-    outcome = next((name for name, applies in refusals.items() if applies), "queued")
-    holder = job.holder if outcome == "held" else None
-    return RetryPlan(job.id, job.kind, job.state, outcome, holder, repeats, sorted(awaited), notes)
 
 
-def listed(noun: str, items: Sequence[object]) -> str:
-    """Names the first few steps or jobs, and counts the others."""
-    shown = ", ".join(repr(item) if isinstance(item, str) else str(item) for item in items[:NAMES_SHOWN])
-    more = f" and {len(items) - NAMES_SHOWN:,} more" if len(items) > NAMES_SHOWN else ""
-    return f"{noun}{'s' if len(items) > 1 else ''} {shown}{more}"
-
-
-def stopped_at(steps: Iterable[Step], error: str | None) -> list[Step]:
-    """Returns the steps that get new tries if a job has ended with `error`, like the SQL function `continue_steps`."""
-    in_use = [step for step in steps if not step.abandoned]
-    named, last = _named_step(error), {step.name for step in last_steps(in_use) if step.result is None}
-    unfinished = [step for step in in_use if step.type is STEP and step.state in (WAITING, FAILED)]
-    return [step for step in unfinished if step.name in last or _without_escapes(step.name) == named]
-
-
-def last_steps(steps: Iterable[Step]) -> list[Step]:
-    """Returns the steps after whose end no later step has begun."""
-    last, begun_at = [], datetime.min.replace(tzinfo=UTC)
-    for step in sorted(steps, key=lambda step: step.number or 0, reverse=True):
-        if step.ended_at is None or step.ended_at > begun_at:
-            last.append(step)
-        begun_at = max(begun_at, step.started_at or begun_at)
-    return last[::-1]
-
-
-def _called_after(failed: Sequence[Step], steps: Sequence[Step], error: str | None) -> list[str]:
-    """Returns the steps with an effect that the task called after it had received one of these failures."""
-    if not failed:
-        return []
-    first = min(failed, key=lambda step: (step.turn or 0, step.ended_at))
-    # A failure that ends the job also cancels the calls that other branches have just made.
-    calls = [step for step in steps if not (step.abandoned and _named_step(error))]
-    return [step.name for step in calls if step.type in (STEP, StepType.SPAWN) and _follows(step, first)]
-
-
-def _follows(step: Step, failed: Step) -> bool:
-    if step.after_turn is not None and failed.turn is not None:
-        return step.after_turn >= failed.turn and (step.missed_turn is None or step.missed_turn > failed.turn)
-    # Release 0.2.0 stored only times.
-    return step is not failed and failed not in last_steps([failed, step])
+def _time_notes(job: RetryFacts, changes: RetryChanges) -> Iterator[str]:
+    if job.state in ENDED and job.epoch == 0 and job.now < job.run_after < NEVER:
+        if changes.run_after is None:
+            yield f"It was due at {_time(job.run_after)}, but runs at once."
+        else:
+            yield f"It keeps its start time, {_time(job.run_after)}."
+    had_deadline = job.expires_at is not None or job.expires_s is not None
+    if had_deadline and changes.expires_at is None and changes.expires_s is None:
+        yield "Its deadline is removed."
+    if changes.expires_at is not None and changes.expires_at <= job.now:
+        yield f"Its deadline, {_time(changes.expires_at)}, has passed, so it expires. Another retry removes that."
 
 
 def _has_failed(step: Step) -> bool:
     return step.state is FAILED and step.result is None and not step.abandoned
 
 
-def _named_step(error: str | None) -> str | None:
-    """Returns the step that the message of a `StepFailed` names."""
-    named = re.search(r"""[Ss]tep ["'](.*?)["'] failed""", error or "")
-    return None if named is None else _without_escapes(named[1])
+def _time(at: datetime) -> str:
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _without_escapes(name: str) -> str:
-    """Removes the differences between a name and its Python literal in a one-line error."""
-    return re.sub(r"(\\[nrt]|[\\\s'])+", " ", name)
+def listed(noun: str, items: Sequence[object], *, shown: int = NAMES_SHOWN) -> str:
+    """Names the first few steps or jobs, and counts the others."""
+    names = ", ".join(repr(item) if isinstance(item, str) else str(item) for item in items[:shown])
+    more = f" and {len(items) - shown:,} more" if len(items) > shown else ""
+    return f"{noun}{'s' if len(items) > 1 else ''} {names}{more}"

@@ -62,6 +62,16 @@ class TryEnd(StrEnum):
     """It reached a step that waits for a time, a signal or other jobs, or for its own next try."""
 
 
+class EndReason(StrEnum):
+    """Why a run or the try of a step ended, where Rota acts on that later. Nothing may decide by the error's text."""
+
+    STEP_FAILED = "step_failed"
+    """The failure of a step or a join has ended the job."""
+    NO_RUNNER = "no_runner"
+    """No runner took its session, so its delay ends once one would."""
+    OTHER = "other"
+
+
 UNCOUNTED: Final = frozenset({TryEnd.GIVEN_BACK, TryEnd.SNOOZED, TryEnd.YIELDED, TryEnd.SUSPENDED})
 """The endings that do not count as a try."""
 

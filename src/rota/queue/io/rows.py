@@ -97,7 +97,18 @@ def finish_parameters(
     columns = many_finishes(finishes, holder=holder, now=now)
     all_done = columns[2] is None
     failures = failure_columns([] if all_done else [failure_to_store(finish) for finish in finishes])
-    return (*columns, *failures, notes_column(columns[4] or ()))
+    others = (None, None, None) if all_done else _rerun_columns(finishes)
+    return (*columns, *failures, notes_column(columns[4] or ()), *others)
+
+
+def _rerun_columns(finishes: Sequence[Finish]) -> tuple[list[Any] | None, ...]:
+    """Returns what only a manual retry reads. A PostgreSQL array cannot have arrays of different lengths."""
+    undo_jobs = [",".join(map(str, finish.undo_jobs)) or None for finish in finishes]
+    return (
+        null_if_all([finish.progress_step for finish in finishes], None),
+        null_if_all([finish.failed_step for finish in finishes], None),
+        null_if_all(undo_jobs, None),
+    )
 
 
 def notes_column(texts: Sequence[str | None]) -> list[str | None] | None:

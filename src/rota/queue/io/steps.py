@@ -22,6 +22,7 @@ from rota.queue.steps import (
     LOST_WRITE,
     NEVER,
     ROLLED_BACK,
+    Begin,
     Dependency,
     Discard,
     Failed,
@@ -112,6 +113,7 @@ class SqlSteps:
     async def _write_by_type(self, writes: Sequence[StepWrite], now: datetime | None) -> list[Step | Rejected]:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
         writers: tuple[tuple[Any, _Writer], ...] = (
+            (Begin, self._begin),
             ((Succeeded, Failed), self._record),
             ((Sleep, Wait), self._write_waits),
             (Spawn, self._spawn),
@@ -129,6 +131,20 @@ class SqlSteps:
                     for position, step in zip(chosen, steps, strict=True):
                         stored[position] = step
         return stored
+
+    async def _begin(self, writes: Sequence[Begin], now: datetime | None) -> list[Step | Rejected]:
+        rows = await self._sql.fetch(
+            "begin_steps.sql",
+            [write.lease.job_id for write in writes],
+            [write.lease.epoch for write in writes],
+            [write.name for write in writes],
+            [write.number for write in writes],
+            [write.after_turn for write in writes],
+            [write.missed_turn for write in writes],
+            self._holder,
+            now,
+        )
+        return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
     async def _record(self, writes: Sequence[Succeeded | Failed], now: datetime | None) -> list[Step | Rejected]:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
@@ -349,6 +365,7 @@ def record_parameters(
 ) -> tuple[Any, ...]:
     """Returns the parameters of record_steps.sql."""
     failures: tuple[Any, ...] = (None, None, None)
+    end_reasons = None
     results = [write.result for write in writes]
     xacts = [write.xact if isinstance(write, Succeeded) else None for write in writes]
     notes = [write.notes if isinstance(write, Succeeded) else None for write in writes]
@@ -358,6 +375,7 @@ def record_parameters(
             [write.error if isinstance(write, Failed) else None for write in writes],
             [_bounded(write.retry_in_s) if isinstance(write, Failed) else None for write in writes],
         )
+        end_reasons = [write.end_reason.value if isinstance(write, Failed) else None for write in writes]
     return (
         [str(write.lease.job_id) for write in writes],
         [write.lease.epoch for write in writes],
@@ -373,6 +391,7 @@ def record_parameters(
         xacts if any(xacts) else None,
         notes if any(notes) else None,
         [write.missed_turn or 0 for write in writes],
+        end_reasons,
     )
 
 

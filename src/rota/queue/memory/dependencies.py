@@ -83,6 +83,17 @@ class MemoryDependencies:
         jobs = [twin] if (twin := self._rows.stand_ins.get(job_id)) else list(self._after.get(job_id, ()))
         return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
+    def cancelling(self, job_id: JobId) -> list[JobId]:
+        """Returns the jobs of a job's `after` that have ended without success, and so cancel it."""
+        jobs = [other for other, cancels in self._after.get(job_id, {}).items() if cancels]
+        return [one.id for one in self.outcomes(job_id, jobs) if one.state not in (None, State.DONE)]
+
+    def cancelled_with(self, job_id: JobId) -> list[JobId]:
+        """Returns the jobs that Rota has cancelled because they were to run after this one."""
+        others = sorted(self._dependents.get(job_id, ()))
+        cancelled = [other for other in others if other in self._rows.dependents_deadlines]
+        return [other for other in cancelled if self._after[other].get(job_id)]
+
     def awaited(self, jobs: Iterable[JobId]) -> list[tuple[JobId, JobId]]:
         """Returns each of these jobs with each job that it has spawned, joins or runs after."""
         return [(job_id, other) for job_id in jobs for other in self._copies.get(job_id, ())]
@@ -139,7 +150,9 @@ class MemoryDependencies:
         failed = next((one for one in cancelling if one.state not in (None, State.DONE)), None)
         if failed is not None:
             reason = f"It was to run after {failed.label}, which ended as {failed.state}"
-            return self._rows.write(row, state=State.CANCELLED, finished_at=at, last_error=reason)
+            self._rows.dependents_deadlines[job_id] = row.expires_at, self._rows.expires_s.get(job_id)
+            own_time = self.held[job_id]
+            return self._rows.write(row, state=State.CANCELLED, finished_at=at, last_error=reason, run_after=own_time)
         if all(one.state is not None for one in outcomes):
             start = max(at, self.held.pop(job_id))
             self._rows.write(row, run_after=start, expires_at=self._rows.deadline_from(row, start))
@@ -159,6 +172,7 @@ class MemoryDependencies:
             result=twin.result,
             _result_notes=twin._result_notes,
             last_error=error,
+            progress=row.progress if newest is row else None,
             payload=newest.payload,
             _payload_notes=newest._payload_notes,
             tenant=row.tenant if row.tenant == twin.tenant else None,

@@ -5,20 +5,18 @@ The methods are named after the SQL functions that have the same rules.
 
 import json
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
 from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, State
 from rota.queue.memory.dependencies import MemoryDependencies
-from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.rows import REPLACING, MemoryRows, after
 from rota.queue.new_job import values_of
 from rota.queue.payloads.merging import merged
 from rota.queue.payloads.note import merged_notes, parse_notes
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
-
-REPLACING: Final = (OnDuplicate.REPLACE, OnDuplicate.DEBOUNCE)
 
 
 class MemoryDuplicates:
@@ -44,7 +42,7 @@ class MemoryDuplicates:
         if row.state is not State.QUEUED:
             return
         if dedupe.twin is not OnDuplicate.KEEP:
-            self._rows.last_enqueues[row.id] = dedupe.twin, new_id
+            self._rows.note_key(row.id, dedupe, new_id)
             row = self._change(row, job, dedupe, at)
         elif row.id in self._rows.tenant_from and job.tenant not in (None, row.tenant):
             row = self._rows.write(row, tenant=None)
@@ -126,6 +124,7 @@ class MemoryDuplicates:
             tenant=job.tenant if job.tenant == row.tenant else None,
             tries=0,
             last_error=None,
+            progress=row.progress if dedupe.twin is OnDuplicate.MERGE else None,
             **newer,
         )
 

@@ -12,8 +12,8 @@ from rota.model.stored_options import COLUMNS, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
 from rota.queue.memory.dependencies import MemoryDependencies
-from rota.queue.memory.duplicates import REPLACING, MemoryDuplicates, deadline, due_at
-from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.duplicates import MemoryDuplicates, deadline, due_at
+from rota.queue.memory.rows import REPLACING, LastRun, MemoryRows, after
 from rota.queue.new_job import values_of
 
 
@@ -44,7 +44,9 @@ class MemoryEnqueue:
 
     def enqueue_on_failure(self, job: NewJob, failed: JobRow, at: datetime) -> None:
         """Adds the `on_failure` job of a job, whose tenant has the same origin."""
-        self.enqueue(structs.replace(job, _tenant_from=self._rows.tenant_from.get(failed.id)), now=at)
+        added = self.enqueue(structs.replace(job, _tenant_from=self._rows.tenant_from.get(failed.id)), now=at)
+        run = self._rows.last_runs.get(failed.id, LastRun())
+        self._rows.last_runs[failed.id] = LastRun(run.failed_step, (*run.undo_jobs, added.id))
 
     def validate(self, jobs: Sequence[NewJob]) -> None:
         """Raises `EnqueueError` if the database would reject one of the jobs."""
@@ -70,7 +72,7 @@ class MemoryEnqueue:
                 if row:
                     self.duplicates.apply(row, job, job.dedupe, job_id, at)
                 return Enqueued(holder, created=False)
-            self._rows.last_enqueues[job_id] = way, job_id
+            self._rows.note_key(job_id, job.dedupe, job_id)
             if job.dedupe.scope is Scope.FOREVER:
                 self._rows.forever[job.dedupe.key] = job_id
             elif job.dedupe.scope is Scope.THROTTLE:

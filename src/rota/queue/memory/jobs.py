@@ -1,14 +1,12 @@
-"""Jobs in memory, as applications and operators use them: cancelling, moving, retrying and reading."""
+"""Jobs in memory, as applications and operators use them: cancelling, moving and reading."""
 
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
 
-from rota.errors import JobNotFound, StepError
 from rota.model.ids import JobId
-from rota.queue.history.retry_plan import RetryFacts, StepChoice, plan_retry
 from rota.queue.history.tries import Try
-from rota.queue.job import ENDED, Answer, Dedupe, JobRow, Retried, Scope, State
+from rota.queue.job import ENDED, Answer, JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.compensation import CompensationRequest
 from rota.queue.memory.dependencies import MemoryDependencies
@@ -141,7 +139,7 @@ class MemoryJobs:
         """Returns the stored tries of these jobs, by job and epoch."""
         return self._history.tries_of(set(ids), at=self._rows.time(now), running=list(self._rows.open.values()))
 
-    # Results and failed jobs
+    # Results
 
     def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
         """Returns the state and result of each job. Jobs that do not exist are omitted."""
@@ -156,60 +154,6 @@ class MemoryJobs:
             for job_id, row in found.items()
             if row is not None
         }
-
-    def retry(
-        self,
-        job_id: JobId,
-        *,
-        from_step: str | None = None,
-        restart: bool = False,
-        keep_steps: bool = False,
-        now: datetime | None = None,
-    ) -> Retried:
-        """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
-
-        The options are those of `StepChoice`.
-
-        Raises:
-            JobNotFound: The job does not exist.
-            StepError: The job has no step `from_step`. Nothing was changed.
-        """
-        at = self._rows.time(now)
-        row = self._rows.open.get(job_id) or self._rows.ended.get(job_id)
-        if row is None:
-            raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
-        holder = None
-        if row.state in ENDED and row.dedupe_key == f"pass:{row.kind}":
-            row = replace(row, dedupe_key=None, dedupe_scope=None, order_key=row.dedupe_key)
-        if row.state in ENDED and row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
-            holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
-            if holder is not None and row.order_key and row.order_key == self._rows.open[holder].order_key:
-                row, holder = replace(row, dedupe_key=None, dedupe_scope=None), None
-        steps = [step for step in self._steps.load(job_id).steps if step.number is not None]
-        choice = StepChoice(None if restart else from_step, restart, keep_steps)
-        plan = plan_retry(RetryFacts(job_id, row.kind, row.state, row.last_error, steps, holder), choice)
-        if plan.outcome == "no_such_step":
-            raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
-        if plan.outcome != "queued":
-            return Retried(job_id, plan.outcome, plan.holder)
-        if row.state is State.QUEUED:
-            run_after = min(self._dependencies.run_after(row), self._rows.parked_at.get(job_id, at), at)
-            self._rows.write(row, run_after=self._dependencies.reschedule(job_id, run_after))
-            self._steps.retry_now(job_id, at)
-        else:
-            self._reopen(row, max(at, self._leases.runs_until.pop(job_id, at)), at)
-        if choice.clears:
-            first = None if choice.from_step is None else self._steps.number_of(job_id, choice.from_step)
-            self._steps.clear(job_id, from_number=first or 0)
-        self._rows.wake([row.kind], at)
-        return Retried(job_id, State.QUEUED.value)
-
-    def _reopen(self, row: JobRow, run_after: datetime, at: datetime) -> None:
-        row = self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
-        self._steps.continue_steps(row.id, row.last_error, run_after)
-        self._dependencies.job_retried(row)
-        if (cancelled := self._dependencies.settle(row.id, at)) is not None:
-            self._batches.job_ended(cancelled, at)
 
     # Reading jobs
 

@@ -25,6 +25,7 @@ from rota.queue.job import (
     Release,
     Scope,
     State,
+    as_cancelled,
     as_first_try,
     failure_to_store,
 )
@@ -36,10 +37,11 @@ from rota.queue.memory.failures import MemoryFailures
 from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.limits import Starts, by_turns
-from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.rows import LastRun, MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import notes_of, with_its_notes
+from rota.queue.progress import BEFORE_AGAIN, step_of
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
@@ -162,6 +164,7 @@ class MemoryLeases:
             row = self._rows.leased(renewal.lease)
             if row is not None and row.lease_until is not None and row.lease_until > at:
                 progress = row.progress if renewal.progress is None else encode(renewal.progress)
+                self._rows.note_progress(row.id, step_of(renewal.progress))
                 self._rows.write(row, lease_until=after(at, renewal.lease_s), heartbeat_at=at, progress=progress)
                 renewed[row.id] = row.cancel_asked_at is not None
         return renewed
@@ -175,8 +178,9 @@ class MemoryLeases:
             if row is None:
                 continue
             cancelled = bool(requested.follow_ups) and row.cancel_asked_at is not None
-            finish = Finish(requested.lease, Outcome.CANCELLED, progress=requested.progress) if cancelled else requested
+            finish = as_cancelled(requested) if cancelled else requested
             self._enqueuer.validate(finish.follow_ups)
+            self._rows.note_progress(row.id, finish.progress_step)
             finish, row = self._after_progress(finish, row)
             requeues = finish.outcome in (Outcome.RETRY, Outcome.AGAIN)
             row = self._after_redelivery(finish, row)
@@ -197,6 +201,7 @@ class MemoryLeases:
                 self._history.trim_tries(row)
             if again and state is State.QUEUED:
                 self._steps.clear_for_again(row.id)
+                self._rows.note_progress(row.id, BEFORE_AGAIN)
                 self._rows.crashes.pop(row.id, None)
             if state is State.QUEUED:
                 self._requeue(
@@ -207,6 +212,7 @@ class MemoryLeases:
                 )  # fmt: skip
             else:
                 result, notes = with_its_notes(None if requeues else finish.result)
+                self._rows.last_runs[row.id] = LastRun(finish.failed_step, finish.undo_jobs)
                 self._batches.end_job(
                     row, state, at, last_error=error, progress=progress, result=result, _result_notes=notes
                 )
@@ -229,6 +235,7 @@ class MemoryLeases:
             row = self._rows.leased(release.lease)
             if row is None:
                 continue
+            self._rows.note_progress(row.id, release.progress_step)
             if self._fail_if_started_once(row, release.progress, at):
                 written[row.id] = State.FAILED
                 continue

@@ -5,7 +5,7 @@ Rows are immutable. `write` is the only method that replaces one, and it checks 
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from operator import attrgetter
@@ -15,12 +15,21 @@ from typing import Any, Final
 from rota.model.ids import JobId, uuid_v7s
 from rota.model.lease import Lease
 from rota.queue.crashes import CrashRecord
-from rota.queue.job import ENDED, NEXT_STATES, JobRow, OnDuplicate, Scope, State
+from rota.queue.job import ENDED, NEXT_STATES, Dedupe, JobRow, OnDuplicate, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+REPLACING: Final = (OnDuplicate.REPLACE, OnDuplicate.DEBOUNCE)
 _STANDING: Final = attrgetter("priority", "queue", "tenant", "limit_key", "key_concurrency", "key_rate_count")
 """What decides whether a job gets a place in its limit key."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastRun:
+    """As in the columns of `tries`."""
+
+    failed_step: str | None = None
+    undo_jobs: tuple[JobId, ...] = ()
 
 
 class MemoryRows:
@@ -43,6 +52,9 @@ class MemoryRows:
         stopping: Each cancelled job that holds its keys because it may still be running, and until when.
         expires_s: The durations of the deadlines that were given as such.
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
+        replace_keys, progress_steps: As in the columns replace_key and progress_step.
+        dependents_deadlines: For each job that has ended with a dependency, its expires_at and expires_s.
+        last_runs: For each job, the columns of its last row in `tries` that only a manual retry reads.
         tenant_from: The job from which each job has inherited its tenant.
         awaited_results: The jobs whose results each job has waited for.
         arrivals: Numbers the signals, messages and ends of jobs, for `Step.arrival`.
@@ -67,6 +79,10 @@ class MemoryRows:
         self.stopping: list[tuple[JobRow, datetime]] = []
         self.expires_s: dict[JobId, float] = {}
         self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
+        self.replace_keys: dict[JobId, str] = {}
+        self.progress_steps: dict[JobId, int] = {}
+        self.dependents_deadlines: dict[JobId, tuple[datetime | None, float | None]] = {}
+        self.last_runs: dict[JobId, LastRun] = {}
         self.tenant_from: dict[JobId, JobId] = {}
         self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
         self.arrivals = count(1)
@@ -93,6 +109,8 @@ class MemoryRows:
         assert new.lease_epoch == row.lease_epoch + int(claimed), (
             f"the epoch of {row.id} goes from {row.lease_epoch} to {new.lease_epoch}"
         )
+        if claimed:
+            self.last_runs.pop(row.id, None)
         if row.key_stage is not None and row.key_stage == new.key_stage:
             new = self._keyed_job_changed(row, new)
         self.open.pop(row.id, None)
@@ -112,7 +130,20 @@ class MemoryRows:
             self.counted.discard(row.id)  # If it is retried, no claim has counted it yet.
         else:
             self.open[row.id] = new
+            self.dependents_deadlines.pop(row.id, None)
         return new
+
+    def note_progress(self, job_id: JobId, step: int | None) -> None:
+        """Records the step of a new progress report. None changes nothing."""
+        if step is not None:
+            self.progress_steps[job_id] = step
+
+    def note_key(self, job_id: JobId, dedupe: Dedupe, new_id: JobId) -> None:
+        """Records the enqueue that has given a job its payload."""
+        self.last_enqueues[job_id] = dedupe.twin, new_id
+        self.replace_keys.pop(job_id, None)
+        if dedupe.twin in REPLACING:
+            self.replace_keys[job_id] = dedupe.key
 
     def _keyed_job_changed(self, old: JobRow, new: JobRow) -> JobRow:
         """Does what the trigger of the same name does."""

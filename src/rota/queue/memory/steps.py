@@ -10,7 +10,7 @@ from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.signals import unread_problem
 from rota.queue.arguments.wakes import wake_result
-from rota.queue.history.retry_plan import last_steps, stopped_at
+from rota.queue.history.retry_steps import StepChanges
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 from rota.queue.memory.dependencies import MemoryDependencies
@@ -28,6 +28,7 @@ from rota.queue.steps import (
     RESULT_BYTES_MAX,
     ROLLED_BACK,
     TIMEOUT_NAME,
+    Begin,
     Dependency,
     Discard,
     Failed,
@@ -49,6 +50,7 @@ from rota.queue.steps import (
 )
 
 _TYPES = {
+    Begin: StepType.STEP,
     Succeeded: StepType.STEP,
     Failed: StepType.STEP,
     Sleep: StepType.SLEEP,
@@ -152,6 +154,8 @@ class MemorySteps:
 
     def _advance(self, step: Step, write: StepWrite, at: datetime) -> Step | Rejected:
         """Applies a write to a step that is new or waiting."""
+        if isinstance(write, Begin):
+            return _begun(step, write, at)
         if isinstance(write, Succeeded | Failed):
             return _after_try(step, write, at)
         if isinstance(write, Receive):
@@ -433,23 +437,9 @@ class MemorySteps:
         self._rows.received_notes.pop(job_id, None)
         for step in waits:
             if step.state is StepState.DONE and step.after_turn is not None and (step.turn is None or step.abandoned):
-                signal = Step(
-                    step.name,
-                    step.type,
-                    step.state,
-                    result=step.result,
-                    notes=step.notes,
-                    ended_at=step.ended_at,
-                    arrival=step.arrival,
-                )
-                self._steps[job_id][step.name] = signal
+                self._steps[job_id][step.name] = _as_unreceived(step)
         if job_id in self._standby:
             self._standby[job_id] = unserved(self._standby[job_id], self.mailbox(job_id), self._steps.get(job_id, {}))
-
-    def number_of(self, job_id: JobId, name: str) -> int | None:
-        """Returns the position of a step, or None if the job has no such step."""
-        step = self._steps.get(job_id, {}).get(name)
-        return None if step is None else step.number
 
     def retry_now(self, job_id: JobId, at: datetime) -> None:
         """Ends the backoff of the steps that wait for their next try."""
@@ -458,28 +448,35 @@ class MemorySteps:
             if step.type is StepType.STEP and step.due_at is not None:
                 steps[name] = structs.replace(step, due_at=min(step.due_at, at))
 
-    def continue_steps(self, job_id: JobId, error: str | None, due_at: datetime) -> None:
-        """Gives new tries to the steps at which an ended job stopped, like the SQL function `continue_steps`."""
+    def retried(self, job_id: JobId) -> None:
+        """Records that an ended job is open again."""
         self.resume(job_id)
         self.streams.retried(job_id)
+
+    def failed_joins(self, job_id: JobId) -> dict[str, list[JobId]]:
+        """Returns the joins that have returned a failure, each with the jobs that did not succeed."""
+        steps, joins = self._steps.get(job_id, {}), self._joins.get(job_id, {})
+        ended = {name: joined for name, joined in joins.items() if steps[name].state is StepState.DONE}
+        failed = {name: [one.id for one in joined if one.state is not State.DONE] for name, joined in ended.items()}
+        return {name: jobs for name, jobs in failed.items() if jobs}
+
+    def apply_changes(self, job_id: JobId, changes: StepChanges, due_at: datetime) -> None:
+        """Applies the plan of a manual retry, like the SQL function `apply_step_changes`."""
         steps = self._steps.get(job_id, {})
-        reopened = stopped_at(steps.values(), error)
-        for step in reopened:
-            steps[step.name] = structs.replace(
-                step, state=StepState.WAITING, result=None, tries=0, ended_at=None, due_at=due_at
+        signals = [step for step in steps.values() if step.type is StepType.WAIT and step.state is StepState.DONE]
+        for name in changes.reopened:
+            steps[name] = structs.replace(
+                steps[name], state=StepState.WAITING, result=None, tries=0, ended_at=None, due_at=due_at
             )
-        last_begun = max((step.after_turn or 0 for step in steps.values()), default=0)
-        since = min([last_begun, *(step.turn for step in reopened if step.turn is not None)])
-        for step in [step for step in steps.values() if step.abandoned and (step.turn or 0) > since]:
-            if step.state is StepState.DONE and step.type is not StepType.JOIN:
-                steps[step.name] = structs.replace(step, abandoned=False, turn=None)
-            else:
-                self._delete(job_id, [step.name])
-        # A join that returned a failure is reopened, like in the SQL function `reopen_last_joins`.
-        for name, joined in self._joins.get(job_id, {}).items():
-            has_failure = steps[name].state is StepState.DONE and any(one.state is not State.DONE for one in joined)
-            if has_failure and steps[name] in last_steps(steps.values()):
-                steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None, due_at=None)
+        self._delete(job_id, changes.deleted)
+        for name in changes.restored:
+            steps[name] = structs.replace(steps[name], abandoned=False, turn=None)
+        for name in changes.joins:
+            steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None, due_at=None)
+        if changes.clears_from is not None:
+            self.clear(job_id, from_number=changes.clears_from)
+        for step in signals if changes.keeps_signals else ():
+            steps.setdefault(step.name, _as_unreceived(step))
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
@@ -499,6 +496,19 @@ class MemorySteps:
             self._joins.get(job_id, {}).pop(name, None)
 
 
+def _as_unreceived(wait: Step) -> Step:
+    """Returns the signal in a wait, as it was stored before the wait received it."""
+    return Step(
+        wait.name,
+        wait.type,
+        wait.state,
+        result=wait.result,
+        notes=wait.notes,
+        ended_at=wait.ended_at,
+        arrival=wait.arrival,
+    )
+
+
 def _ordered(step: Step, write: StepWrite) -> Step:
     """Adds a step's place in the order, like the SQL function `order_step` or like order_steps.sql."""
     after_turn = write.after_turn if step.after_turn is None else step.after_turn
@@ -510,6 +520,13 @@ def _ordered(step: Step, write: StepWrite) -> Step:
         return step
     turn = None if step.state is StepState.WAITING else step.turn or write.turn
     return structs.replace(step, turn=turn, after_turn=after_turn)
+
+
+def _begun(step: Step, write: Begin, at: datetime) -> Step:
+    if step.started_at is not None:
+        return step
+    epoch, missed_turn = write.lease.epoch, write.missed_turn
+    return structs.replace(step, epoch=epoch, started_at=at, due_at=at, missed_turn=missed_turn, follows_failure=True)
 
 
 def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:

@@ -16,6 +16,7 @@ from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.retries import MemoryRetries
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.schedules import MemorySchedules
 from rota.queue.memory.steps import MemorySteps
@@ -94,6 +95,10 @@ class MemoryStore:
         self.move = jobs.move
         self.tries = jobs.tries
         self.results = jobs.results
-        self.retry = jobs.retry
+        retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps)
+        self.plan_retry = retries.plan_retry
+        self.retry = retries.retry
+        self.retry_jobs = retries.retry_jobs
+        self.ended_dependents = retries.ended_dependents
         self.awaited = dependencies.awaited
         self.show = jobs.show

@@ -9,15 +9,13 @@ from typing import Final
 
 from rota.errors import ComputeNotAllowed, NoRunner, OwnRunnerUnavailable
 from rota.interfaces.compute import ComputePolicy
-from rota.interfaces.sessions import NO_ORG, SessionRequest
+from rota.interfaces.sessions import NO_ORG, NO_RUNNER_WAIT_S, SessionRequest
 from rota.runners.codes import JobType
 from rota.runners.matching import has_template, required_template
 from rota.runners.records import DESKTOP, POOL
 
 OFFLINE_WAIT_S: Final = 2.0
 """How long to wait for an own runner that the hint does not list. An idle one on another replica is much faster."""
-NO_RUNNER_WAIT_S: Final = 60.0
-"""A job that found no runner runs again after this delay, as for an exec slot. `runner_waits.sql` has it too."""
 
 
 @dataclass(frozen=True, slots=True)

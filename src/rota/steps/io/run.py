@@ -6,12 +6,13 @@ without an event loop.
 
 import asyncio
 import inspect
+import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from msgspec import structs
 
@@ -19,7 +20,7 @@ from rota.errors import EnqueueError, PayloadError, StepError
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.queue.arguments.mistakes import Mistake, Warn
-from rota.queue.job import Enqueued, NewJob
+from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import (
@@ -29,6 +30,7 @@ from rota.queue.steps import (
     NAME_LENGTH_MAX,
     STEP,
     WAITING,
+    Begin,
     Dependency,
     Discard,
     Join,
@@ -44,6 +46,7 @@ from rota.queue.steps import (
     Wait,
 )
 from rota.steps import arguments
+from rota.steps.aftermath import Aftermath
 from rota.steps.cancellation import own_cancellation
 from rota.steps.events import EVENT_TYPES, has_event
 from rota.steps.io.branches import Branches
@@ -83,6 +86,7 @@ class StepRun:
     Attributes:
         services: The store and the host.
         branches: The calls in progress. The host ends it when the handler has ended.
+        aftermath: What the handler has done after a failure.
     """
 
     def __init__(self, services: StepServices, warn: Warn, payload: ReceivedJson | None = None) -> None:
@@ -94,6 +98,7 @@ class StepRun:
         self._names: dict[str, object] = {}
         self._threads = StepThreads(services, self.branches)
         self._bystanders = Bystanders()
+        self.aftermath = Aftermath()
         self._markers: dict[str, Marker] = {}
         self._marking: Succeeded | None = None
         """The latest write of a marker, while it is in progress."""
@@ -114,6 +119,13 @@ class StepRun:
     def calls(self) -> int:
         """How many step calls the handler has made."""
         return len(self._names)
+
+    @property
+    def position(self) -> int:
+        """The number of the step that the caller is in, or else the highest that the handler has called, or 0."""
+        if (current := self.current) is not None:
+            return current._number
+        return 0 if self._replay is None else self._replay.highest_called
 
     def whereabouts(self, *, is_branch: bool) -> tuple[tuple[str, int] | None, str]:
         """Returns the name and try of the step that the caller is in, and the call that it follows or an empty text.
@@ -145,6 +157,11 @@ class StepRun:
             "Use ctx.spawn(name, task.new(…)), or enqueue it inside a step."
         )
         branches.logs.if_repeated(kind, partial(branches.warn, Mistake.REPEATED_ENQUEUE, reason, None))
+
+    def note_enqueued(self, ids: Iterable[JobId]) -> None:
+        """Records jobs that the caller has enqueued. Inside a step, the step itself stands for them."""
+        if self.current is None:
+            self.aftermath.enqueued(ids, handles_error=sys.exception() is not None)
 
     def claim(self, name: Any) -> str:
         """Reserves a name for a call that follows, and returns it as a plain string.
@@ -193,6 +210,8 @@ class StepRun:
                 if branches.scheduler.idler is not None:
                     await branches.wait_for_slot(call)
                 current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
+                if step is None and self.aftermath.unfollowed:
+                    await self._begin_after_failure(options, call)
                 call.tries = current.tries
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)
                 try:
@@ -210,17 +229,36 @@ class StepRun:
 
         step = await self._call(name, STEP, advance, blocking=blocking)
         if step.state is FAILED:
-            task = None if blocking else asyncio.current_task()
-            self._bystanders.step_failed(task, branches.scheduler.turns.received, self.services.created_tasks(()))
-            if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
-                raise raised.with_traceback(None if error is None else error.__traceback__)
-            raise step_failed(step) from error
+            self._raise_failure(step, options, error, blocking=blocking)
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
         if step.notes is None:
             return decode_result(name, step.result, signature.decode)
         result = decode_result(name, _value_of(step), signature.decode)
         return with_notes(name, result, step.result or "null", step.notes)
+
+    def _raise_failure(self, step: Step, options: StepCall, error: BaseException | None, *, blocking: bool) -> NoReturn:
+        """Gives the handler the failure of a step. `error` is its last exception, if this run has seen that."""
+        name = options.name
+        task = None if blocking else asyncio.current_task()
+        turn = self.branches.scheduler.turns.received
+        self._bystanders.step_failed(task, turn, self.services.created_tasks(()))
+        if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
+            self.aftermath.received(name, turn)
+            raise raised.with_traceback(None if error is None else error.__traceback__)
+        failure = step_failed(step)
+        self.aftermath.received(name, turn, failure)
+        raise failure from error
+
+    async def _begin_after_failure(self, options: StepCall, call: Call) -> None:
+        """Stores the first step after a failure before it runs, unless its effect and its record are atomic."""
+        followed = self.aftermath.followed_by(after_turn=call.after_turn, missed_turn=call.missed_turn)
+        if not followed or options.read_only or options.conn is not None or self.services.must_stop():
+            return
+        lease = self.services.job.lease
+        write = Begin(lease, call.name, call.number, after_turn=call.after_turn, missed_turn=call.missed_turn)
+        self.branches.accepted(call.name, STEP, await self.services.write(write, blocking=call.blocking))
+        self.aftermath.stored(followed)
 
     def claim_marker(self, name: Any) -> tuple[Marker, str]:
         """Like `claim`, for a marker, whose name may be repeated. Returns it and the name of this call."""
@@ -424,6 +462,8 @@ class StepRun:
             await self._store_snapshot(step, reception, blocking=blocking)
 
         await self._stored(name, StepType.JOIN, lambda _: nullcontext(write), blocking=blocking, before_turn=prepare)
+        if any(outcome.state is not State.DONE for outcome in outcomes):
+            self.aftermath.received(name, self.branches.scheduler.turns.received)
         return list(reception.value())
 
     async def _stored(

@@ -5,7 +5,7 @@ import inspect
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
@@ -17,6 +17,7 @@ from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
 from rota.io import patches, tracing
+from rota.io.without_loop import without_loop
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
@@ -59,13 +60,14 @@ class CurrentStep:
     """
 
     __slots__ = (
-        "_before_record", "_delegated", "_generation", "_max_tries", "_must_stop", "_services", "_state", "_stop_seen",
-        "_threads", "_timed_out", "name", "tries",
+        "_before_record", "_delegated", "_generation", "_max_tries", "_must_stop", "_number", "_services", "_state",
+        "_stop_seen", "_threads", "_timed_out", "name", "tries",
     )  # fmt: skip
 
     _threads: StepThreads
     _max_tries: int | None
-    """The try sets these two."""
+    _number: int
+    """The try sets these three."""
 
     def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
         self.name = name
@@ -181,6 +183,7 @@ class StepTry(Struct):
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
         name, services = self.call.name, self.services
         self.current._threads, self.current._max_tries = self.threads, self.call.max_tries
+        self.current._number = self.place.number
         if self.threads.is_used:
             await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():
@@ -493,7 +496,8 @@ class StepTry(Struct):
         )  # fmt: skip
         write = Failed(
             services.job.lease, name, self.place.number, failed.failure.error_class or "", failed.error, wait_s,
-            tries - failed.is_postponed, ran_s, after_turn=self.place.after_turn, missed_turn=self.place.missed_turn,
+            tries - failed.is_postponed, ran_s, end_reason=failed.end_reason,
+            after_turn=self.place.after_turn, missed_turn=self.place.missed_turn,
         )  # fmt: skip
         step = self.branches.accepted(
             name, StepType.STEP, await services.write(self._in_turn(write), blocking=blocking)
@@ -521,16 +525,6 @@ def _returned(ended: _Ended) -> Any:
     if error is not None:
         raise error
     return value
-
-
-def without_loop(work: Coroutine[Any, Any, T]) -> T:
-    """Runs a coroutine that never suspends."""
-    try:
-        work.send(None)
-    except StopIteration as end:
-        value: T = end.value
-        return value
-    raise AssertionError("a blocking call does not suspend")
 
 
 def run_on_new_loop(awaitable: Awaitable[Any]) -> Any:

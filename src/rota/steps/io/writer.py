@@ -21,6 +21,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.error_classes import is_data_error, is_outage
 from rota.model.ids import JobId
 from rota.queue.steps import (
+    Begin,
     Discard,
     Failed,
     Interrupt,
@@ -82,7 +83,7 @@ class StepWriter:
         self._held_rows = held_rows
         tries, waits, children = _Lane(), _Lane(), _Lane()
         self._lanes = {Succeeded: tries, Failed: tries, Sleep: waits, Wait: waits, Spawn: children, Join: children}
-        self._lanes |= dict.fromkeys((Order, Receive, Discard, Interrupt), waits)
+        self._lanes |= dict.fromkeys((Order, Receive, Discard, Interrupt), waits) | {Begin: tries}
         """An application's open transaction can block a wait with a signal, which must not delay the other types."""
         self._keyed = _Lane()
         """The same for children with a key."""

@@ -23,11 +23,13 @@ from rota.interfaces.commands import OUTPUT_BYTES_MAX
 from rota.model.ids import Holder
 from rota.queue.declarations.error_rules import ErrorRules
 from rota.queue.failures import Failure
+from rota.queue.history.tries import EndReason
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.outcomes import HandlerOutcome, split_payload
 from rota.queue.payloads.codec import cut_text
 from rota.queue.payloads.noted import notes_of
 from rota.queue.streams import Emitted
+from rota.steps.aftermath import Aftermath
 from rota.steps.suspension import Suspension
 from rota.worker.children.child_calls import ExecReply, ExecRequest
 from rota.worker.children.child_steps import StepReply, StepRequest
@@ -179,6 +181,7 @@ class ProgressReported(Struct, frozen=True, tag=True):
     """To the worker: the job made progress, which allows its lease to be extended."""
 
     progress: dict[str, Any] | None = None
+    step: int | None = None
 
 
 class LogWritten(Struct, frozen=True, tag=True):
@@ -259,6 +262,8 @@ class RunEnded(Struct, frozen=True, tag=True):
     port_in_use: int | None = None
     """The port that has kept the child from loading the program (`rota.io.process.supervision.ports`)."""
     result_notes: str | None = None
+    end_reason: EndReason = EndReason.OTHER
+    aftermath: Aftermath | None = None
 
 
 Message = (

@@ -5,8 +5,10 @@ Exception groups are flattened. A chain (`raise … from`) is not followed: the 
 
 from typing import Final
 
-from rota.errors import NotNow
+from rota.errors import NoRunner, NotNow
+from rota.interfaces.sessions import NO_RUNNER_WAIT_S
 from rota.queue.declarations.error_rules import Ancestry, ancestry_of
+from rota.queue.history.tries import EndReason
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, HandlerOutcome, Retry, Snooze, Yield, Yielded
 from rota.steps.cancellation import as_outcome
 
@@ -32,6 +34,14 @@ def postponement(error: BaseException) -> GiveBack | None:
     members = [member for member, _ in _members(error)]
     outcomes = [GiveBack(str(member), member.after_s) for member in members if isinstance(member, NotNow)]
     return max(outcomes, key=lambda outcome: outcome.after_s) if len(outcomes) == len(members) else None
+
+
+def end_reason(error: BaseException) -> EndReason:
+    """Returns why a run ends that has raised this. A delay that the program has changed is its own."""
+    members = [member for member, _ in _members(error)]
+    if all(isinstance(member, NoRunner) and member.after_s == NO_RUNNER_WAIT_S for member in members):
+        return EndReason.NO_RUNNER
+    return EndReason.OTHER
 
 
 def ancestries(error: BaseException) -> tuple[Ancestry, ...]:

@@ -31,9 +31,8 @@ def failed_try_of(error: BaseException) -> FailedTry | None:
             failed = _from_outcome("rota.Fail", reason or "The step failed itself", report.traceback)
             return structs.replace(failed, final=True)
         case Snooze(after_s, reason) | GiveBack(reason, after_s):
-            return structs.replace(
-                _from_outcome(POSTPONED, reason or "The step asked to run later", None), after_s=after_s
-            )
+            failed = _from_outcome(POSTPONED, reason or "The step asked to run later", None)
+            return structs.replace(failed, after_s=after_s, end_reason=report.end_reason)
         case Cancelled(reason):
             return structs.replace(_from_outcome(CANCELLED, reason or "", None), final=True)
         case _:

@@ -16,6 +16,7 @@ from typing import Final
 from rota.errors import JobTimeout
 from rota.formats.redaction import redact_whole
 from rota.queue.failures import Failure, message_pattern
+from rota.steps.final_errors import failed_step
 from rota.worker.handlers.handler import TASK_PACKAGES
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024
@@ -41,11 +42,11 @@ _RAISES_LITERAL: Final = re.compile(r"""raise[\w.]+\([rf]{0,2}["']+[^\W\d]""")
 def failure_of(error: BaseException) -> Failure:
     """Describes an exception. This function never raises, even if the exception's own methods do."""
     try:
-        causes = "\n".join(sorted(_causes(error)))
+        causes, step = "\n".join(sorted(_causes(error))), failed_step(error)
     except BaseException:
-        causes = ""
+        causes, step = "", None
     cause = hashlib.sha256(_storable(causes).encode()).hexdigest()
-    return Failure(_shortened(class_name(error), bytes_max=300), cause, format_traceback(error))
+    return Failure(_shortened(class_name(error), bytes_max=300), cause, format_traceback(error), step)
 
 
 def class_name(error: BaseException) -> str:

@@ -27,7 +27,9 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.payloads.noted import noted, with_its_notes
 from rota.queue.payloads.round_trip import encode_job_result
+from rota.queue.progress import step_of
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
+from rota.steps.aftermath import Aftermath
 from rota.steps.final_errors import final_error
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker.children.child_messages import RunEnded, outcome_message, outcome_of
@@ -95,7 +97,8 @@ def report_of(error: BaseException) -> RunEnded:
     if isinstance(outcome, outcomes.Fail) and not outcome.reason and outcome.__cause__ is not None:
         outcome = outcomes.Fail(describe_error(outcome.__cause__))
     fails = isinstance(outcome, outcomes.Retry | outcomes.Fail)
-    return structs.replace(outcome_message(outcome), traceback=format_traceback(error) if fails else None)
+    trace = format_traceback(error) if fails else None
+    return structs.replace(outcome_message(outcome), traceback=trace, end_reason=raised.end_reason(error))
 
 
 def _is_bad_input(error: BaseException) -> bool:
@@ -205,7 +208,8 @@ def settle_child(job: ClaimedJob, *, kind: KindSettings, ended: RunEnded, random
         return failed_try(job, kind=kind, error=ended.error, failure=ended.failure, random=random)
     text = _text_of(ended)
     if ended.outcome is not None:
-        return _settle_outcome(job, outcome_of(ended), text, kind=kind, trace=ended.traceback, random=random)
+        write = _settle_outcome(job, outcome_of(ended), text, kind=kind, trace=ended.traceback, random=random)
+        return structs.replace(write, end_reason=ended.end_reason) if isinstance(write, Release) else write
     return Finish(job.lease, Outcome.DONE, result=text)
 
 
@@ -383,7 +387,16 @@ def with_progress(write: Finish | Release, progress: Any | None) -> Finish | Rel
     """Adds the job's last unstored progress, if any, to a completion."""
     if progress is None:
         return write
-    return structs.replace(write, progress=encode(progress, what="progress"))
+    return structs.replace(write, progress=encode(progress, what="progress"), progress_step=step_of(progress))
+
+
+def with_aftermath(write: Write, aftermath: Aftermath) -> Write:
+    """Adds what a manual retry must know to the completion of a job with steps, if that ends it without success."""
+    if not isinstance(write, Finish) or write.outcome not in (Outcome.FAILED, Outcome.CANCELLED):
+        return write
+    raised_by = None if write.failure is None else write.failure.step
+    failed_step = raised_by or aftermath.quoted_step(write.error or "")
+    return structs.replace(write, failed_step=failed_step, undo_jobs=tuple(aftermath.undo_jobs))
 
 
 def with_next_pass_run(write: Finish | Release, kind: KindSettings) -> Finish | Release:

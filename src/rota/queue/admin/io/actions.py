@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 from msgspec import structs
@@ -25,11 +26,12 @@ from rota.queue.admin.actions import (
     is_periodic,
     outlasts_run_now,
     refusal,
+    result_of,
 )
-from rota.queue.admin.io.retries import cancelled_again, read_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 from rota.queue.io.enqueue import close_batches
+from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
@@ -89,41 +91,37 @@ class JobActions:
             if result.outcome is not ActionOutcome.QUEUED or not choice.clears:
                 return result
             # `apply_in` has locked the job, and has checked that the actor may change it.
-            if not await self._queue_sql.fetch("clear_steps.sql", job_id, choice.from_step, conn=transaction.conn):
-                return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
-            await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
-            return ActionResult(job_id, ActionOutcome.RETRIED)
+            return result_of((await self._retry(transaction, [job_id], choice))[job_id])
 
     async def retry_dependents(self, ids: Sequence[JobId], *, actor: Actor) -> dict[JobId, RetryPlan]:
         """Retries those jobs from `read_dependents` that can continue. Returns the plans with the actual outcomes."""
-        plans = await read_plans(self._database, [], dependents=ids)
+        plans = await read_plans(self._queue_sql.fetch, ids, dependents=ids)
         ready = [plan.id for plan in plans.values() if plan.outcome == "queued"]
         for start in range(0, len(ready), CHUNK_MAX):
-            for result in await self.apply(Action.RETRY, ready[start : start + CHUNK_MAX], actor=actor):
+            chunk = ready[start : start + CHUNK_MAX]
+            async with self.transaction() as transaction:
+                results = await self.apply_in(transaction, Action.RETRY, chunk, actor=actor, are_dependents=True)
+            for result in results:
                 if result.outcome in REFUSALS:
                     reason = REFUSALS[result.outcome]
                     plans[result.id] = structs.replace(plans[result.id], outcome="blocked", notes=[reason])
         return plans
 
-    async def correct(
-        self, job_id: JobId, payload: str, *, restart: bool, from_step: str | None, keep_steps: bool, actor: Actor
-    ) -> ActionResult:
+    async def correct(self, job_id: JobId, payload: str, choice: StepChoice, *, actor: Actor) -> ActionResult:
         """Retries an ended job with another payload. If the job is not retried, its payload stays.
 
         Args:
             job_id: The job.
             payload: Validated JSON text.
-            restart: Clears all steps.
-            from_step: Clears this step and all later ones.
-            keep_steps: Keeps the steps and the progress, although they come from the old payload.
+            choice: What becomes of the steps. Only `keep_steps` keeps the progress, which comes from the old payload.
             actor: The user.
 
         Raises:
-            StepError: The job has steps, and no argument says what becomes of them. Nothing was changed.
+            StepError: The job has steps, and the choice does not say what becomes of them. Nothing was changed.
         """
-        choice = StepChoice(from_step, restart, keep_steps=True)
+        keep_steps, unrefused = choice.keep_steps, structs.replace(choice, keep_steps=True)
         async with self.transaction() as transaction:
-            (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=choice)
+            (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=unrefused)
             if result.outcome is ActionOutcome.RETRIED:
                 (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, conn=transaction.conn)
                 if row["has_steps"] and not (keep_steps or choice.clears):
@@ -154,11 +152,13 @@ class JobActions:
         force: bool = False,
         to_queue: str | None = None,
         choice: StepChoice = NO_CHOICE,
+        are_dependents: bool = False,
     ) -> list[ActionResult]:
         """Like `apply`, within a transaction. It skips jobs that are not in `states`, or that ended after `as_of`.
 
         `reason` is stored with a cancelled job. By default it names the actor. `force` skips its compensation.
-        `to_queue` is the destination of a move, and `choice` applies to a retry.
+        `to_queue` is the destination of a move, and `choice` applies to a retry. `are_dependents` says that the jobs
+        are retried only because they have ended with another job.
         """
         outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
         accepted = []
@@ -173,11 +173,14 @@ class JobActions:
             accepted.append(row["id"])
             if action is Action.CANCEL and row["batch_id"] is not None:
                 transaction.batches.add(row["batch_id"])
-        for job_id in sorted(waits.keys() & accepted):
-            # This also ends the backoff of the job's steps.
-            await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
+        if in_backoff := sorted(waits.keys() & accepted):
+            # The retry of a queued job also ends the backoff of its steps.
+            await self._retry(transaction, in_backoff, NO_CHOICE)
+        retried = {}
         if accepted and action is Action.RETRY:
-            outcomes |= await self._retry(sorted(accepted), choice, transaction.conn)
+            plans = await self._retry(transaction, accepted, choice, dependents=accepted if are_dependents else ())
+            retried = {job_id: result_of(plan) for job_id, plan in plans.items()}
+            outcomes |= {job_id: result.outcome for job_id, result in retried.items()}
         elif accepted:
             outcomes |= await self._change(
                 action,
@@ -190,7 +193,11 @@ class JobActions:
         held = [job_id for job_id, outcome in outcomes.items() if outcome is ActionOutcome.KEY_HELD]
         rows = await self._sql.fetch("held_keys.sql", held, actor.tenant, conn=transaction.conn) if held else []
         holders = {row["id"]: row["holder"] for row in rows}
-        return [ActionResult(job_id, outcome, holders.get(job_id)) for job_id, outcome in outcomes.items()]
+        notes = {job_id: result.notes for job_id, result in retried.items()}
+        return [
+            ActionResult(job_id, outcome, holders.get(job_id), notes.get(job_id, ()))
+            for job_id, outcome in outcomes.items()
+        ]
 
     async def _lock(self, ids: Sequence[JobId], tenant: str | None, conn: Connection) -> list[Any]:
         """Returns the rows of lock_jobs.sql, after several attempts for those that another transaction holds."""
@@ -206,20 +213,17 @@ class JobActions:
                 break
         return settled + contended
 
-    async def _retry(self, ids: Sequence[JobId], choice: StepChoice, conn: Connection) -> dict[JobId, ActionOutcome]:
-        plans = (await read_plans(self._database, ids, choice, conn=conn)).values()
-        # Other transactions can change keys and dependencies, so the statements have the last word on those.
-        refused = {
-            one.id: ActionOutcome(one.outcome) for one in plans if one.outcome in ("needs_choice", "no_such_step")
-        }
-        ids = [job_id for job_id in ids if job_id not in refused]
-        # Within one statement, the order of the jobs does not matter.
-        retried = [row["id"] for row in await self._sql.fetch("retry_locked.sql", ids, conn=conn)]
-        for job_id in retried if choice.clears else ():
-            await self._queue_sql.fetch("clear_steps.sql", job_id, choice.from_step, conn=conn)
-        outcomes = dict.fromkeys(ids, ActionOutcome.KEY_HELD) | dict.fromkeys(retried, ActionOutcome.RETRIED)
-        cancelled = await cancelled_again(self._database, retried, conn)
-        return refused | outcomes | dict.fromkeys(cancelled, ActionOutcome.CANCELLED_AGAIN)
+    async def _retry(
+        self,
+        transaction: ActionTransaction,
+        ids: Sequence[JobId],
+        choice: StepChoice,
+        *,
+        dependents: Sequence[JobId] = (),
+    ) -> dict[JobId, RetryPlan]:
+        return await retry_jobs(
+            partial(self._queue_sql.fetch, conn=transaction.conn), ids, choice, dependents=dependents
+        )
 
     async def _change(
         self, action: Action, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool, to_queue: str | None

@@ -13,7 +13,7 @@ from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
 from rota.queue.admin.io.actions import CHUNK_MAX
-from rota.queue.admin.io.retries import read_dependents, read_plans
+from rota.queue.admin.io.retries import preview, read_dependents
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import RetryPlan
 from rota.queue.io.store import Store
@@ -71,7 +71,7 @@ class BulkActions:
         ids = (await search.ids(selected, limit=CHUNK_MAX, below=HIGHEST_ID)).ids
         found = await read_dependents(self._database, ids, tenant=actor.tenant, limit=CHUNK_MAX)
         left = set(found).difference(await search.matches(selected, found, CHUNK_MAX))
-        plans = (await read_plans(self._database, ids, dependents=sorted(left))).values()
+        plans = (await preview(self._database, ids, dependents=sorted(left))).values()
         return [plan for plan in plans if plan.id not in left], [plan for plan in plans if plan.id in left]
 
     async def _count(self, search: JobSearch, selected: SearchFilter, now: datetime) -> tuple[int, bool]:

@@ -8,7 +8,7 @@ from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
 from rota.queue.admin.io.retries import read_awaited
-from rota.queue.admin.retry_order import awaited_first
+from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
 from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch

@@ -24,7 +24,7 @@ from rota.model.lease import Lease
 from rota.queue import periodic
 from rota.queue.arguments.key_order import has_keys, split_follow_ups
 from rota.queue.failures import Failure
-from rota.queue.history.tries import TRIES_KEPT, TryEnd
+from rota.queue.history.tries import TRIES_KEPT, EndReason, TryEnd
 from rota.queue.io.rows import (
     STATES,
     are_bare_successes,
@@ -48,6 +48,7 @@ from rota.queue.job import (
     Scope,
     State,
     Swept,
+    as_cancelled,
     as_first_try,
     failure_to_store,
 )
@@ -96,6 +97,8 @@ class Requeue(NamedTuple):
     is_first: bool = False
     queue: str | None = None
     payload: str | None = None
+    progress_step: int | None = None
+    end_reason: EndReason = EndReason.OTHER
 
 
 class Completions(Enqueueing, Fleet):
@@ -194,7 +197,7 @@ class Completions(Enqueueing, Fleet):
             if row is None:
                 continue
             if row["cancel_asked"]:
-                ending.append(Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress))
+                ending.append(as_cancelled(finish))
                 continue
             requeued = finish.outcome in REQUEUE_OUTCOMES
             if requeued:
@@ -239,11 +242,11 @@ class Completions(Enqueueing, Fleet):
             conn: A connection that is not in a transaction.
             now: For tests.
         """
-        failed = Outcome.FAILED
-        if self.database.proxied or any(one.outcome is failed or type(one.result) is NotedJson for one in finishes):
+        done = Outcome.DONE
+        if self.database.proxied or any(one.outcome is not done or type(one.result) is NotedJson for one in finishes):
             written: dict[JobId, State] = {}
             for finish in finishes:
-                if finish.outcome is failed:
+                if finish.outcome is not done:
                     rows = await self._finish([finish], now=now, conn=conn)
                 else:
                     rows = await self._sql.fetch(
@@ -294,7 +297,7 @@ class Completions(Enqueueing, Fleet):
         requeues = [
             Requeue(
                 one.lease, False, one.wait_s, one.reason, one.progress, one.keyed, False, one.how, one.failure,
-                one.waits_for,
+                one.waits_for, progress_step=one.progress_step, end_reason=one.end_reason,
             )
             for one in ordered
         ]  # fmt: skip
@@ -328,6 +331,8 @@ class Completions(Enqueueing, Fleet):
             null_if_all([entry.queue for entry in batch], None),
             null_if_all([entry.payload for entry in batch], None),
             notes_column([entry.payload for entry in batch]),
+            null_if_all([entry.progress_step for entry in batch], None),
+            null_if_all([entry.end_reason for entry in batch], EndReason.OTHER),
         )
         if batch[0].keyed:
             return await self._requeue_keyed("release.sql", *args, conn=conn)
@@ -527,5 +532,5 @@ def _as_requeue(finish: Finish) -> Requeue:
     return Requeue(
         finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how,
         failure_to_store(finish), is_first=finish.first_try_wait_s is not None, queue=finish.queue,
-        payload=finish.payload,
+        payload=finish.payload, progress_step=finish.progress_step,
     )  # fmt: skip

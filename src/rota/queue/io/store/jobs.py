@@ -1,20 +1,14 @@
 """The methods of `Store` that read and retry jobs."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
-import msgspec
-
-from rota.errors import JobNotFound, StepError
-from rota.io.postgres.database import Connection
 from rota.model.ids import JobId
-from rota.queue.history.retry_plan import NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retry
+from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, as_retried, plan_of
+from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State
-
-_REFUSED = ("needs_choice", "leased")
-"""The statements decide the other outcomes under a lock. A running job may fail before they start."""
 
 
 class Jobs(StorePart):
@@ -89,10 +83,11 @@ class Jobs(StorePart):
         rows = await self._sql.fetch("failed.sql", None if kinds is None else list(kinds), since_s, above, limit, now)
         return [FailedJob(JobId(row["id"]), row["keyed"]) for row in rows]
 
-    async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
-        """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
-        ids = [plan.id for plan in await self._plans(ids, NO_CHOICE) if plan.outcome not in _REFUSED]
-        return sorted(JobId(row["id"]) for row in await self._sql.fetch("retry_many.sql", sorted(ids), now))
+    async def plan_retry(
+        self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None
+    ) -> RetryPlan:
+        """Returns what `retry` would do. Raises `JobNotFound` if there is no such job."""
+        return plan_of(job_id, await read_plans(self._sql.fetch, [job_id], choice, now=now))
 
     async def retry(
         self,
@@ -101,41 +96,25 @@ class Jobs(StorePart):
         from_step: str | None = None,
         restart: bool = False,
         keep_steps: bool = False,
+        keep_signals: bool = False,
         now: datetime | None = None,
     ) -> Retried:
-        """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
-
-        Args:
-            job_id: The job.
-            from_step: Clears this step and all later ones, so that they run again.
-            restart: Clears all steps.
-            keep_steps: Continues even if steps have run after the failure.
-            now: For tests.
+        """Requeues an ended job, or makes a queued job due immediately. The options are those of `StepChoice`.
 
         Raises:
             JobNotFound: The job does not exist, or has been pruned.
             StepError: The job has no step `from_step`. Nothing was changed.
         """
-        if from_step is None and not restart:
-            for plan in await self._plans([job_id], StepChoice(keep_steps=keep_steps)):
-                if plan.outcome in _REFUSED:
-                    return Retried(job_id, plan.outcome)
-            return await self._retry(job_id, now=now)
-        async with self.database.transaction() as conn:
-            retried = await self._retry(job_id, now=now, conn=conn)
-            first = None if restart else from_step
-            if retried.outcome == "queued" and not await self._sql.fetch("clear_steps.sql", job_id, first, conn=conn):
-                raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
-        return retried
+        choice = StepChoice(from_step, restart, keep_steps, keep_signals)
+        return as_retried(plan_of(job_id, await self.retry_jobs([job_id], choice, now=now)), choice)
 
-    async def _plans(self, ids: Iterable[JobId], choice: StepChoice) -> list[RetryPlan]:
-        rows = await self._sql.fetch("retry_facts.sql", [*map(str, ids)], choice.from_step)
-        return [plan_retry(msgspec.json.decode(row["facts"], type=RetryFacts), choice) for row in rows]
-
-    async def _retry(self, job_id: JobId, *, now: datetime | None, conn: Connection | None = None) -> Retried:
-        rows = await self._sql.fetch("retry.sql", job_id, now, conn=conn)
-        rows = rows or await self._sql.fetch("retry.sql", job_id, now, conn=conn)
-        if not rows:
-            raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
-        holder = rows[0]["holder"]
-        return Retried(job_id, rows[0]["outcome"], None if holder is None else JobId(holder))
+    async def retry_jobs(
+        self,
+        ids: Sequence[JobId],
+        choice: StepChoice = NO_CHOICE,
+        *,
+        dependents: Collection[JobId] = (),
+        now: datetime | None = None,
+    ) -> dict[JobId, RetryPlan]:
+        """Retries those jobs that exist, and returns each plan with its real outcome."""
+        return await retry_jobs(self._sql.fetch, ids, choice, dependents=dependents, now=now)

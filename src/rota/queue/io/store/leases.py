@@ -8,6 +8,7 @@ from rota.model.lease import Lease, Renewal
 from rota.queue.fleet.servers import CLOCK_AHEAD_S
 from rota.queue.io.store.part import StorePart
 from rota.queue.payloads.codec import encode
+from rota.queue.progress import step_of
 
 
 class Leases(StorePart):
@@ -29,6 +30,7 @@ class Leases(StorePart):
             [None if renewal.progress is None else encode(renewal.progress) for renewal in ordered],
             now,
             self.holder,
+            [step_of(renewal.progress) for renewal in ordered],
         )
         return {JobId(row["id"]): row["cancel_asked"] for row in rows}
 

@@ -25,6 +25,7 @@ from rota.io.process.system.signals import ignore_signal
 from rota.model.ids import Holder, JobId
 from rota.queue.history.tries import JobLog, LogEntry
 from rota.queue.job import ClaimedJob
+from rota.queue.progress import step_of
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.worker.children.child_calls import ExecReply, request_message, result_from_reply
@@ -147,6 +148,7 @@ class ChildHost(Host):
             report, stop_seen=self.stop_seen, follow_ups=tuple(self.follow_ups), written=self.written is not None,
             known_committed=written.known_committed, batch_id=written.batch_id,
             timed_out=self.timeout is not None and self.timeout.exceeded,
+            aftermath=None if self.steps is None else self.steps.aftermath,
         )  # fmt: skip
 
     def must_stop(self) -> bool:
@@ -184,7 +186,7 @@ class ChildHost(Host):
 
     def progressed(self, progress: Any | None) -> bool:
         """Reports progress to the worker."""
-        self.send(ProgressReported(progress))
+        self.send(ProgressReported(progress, step_of(progress)))
         return True
 
     def runs(self, job_id: JobId) -> bool:

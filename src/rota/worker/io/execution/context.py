@@ -35,6 +35,7 @@ from rota.queue.new_job import (
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.progress import Progress
 from rota.steps.io.command_owners import RunOwners
 from rota.steps.io.step_try import step_should_stop
 from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
@@ -366,7 +367,8 @@ class Context(StepCalls):
                 raise TypeError(PROGRESS_USAGE) from None
             if fraction is not None and not -FRACTION_ROUNDING <= fraction <= 1 + FRACTION_ROUNDING:
                 self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
-            self._host.last_progress = progress
+            steps = self._host.steps
+            self._host.last_progress = progress = Progress(progress, 0 if steps is None else steps.position)
         if step_should_stop() or self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
         return _DONE

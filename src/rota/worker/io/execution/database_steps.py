@@ -16,6 +16,7 @@ from rota.model.lease import HeldLease, Lease, Loss
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Uncommitted
+from rota.steps.aftermath import Aftermath
 from rota.steps.idle import Evict, Idle, Reply, Resume
 from rota.steps.io.threads import AT_ONCE
 from rota.steps.io.writer import OnWritten, StepWriter
@@ -77,6 +78,7 @@ class WorkerSteps(HostedSteps):
     Attributes:
         threads: How many plain functions of an async handler's steps are running.
         has_progressed: Set when the run reports progress.
+        child_aftermath: That of a handler in a child process, once it has ended.
     """
 
     def __init__(
@@ -86,6 +88,7 @@ class WorkerSteps(HostedSteps):
         self.threads = 0
         self.replays = shared.replays and not run.handler.kind.at_most_once
         self.has_progressed = False
+        self.child_aftermath: Aftermath | None = None
         self._held = held
         self._shared = shared
         self._loop = loop

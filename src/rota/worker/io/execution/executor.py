@@ -553,6 +553,10 @@ class Executor:
         if self.idle_runs.in_test and isinstance(write, Release) and write.waits_for and write.wait_s:
             # A test that skips time would wait for each replay.
             return structs.replace(write, wait_s=None)
+        assert run.worker_steps is not None, "the run has steps"
+        aftermath = run.worker_steps.child_aftermath if run.steps is None else run.steps.aftermath
+        if aftermath is not None:
+            write = transitions.with_aftermath(write, aftermath)
         return with_first_try_wait(write, run.job, kind=run.handler.kind, random=self._random)
 
     def _give_back_late(self, job: ClaimedJob, *, left_s: float) -> Write:
@@ -698,6 +702,8 @@ class Executor:
         finally:
             self._leases.watchdog_state.remove(entry)
         run.follow_ups = report.follow_ups
+        if run.worker_steps is not None:
+            run.worker_steps.child_aftermath = report.aftermath
         if run.report is not None:
             run.report.is_sent = report.reported or report.sent_to_sentry
         if report.written:

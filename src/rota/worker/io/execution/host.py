@@ -22,6 +22,7 @@ from rota.io import sync_bridge
 from rota.io.logs.log import get_logger, redacted
 from rota.io.postgres.job_pool import JobPool
 from rota.io.run_command import run_buffered
+from rota.io.without_loop import without_loop
 from rota.model.ids import BatchId, Holder, JobId
 from rota.queue.arguments.mistakes import STORED_MAX, Mistake
 from rota.queue.batch_results import BatchReader
@@ -36,7 +37,7 @@ from rota.queue.streams import Emitted
 from rota.steps.io.first import IN_RACE
 from rota.steps.io.run import StepRun
 from rota.steps.io.services import StepServices
-from rota.steps.io.step_try import step_should_stop, without_loop
+from rota.steps.io.step_try import step_should_stop
 from rota.steps.io.task_activity import Origin
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.borrowed import BorrowedConnection

@@ -38,6 +38,7 @@ from rota.model.ids import Holder
 from rota.model.lease import HeldLease, Loss
 from rota.queue.history.tries import LogEntry
 from rota.queue.job import ClaimedJob
+from rota.queue.progress import Progress
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.worker.children.child_calls import ExecReply, ExecRequest, call_from_message, error_message, reply_message
@@ -277,8 +278,8 @@ class JobRun(Host):
     def handle_message(self, child: ChildProcess, message: Message) -> None:
         """Handles a message that the child process sends while the handler runs."""
         match message:
-            case ProgressReported(progress):
-                self.progressed(progress)
+            case ProgressReported(values, step):
+                self.progressed(None if values is None else Progress(values, step or 0))
             case Emitted():
                 self.store_item(message)
             case LogWritten():

@@ -27,10 +27,14 @@ class MiddlewareBackend:
     def _sending(self, jobs: Sequence[NewJob]) -> Iterator[Enqueueing]:
         with sending(self.middleware, jobs, self.registry) as current:
             # This follows the middleware, which may add a key.
-            if (running := CURRENT.get()) is not None and (steps := running._steps_if_any()) is not None:
+            running = CURRENT.get()
+            steps = None if running is None else running._steps_if_any()
+            if steps is not None:
                 for kind in dict.fromkeys(job.kind for job in current.jobs if job.dedupe is None):
                     steps.note_enqueue(kind)
             yield current
+            if steps is not None:
+                steps.note_enqueued(result.id for result in current.results)
 
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job."""

@@ -41,12 +41,21 @@ class MoveParams(JobRef, frozen=True, kw_only=True):
 
 
 class RetryParams(JobRef, frozen=True, kw_only=True):
-    """Names a job, and the steps to run again: `from_step` and all later ones, or with `restart` all of them."""
+    """Names a job, and the steps to run again: `from_step` and all later ones, or with `restart` all of them.
+
+    With `keep_signals`, the waits among them keep the signals that they had received.
+    """
 
     from_step: StepName | None = None
     restart: bool = False
     keep_steps: bool = False
     dependents: bool = False
+    keep_signals: bool = False
+
+    @property
+    def choice(self) -> StepChoice:
+        """What becomes of the job's steps."""
+        return StepChoice(self.from_step, self.restart, self.keep_steps, self.keep_signals)
 
     def __post_init__(self) -> None:
         if self.restart and self.from_step is not None:
@@ -67,12 +76,13 @@ async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
 
     A job with steps continues, and its finished steps do not run again. `from_step` and `restart` clear steps first,
     and also apply to a queued job. If steps have run after the failure, the job needs one of those or `keep_steps`.
+    Steps that are cleared lose their progress, and their signals unless `keep_signals` is set. The message names
+    whatever makes the job differ from a fresh one.
 
     `dependents` also retries its cancelled dependents and failed parents, if they can continue.
     """
     actions, actor = JobActions(call.database), actor_of(call)
-    choice = StepChoice(params.from_step, params.restart, params.keep_steps)
-    result = await actions.retry(JobId(params.id), choice, actor=actor)
+    result = await actions.retry(JobId(params.id), params.choice, actor=actor)
     if result.outcome is ActionOutcome.NO_SUCH_STEP:
         raise invalid("from_step", f"the job has no step {params.from_step!r}")
     outcome = reported(call, result)
@@ -130,6 +140,11 @@ async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
 
 
 @section.form(retry_job)
+def _retried(params: RetryParams, result: JobOutcome) -> Redirect:
+    # The form may be on the page that asks about the signals.
+    return Redirect(f"/jobs/{params.id}" if params.choice.clears else None, result.message)
+
+
 @section.form(run_job_now)
 def _changed(params: JobRef, result: JobOutcome) -> Redirect:
     return Redirect(message=result.message)

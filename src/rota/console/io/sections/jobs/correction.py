@@ -8,6 +8,7 @@ from rota.console.io.section import Section
 from rota.console.io.sections.jobs.actions import RetryParams, reported
 from rota.console.io.sections.jobs.lookup import JobRef, actor_of, find_job, find_own_job, inspector_of
 from rota.console.io.sections.jobs.payloads import payload_to_store
+from rota.console.io.sections.jobs.retry_plan import received_signals
 from rota.console.models.job_actions import JobOutcome
 from rota.console.problems import Problem, invalid
 from rota.console.views import Page, Redirect
@@ -41,10 +42,7 @@ async def correct_job(call: Call, params: Correction) -> JobOutcome:
     job = await _correctable(call, params)
     payload = await payload_to_store(call, job.kind, bytes(params.payload), original=job)
     try:
-        result = await JobActions(call.database).correct(
-            job.id, payload, restart=params.restart, from_step=params.from_step, keep_steps=params.keep_steps,
-            actor=actor_of(call),
-        )  # fmt: skip
+        result = await JobActions(call.database).correct(job.id, payload, params.choice, actor=actor_of(call))
     except StepError as error:
         raise Problem(409, f"{error} Give restart, from_step or keep_steps.", field="restart") from None
     if result.outcome is ActionOutcome.NO_SUCH_STEP:
@@ -62,7 +60,9 @@ async def correction_page(call: Call, params: JobRef) -> Page:
     """Shows the form."""
     job = await _correctable(call, params)
     steps = (await inspector_of(call).timeline(job, limit=1)).total
-    return Page("jobs/correct.html", {"job": job, "payload": (await find_job(call, job.id)).payload, "steps": steps})
+    payload = (await find_job(call, job.id)).payload
+    signals = await received_signals(call, job)
+    return Page("jobs/correct.html", {"job": job, "payload": payload, "steps": steps, "signals": signals})
 
 
 async def _correctable(call: Call, params: JobRef) -> JobRow:

@@ -18,6 +18,7 @@ from rota.console.io.sections.jobs.lookup import (
     related_to,
     require_contents,
 )
+from rota.console.io.sections.jobs.retry_plan import plan_values, received_signals
 from rota.console.io.sections.jobs.steps import RESULT_CHARS_SHOWN
 from rota.console.job_graph import in_columns, in_rows
 from rota.console.models.job_log import log_row
@@ -33,11 +34,9 @@ from rota.model.lease import PROGRESS_EVERY_S
 from rota.model.stored_options import LABELLED, labelled
 from rota.queue.admin.actions import Action, is_built_in
 from rota.queue.admin.details import JobDetails, Relative
-from rota.queue.admin.io.retries import read_dependents, read_plans
 from rota.queue.admin.manual import is_ordinary
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.arguments.metadata import trace_context_of
-from rota.queue.history.retry_plan import StepChoice, listed
 from rota.queue.history.tries import LOG_LINES_KEPT
 from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.conditions import limit_of
@@ -137,6 +136,8 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "may_copy": details.contents_shown and is_ordinary(details.job),
         "may_signal": _may_signal(call, details.job),
         "may_retry": may_clear_steps(call, details.job),
+        "signals": await received_signals(call, details.job) if timeline.total else [],
+        "plan": None,
         "may_skip": job.blocks_key and may_change(call, details.job),
         "timeline": timeline,
         "chart": step_chart(details.job, timeline.steps),
@@ -151,7 +152,8 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "device_names": await _device_names(call, runner_jobs),
         "opened_by": await _opened_by(call, details.job, runner_jobs),
     }
-    values |= await _retry_plan(call, details.job.id) if Action.RETRY in job.actions else {"plan": None}
+    if Action.RETRY in job.actions:
+        values |= await plan_values(call, details.job.id, dependents_max=DEPENDENTS_READ)
     # A done job cannot change, but its batch, its related jobs and its runner jobs can.
     settled = job.state is State.DONE and job.batch is None and not related
     settled = settled and all(one.state in ENDED for one in runner_jobs)
@@ -167,14 +169,6 @@ async def job_log_page(call: Call, params: JobLogParams) -> Page:
     log = await _log(call, details.job, params.limit)
     values = {"job": details.job, "log": [log_row(line) for line in log.lines]}
     return Page("jobs/log.html", values, live_s=None if details.job.state in ENDED else LIVE_S)
-
-
-async def _retry_plan(call: Call, job_id: JobId) -> dict[str, object]:
-    dependents = await read_dependents(call.database, [job_id], tenant=call.user.tenant, limit=DEPENDENTS_READ)
-    plan = (await read_plans(call.database, [job_id])).get(job_id)
-    # What the dependents can do does not depend on the user's choice.
-    others = await read_plans(call.database, [job_id], StepChoice(restart=True), dependents=dependents)
-    return {"plan": plan, "dependents": [one for one in others.values() if one.id != job_id], "listed": listed}
 
 
 def _may_signal(call: Call, job: JobRow) -> bool:

@@ -17,7 +17,8 @@
 --   tries to keep per job integer, $11 holder text (null: any holder), for failed tries $12 error classes text[],
 --   $13 causes text[] and $14 tracebacks text[] (null: none), $15 the names of the steps at which each job is
 --   suspended jsonb[] (null: none), $16 whether a failed try counts as the first boolean[] (null: none), $17 new
---   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 their notes text[], $20 boolean: a unique
+--   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 their notes text[], $20 the steps of the
+--   progress integer[] (null: keep), $21 the values for tries.end_reason text[] (null: other), $22 boolean: a unique
 --   violation has shown that a duplicate was queued, even if it has been claimed since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
@@ -28,15 +29,16 @@ WITH given AS MATERIALIZED (
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
-           g.payload, g.notes, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers
+           g.payload, g.notes, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers, g.moved_step,
+           coalesce(g.end_reason, 'other') AS end_reason
     FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
                 $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[], $16::boolean[],
-                $17::text[], $18::jsonb[], $19::text[])
+                $17::text[], $18::jsonb[], $19::text[], $20::integer[], $21::text[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
-              is_first, queue, payload, notes)
+              is_first, queue, payload, notes, moved_step, end_reason)
 ), held AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
-           given.notes, given.afresh AND NOT locked.fails AS afresh,
+           given.moved_step, given.end_reason, given.notes, given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
            locked.progressed, locked.continuing_job, given.redelivers,
            locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AS is_taken_over,
@@ -63,7 +65,7 @@ WITH given AS MATERIALIZED (
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
         SELECT CASE WHEN o.dedupe_scope = 'queued'
-                    THEN :"schema".continuing_job(o.id, $20::boolean, given.afresh AND given.payload IS NULL)
+                    THEN :"schema".continuing_job(o.id, $22::boolean, given.afresh AND given.payload IS NULL)
                END AS continuing_job,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AND NOT given.redelivers AS fails,
@@ -77,11 +79,11 @@ WITH given AS MATERIALIZED (
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING held
     WHERE j.id BETWEEN held.id AND held.id AND held.next_state <> 'queued'
-    RETURNING j.*, held.next_state, held.uncounted, held.reason, held.moved, held.now
+    RETURNING j.*, held.next_state, held.uncounted, held.reason, held.moved, held.moved_step, held.now
 ), kept AS (
-    INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, :carried_columns)
+    INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, progress_step, :carried_columns)
     SELECT next_state, now, run_after, greatest(tries - uncounted, 0), coalesce(reason, last_error),
-           coalesce(moved, progress), :carried_columns
+           coalesce(moved, progress), coalesce(moved_step, progress_step), :carried_columns
     FROM ended
 ), back AS (
     UPDATE :"schema".open_jobs AS j
@@ -110,15 +112,17 @@ WITH given AS MATERIALIZED (
                          ELSE coalesce(least(held.due_at, held.now + make_interval(secs => held.wait_s)), j.run_after)
                     END,
         last_error = CASE WHEN held.afresh THEN NULL ELSE coalesce(held.reason, j.last_error) END,
-        progress = coalesce(held.moved, j.progress)
+        progress = coalesce(held.moved, j.progress),
+        progress_step = CASE WHEN held.afresh THEN -1 ELSE coalesce(held.moved_step, j.progress_step) END
     FROM held
     WHERE j.id BETWEEN held.id AND held.id AND held.next_state = 'queued'
     RETURNING CASE WHEN held.is_taken_over THEN :"schema".wait_for_duplicate(j, held.continuing_job, held.now) END
 ), tried AS (
     INSERT INTO :"schema".tries
-        (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, traceback, fingerprint)
+        (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, traceback, fingerprint,
+         end_reason)
     SELECT id, epoch, started_at, heartbeat_at, now, leased_by, how, reason, error_class, traceback,
-           CASE WHEN cause IS NOT NULL THEN :"schema".fingerprint(kind, error_class, cause) END
+           CASE WHEN cause IS NOT NULL THEN :"schema".fingerprint(kind, error_class, cause) END, end_reason
     FROM held
     WHERE NOT held.afresh AND held.started_at IS NOT NULL
 ), forgotten AS (

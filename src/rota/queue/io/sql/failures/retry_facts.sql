@@ -1,30 +1,66 @@
 -- Reads the facts that decide a manual retry. It also runs on an application's connection, with any driver.
--- Parameters: $1 ids text[] (uuids), $2 the name of the chosen step text or null.
+-- Parameters: $1 ids text[] (uuids), $2 the name of the chosen step text or null, $3 now timestamptz or null.
 -- Rows: for each job that exists, facts text: rota.queue.history.retry_plan.RetryFacts as JSON. Results of steps are emptied.
 -- Locks: none.
--- Index: the primary keys and the unique keys, one lookup per id regardless of statistics.
+-- Index: the primary keys, the unique keys and ended_jobs_replace_key, one lookup per id regardless of statistics;
+--   open_jobs_lease for a job with a replace key.
 SELECT CAST(json_strip_nulls(json_build_object(
-    'id', e.id, 'kind', e.kind, 'state', e.state, 'error', coalesce(e.last_error, ''), 'for_runner', e.place <> 'worker',
+    'id', e.id, 'kind', e.kind, 'state', e.state, 'epoch', e.lease_epoch, 'for_runner', e.place <> 'worker',
+    'now', coalesce(CAST($3 AS timestamptz), now()), 'run_after', :clamped(e.run_after),
+    'ended_with_dependency', e.state = 'cancelled' AND :ended_with_dependency,
+    'expires_at', e.expires_at, 'expires_s', e.expires_s,
+    'progress_step', e.progress_step, 'has_progress', e.progress IS NOT NULL,
+    'failed_step', CASE WHEN run.end_reason IS NULL THEN :"schema".older_failed_step(e.id, e.last_error)
+                        ELSE run.failed_step END,
+    'undo_jobs', run.undo_jobs,
     'holder', (SELECT holder.id FROM (:unique_key_holder) AS holder WHERE e.finished_at IS NOT NULL),
+    'newer', (
+        SELECT newer.id FROM (
+            (SELECT n.id FROM :"schema".ended_jobs AS n
+             WHERE n.replace_key = e.replace_key AND n.id > e.id AND n.started_at IS NOT NULL
+               AND :unindexed(n.kind) = e.kind AND n.payload <> e.payload AND coalesce(n.tenant = e.tenant, true)
+             ORDER BY n.id DESC LIMIT 1)
+            UNION ALL
+            SELECT n.id FROM :"schema".open_jobs AS n
+            WHERE n.state = 'leased' AND n.replace_key = e.replace_key AND n.id > e.id
+              AND :unindexed(n.kind) = e.kind AND n.payload <> e.payload AND coalesce(n.tenant = e.tenant, true)
+        ) AS newer
+        WHERE e.replace_key IS NOT NULL ORDER BY newer.id DESC LIMIT 1),
     'celery_group', substring(e.payload ->> '__sealed__' FROM '"group": "([^"]+)"'),
     'after', ARRAY(SELECT d.awaited_id FROM :"schema".dependencies AS d
                    WHERE d.job_id = e.id AND d.cancels AND d.state <> 'done'),
     'joins', joins.jobs,
+    'has_steps', bounds.has_steps,
     'steps', ARRAY(
         SELECT to_json(step) FROM (
-            SELECT s.name, s.type, s.state, s.number, left(s.result, 0) AS result, s.started_at, s.ended_at, s.turn,
-                   s.after_turn, s.missed_turn, s.abandoned
+            SELECT s.name, s.type, s.state, s.number, left(s.result, 0) AS result, s.error_class, s.started_at, s.ended_at,
+                   s.turn, s.after_turn, s.missed_turn, s.abandoned, s.follows_failure
             FROM :"schema".steps AS s
-            WHERE s.job_id = e.id AND s.number >= (
-                SELECT min(f.number) FROM :"schema".steps AS f
-                WHERE f.job_id = e.id AND (f.state = 'failed' OR f.name = CAST($2 AS text) OR joins.jobs -> f.name IS NOT NULL))
+            WHERE s.job_id = e.id AND s.number IS NOT NULL
+              AND (s.number >= bounds.first_number OR s.type = 'wait' OR s.after_turn = bounds.last_after_turn)
             ORDER BY s.number) AS step)
 )) AS text) AS facts
 FROM unnest(CAST(CAST($1 AS text[]) AS uuid[])) AS given(id)
-CROSS JOIN LATERAL (SELECT * FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1) AS e
+CROSS JOIN LATERAL (
+    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, last_error, progress, progress_step,
+           dedupe_key, dedupe_scope, order_key, replace_key, finished_at, ended_with_dependency, expires_at, expires_s
+    FROM :"schema".ended_jobs AS j WHERE j.id = given.id
+    UNION ALL
+    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, NULL, progress, progress_step,
+           dedupe_key, dedupe_scope, order_key, NULL, NULL, false, NULL, NULL
+    FROM :"schema".open_jobs AS j WHERE j.id = given.id
+    LIMIT 1
+) AS e
+LEFT JOIN LATERAL (SELECT * FROM :"schema".tries AS t WHERE t.job_id = e.id AND t.epoch = e.lease_epoch LIMIT 1) AS run ON true
 CROSS JOIN LATERAL (
     SELECT jsonb_object_agg(one.step, coalesce(one.jobs, '{}')) AS jobs FROM (
         SELECT d.step, array_agg(d.awaited_id) FILTER (WHERE NOT EXISTS (
             SELECT FROM :"schema".jobs AS j WHERE j.id = d.awaited_id AND j.state IN ('queued', 'leased', 'done') OFFSET 0)) AS jobs
         FROM :"schema".dependencies AS d WHERE d.job_id = e.id AND d.final GROUP BY d.step) AS one
 ) AS joins
+CROSS JOIN LATERAL (
+    SELECT count(*) > 0 AS has_steps, max(s.after_turn) AS last_after_turn,
+           min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting') OR s.abandoned OR s.name = CAST($2 AS text)
+                                    OR joins.jobs -> s.name IS NOT NULL) AS first_number
+    FROM :"schema".steps AS s WHERE s.job_id = e.id AND s.number IS NOT NULL
+) AS bounds

@@ -23,8 +23,8 @@ WITH clock AS MATERIALIZED (
     WHERE j.id BETWEEN held.id AND held.id AND held.state = 'queued' AND NOT held.compensates
     RETURNING j.*
 ), kept AS (
-    INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, :carried_columns)
-    SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2::text, progress, :carried_columns
+    INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, progress_step, :carried_columns)
+    SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2::text, progress, progress_step, :carried_columns
     FROM ended CROSS JOIN clock
 ), asked AS (
     UPDATE :"schema".open_jobs AS j

@@ -1,14 +1,16 @@
 -- Extends the leases that are still valid and have not expired, and stores their jobs' progress.
 -- It never waits for a lock, so that one locked row cannot delay the heartbeats of all other jobs.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 lease_s float8[], $4 progress jsonb[] (null: keep),
---   $5 now timestamptz or null for the database's clock, $6 holder text (null: any holder).
+--   $5 now timestamptz or null for the database's clock, $6 holder text (null: any holder), $7 the steps of the
+--   progress integer[].
 -- Rows: id and cancel_asked of each lease that was extended. If a lease was valid when the statement began but its row
 --   is locked, cancel_asked is null: try again. A lease that is missing has been lost.
 -- Locks: the rows, FOR NO KEY UPDATE SKIP LOCKED, which does not conflict with the writes of steps (record_steps.sql).
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH given AS MATERIALIZED (
-    SELECT g.id, g.epoch, g.lease_s, g.progress
-    FROM unnest($1::uuid[], $2::bigint[], $3::double precision[], $4::jsonb[]) AS g(id, epoch, lease_s, progress)
+    SELECT g.id, g.epoch, g.lease_s, g.progress, g.progress_step
+    FROM unnest($1::uuid[], $2::bigint[], $3::double precision[], $4::jsonb[], $7::integer[])
+         AS g(id, epoch, lease_s, progress, progress_step)
 ), held AS MATERIALIZED (
     -- Read the clock after locking, so that an abandoned renewal which arrives late cannot shorten a newer lease.
     SELECT given.*, coalesce($5::timestamptz, clock_timestamp()) AS now
@@ -24,7 +26,8 @@ WITH given AS MATERIALIZED (
     UPDATE :"schema".open_jobs AS j
     SET lease_until = held.now + make_interval(secs => held.lease_s),
         heartbeat_at = held.now,
-        progress = coalesce(held.progress, j.progress)
+        progress = coalesce(held.progress, j.progress),
+        progress_step = coalesce(held.progress_step, j.progress_step)
     FROM held
     WHERE j.id BETWEEN held.id AND held.id
     RETURNING j.id, j.cancel_asked_at IS NOT NULL AS cancel_asked

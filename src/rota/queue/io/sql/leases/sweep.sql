@@ -99,8 +99,8 @@ WITH clock AS MATERIALIZED (
     RETURNING j.*, over.next_state, over.error, over.now, over.tries AS used
 ), kept AS (
     INSERT INTO :"schema".ended_jobs
-        (state, finished_at, run_after, tries, last_error, progress, runs_until, :carried_columns)
-    SELECT next_state, now, run_after, used, error, progress,
+        (state, finished_at, run_after, tries, last_error, progress, progress_step, runs_until, :carried_columns)
+    SELECT next_state, now, run_after, used, error, progress, progress_step,
            -- The worker may not know of the cancellation, and can keep running the job until its lease expires.
            CASE WHEN next_state = 'cancelled' AND lease_until > now THEN lease_until END, :carried_columns
     FROM ended
@@ -120,10 +120,10 @@ WITH clock AS MATERIALIZED (
     RETURNING CASE WHEN over.continuing_job <> j.id THEN :"schema".wait_for_duplicate(j, over.continuing_job, over.now) END
 ), tried AS (
     INSERT INTO :"schema".tries
-        (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, fingerprint)
+        (job_id, epoch, started_at, progress_at, ended_at, holder, ended, error, error_class, fingerprint, end_reason)
     SELECT id, lease_epoch, started_at, heartbeat_at, least(lease_until, now), leased_by, 'lost', error,
            CASE WHEN next_state <> 'cancelled' THEN error_class END,
-           CASE WHEN next_state <> 'cancelled' THEN :"schema".fingerprint(kind, error_class, '') END
+           CASE WHEN next_state <> 'cancelled' THEN :"schema".fingerprint(kind, error_class, '') END, 'other'
     FROM over WHERE next_state <> 'leased' AND started_at IS NOT NULL
 )
 SELECT over.id, over.kind, over.lease_epoch AS epoch, over.leased_by AS holder, over.next_state AS state, over.tries,

@@ -8,7 +8,8 @@
 --   for failed tries $8 error classes text[], $9 errors text[], $10 seconds until the next try float8[] (null: there is
 --   none). Then $11 holder text (null: any holder), $12 now timestamptz or null. Per write: $13 turns bigint[],
 --   $14 after_turns bigint[], $15 the open transactions in which they wrote text[] (null: none).
---   $16 the notes on their results text[] (null: none), $17 missed_turns bigint[] (0: none). No step may be given twice.
+--   $16 the notes on their results text[] (null: none), $17 missed_turns bigint[] (0: none), $18 the end_reasons of
+--   failed tries text[] (null: none). No step may be given twice.
 -- Rows: for each write whose lease is valid, its position (from 1) and the step's state, number, error_class, error,
 --   started_at, ended_at, due_at, turn, after_turn, abandoned and result_notes. The state is null if the step was left
 --   unchanged.
@@ -20,9 +21,9 @@ WITH held AS MATERIALIZED (
     FROM unnest(CAST($1 AS text[]), CAST($2 AS bigint[]), CAST($3 AS text[]), CAST($4 AS integer[]),
                 CAST($5 AS integer[]), CAST($6 AS double precision[]), CAST($7 AS text[]), CAST($8 AS text[]),
                 CAST($9 AS text[]), CAST($10 AS double precision[]), CAST($13 AS bigint[]), CAST($14 AS bigint[]),
-                CAST($15 AS text[]), CAST($16 AS text[]), CAST($17 AS bigint[]))
+                CAST($15 AS text[]), CAST($16 AS text[]), CAST($17 AS bigint[]), CAST($18 AS text[]))
          WITH ORDINALITY AS g(job_id, epoch, name, number, tries, ran_s, result, error_class, error, wait_s, turn,
-                              after_turn, xact, notes, missed_turn, position)
+                              after_turn, xact, notes, missed_turn, end_reason, position)
     CROSS JOIN LATERAL (
         SELECT o.id, o.dedupe_scope FROM :"schema".open_jobs AS o
         WHERE o.id = CAST(g.job_id AS uuid) AND o.lease_epoch = g.epoch AND :unindexed(o.state) = 'leased'
@@ -35,12 +36,13 @@ WITH held AS MATERIALIZED (
 ), written AS (
     INSERT INTO :"schema".steps AS s
         (job_id, name, number, type, state, result, tries, error_class, error, epoch, started_at, ended_at, due_at,
-         turn, after_turn, xact_id, result_notes, missed_turn)
+         turn, after_turn, xact_id, result_notes, missed_turn, end_reason)
     SELECT id, name, number, 'step',
            CASE WHEN error_class IS NULL THEN 'done' WHEN wait_s IS NULL THEN 'failed' ELSE 'waiting' END,
            result, tries, error_class, error, epoch, now - make_interval(secs => ran_s),
            CASE WHEN wait_s IS NULL THEN now END, now + make_interval(secs => wait_s),
-           CASE WHEN wait_s IS NULL THEN turn END, after_turn, :"schema".local_xact_id(xact), notes, nullif(missed_turn, 0)
+           CASE WHEN wait_s IS NULL THEN turn END, after_turn, :"schema".local_xact_id(xact), notes, nullif(missed_turn, 0),
+           end_reason
     FROM held
     ON CONFLICT (job_id, name) DO UPDATE
     SET number = coalesce(s.number, excluded.number), type = 'step', state = excluded.state, result = excluded.result,
@@ -49,7 +51,7 @@ WITH held AS MATERIALIZED (
         started_at = coalesce(s.started_at, excluded.started_at), ended_at = excluded.ended_at, due_at = excluded.due_at,
         turn = CASE WHEN s.abandoned THEN s.turn ELSE excluded.turn END,
         after_turn = coalesce(s.after_turn, excluded.after_turn), xact_id = excluded.xact_id,
-        result_notes = excluded.result_notes, missed_turn = excluded.missed_turn
+        result_notes = excluded.result_notes, missed_turn = excluded.missed_turn, end_reason = excluded.end_reason
     WHERE s.number IS NULL
        OR s.type = 'step' AND s.state = 'waiting'
           AND (excluded.state = 'done' OR excluded.tries > s.tries

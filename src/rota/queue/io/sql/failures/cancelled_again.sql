@@ -1,5 +1,6 @@
 -- Finds the retried jobs that the commit cancels again, because a job in their `after` list has not succeeded or is
 -- cancelled again itself. The answer is the same before and after that commit.
+-- It also runs on an application's connection, with any driver.
 -- Parameters: $1 ids text[] (uuids) of jobs that were just retried.
 -- Rows: id. They include the dependents of these jobs that were not given.
 -- Locks: none.

@@ -1,0 +1,74 @@
+"""Reads the plans of manual retries and applies them. The command, the console, Django's admin and `app.jobs` end here.
+
+The statements work with any driver. The coroutines await nothing but `fetch`, so with a blocking one they need no
+event loop.
+"""
+
+from collections.abc import Awaitable, Collection, Sequence
+from datetime import datetime
+from typing import Any, Final, Protocol
+
+import msgspec
+from msgspec import structs
+
+from rota.model.ids import JobId
+from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retries
+
+ATTEMPTS_MAX: Final = 3
+"""How often a job is planned. It needs another plan if it has changed in between, or has lost the race for its key."""
+
+
+class Fetch(Protocol):
+    """Runs one of the queue's statements, by the name of its file, and returns its rows."""
+
+    def __call__(self, name: str, /, *args: Any) -> Awaitable[Sequence[Any]]:
+        """Runs the statement."""
+        ...
+
+
+async def read_plans(
+    fetch: Fetch,
+    ids: Sequence[JobId],
+    choice: StepChoice = NO_CHOICE,
+    *,
+    dependents: Collection[JobId] = (),
+    now: datetime | None = None,
+) -> dict[JobId, RetryPlan]:
+    """Plans the retry of those jobs that exist. `dependents` says which of them have only ended with another job."""
+    rows = await fetch("retry_facts.sql", [*map(str, ids)], choice.from_step, now)
+    jobs = [msgspec.json.decode(row["facts"], type=RetryFacts) for row in rows]
+    return plan_retries(jobs, choice, dependents=set(dependents))
+
+
+async def retry_jobs(
+    fetch: Fetch,
+    ids: Sequence[JobId],
+    choice: StepChoice = NO_CHOICE,
+    *,
+    dependents: Collection[JobId] = (),
+    now: datetime | None = None,
+) -> dict[JobId, RetryPlan]:
+    """Plans the retry of jobs, like `read_plans`, and applies the plans. Returns each plan with its real outcome.
+
+    It needs no transaction. It waits for locked rows, so a caller with several queued jobs locks them first.
+    """
+    plans: dict[JobId, RetryPlan] = {}
+    pending = list(ids)
+    for _ in range(ATTEMPTS_MAX):
+        planned = await read_plans(fetch, pending, choice, dependents=dependents, now=now)
+        changes = [plan.changes for plan in planned.values() if plan.outcome in APPLIED]
+        rows = await fetch("retry.sql", msgspec.json.encode(changes).decode(), now) if changes else []
+        applied = {row["id"] for row in rows}
+        pending = [one.id for one in changes if one.id not in applied]
+        plans |= {job_id: plan for job_id, plan in planned.items() if job_id not in pending}
+        if not pending:
+            break
+    else:
+        plans |= {job_id: structs.replace(planned[job_id], outcome="held") for job_id in pending}
+
+    # A job that its plan has counted on may not have been retried after all.
+    queued = [str(plan.id) for plan in plans.values() if plan.outcome == "queued" and plan.changes.epoch == 0]
+    for row in await fetch("cancelled_again.sql", queued) if queued else ():
+        if row["id"] in plans and plans[row["id"]].outcome == "queued":
+            plans[row["id"]] = structs.replace(plans[row["id"]], outcome="cancelled")
+    return plans

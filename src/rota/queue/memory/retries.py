@@ -1,0 +1,204 @@
+"""Manual retries in memory: the facts of retry_facts.sql, and the changes of the SQL function `apply_retries`."""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from msgspec import structs
+
+from rota.model.ids import JobId
+from rota.queue.history.retry_plan import (
+    APPLIED,
+    NO_CHOICE,
+    RetryChanges,
+    RetryFacts,
+    RetryPlan,
+    StepChoice,
+    as_retried,
+    plan_of,
+    plan_retries,
+)
+from rota.queue.job import ENDED, Dedupe, JobRow, Retried, Scope, State
+from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.dependencies import MemoryDependencies
+from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.rows import LastRun, MemoryRows
+from rota.queue.memory.steps import MemorySteps
+
+
+class MemoryRetries:
+    """Offers the retries of `Store` and of `rota.queue.io.retries` as synchronous calls."""
+
+    def __init__(
+        self,
+        rows: MemoryRows,
+        enqueuer: MemoryEnqueue,
+        batches: MemoryBatches,
+        leases: MemoryLeases,
+        *,
+        dependencies: MemoryDependencies,
+        steps: MemorySteps,
+    ) -> None:
+        self._rows = rows
+        self._enqueuer = enqueuer
+        self._batches = batches
+        self._leases = leases
+        self._dependencies = dependencies
+        self._steps = steps
+
+    def plan_retry(self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None) -> RetryPlan:
+        """Returns what `retry` would do. Raises `JobNotFound` if there is no such job."""
+        return plan_of(job_id, self._plans([job_id], choice, (), self._rows.time(now)))
+
+    def retry(
+        self,
+        job_id: JobId,
+        *,
+        from_step: str | None = None,
+        restart: bool = False,
+        keep_steps: bool = False,
+        keep_signals: bool = False,
+        now: datetime | None = None,
+    ) -> Retried:
+        """Requeues an ended job, or makes a queued job due immediately. The options are those of `StepChoice`.
+
+        Raises:
+            JobNotFound: The job does not exist.
+            StepError: The job has no step `from_step`. Nothing was changed.
+        """
+        choice = StepChoice(from_step, restart, keep_steps, keep_signals)
+        return as_retried(plan_of(job_id, self.retry_jobs([job_id], choice, now=now)), choice)
+
+    def retry_jobs(
+        self,
+        ids: Sequence[JobId],
+        choice: StepChoice = NO_CHOICE,
+        *,
+        dependents: Collection[JobId] = (),
+        now: datetime | None = None,
+    ) -> dict[JobId, RetryPlan]:
+        """Retries those jobs that exist, and returns each plan with its real outcome."""
+        at, plans = self._rows.time(now), {}
+        # Each job is planned again in its turn, because an earlier one may have taken its key.
+        for job_id in self._plans(sorted(ids, reverse=True), choice, dependents, at):
+            plan = self._plans([job_id], choice, dependents, at)[job_id]
+            if plan.outcome in APPLIED:
+                self._apply(plan.changes, at)
+            if plan.outcome == "queued" and job_id in self._rows.ended:
+                plan = structs.replace(plan, outcome="cancelled")
+            plans[job_id] = plan
+        return plans
+
+    def ended_dependents(self, ids: Iterable[JobId]) -> list[JobId]:
+        """Returns the cancelled dependents and the failed parents of these jobs, and theirs, the nearest first."""
+        reached = list(dict.fromkeys(ids))
+        given = len(reached)
+        failed = [row.id for row in self._rows.ended.values() if row.state is State.FAILED]
+        joined = {parent: self._steps.failed_joins(parent).values() for parent in failed}
+        for job_id in reached:
+            parents = [parent for parent, joins in joined.items() if any(job_id in jobs for jobs in joins)]
+            reached += [one for one in (*self._dependencies.cancelled_with(job_id), *parents) if one not in reached]
+        return reached[given:]
+
+    def _plans(
+        self, ids: Iterable[JobId], choice: StepChoice, dependents: Collection[JobId], at: datetime
+    ) -> dict[JobId, RetryPlan]:
+        jobs = [self._facts(row, at) for row in map(self._rows.find, ids) if row is not None]
+        return plan_retries(jobs, choice, dependents=dependents)
+
+    def _facts(self, row: JobRow, at: datetime) -> RetryFacts:
+        rows = self._rows
+        steps = [step for step in self._steps.load(row.id).steps if step.number is not None]
+        run = rows.last_runs.get(row.id, LastRun())
+        expires_at, expires_s = rows.dependents_deadlines.get(row.id, (None, None))
+        joins = self._steps.failed_joins(row.id)
+        return RetryFacts(
+            id=row.id,
+            kind=row.kind,
+            state=row.state,
+            now=at,
+            run_after=row.run_after,
+            epoch=row.lease_epoch,
+            has_steps=bool(steps),
+            steps=steps,
+            failed_step=run.failed_step,
+            undo_jobs=list(run.undo_jobs),
+            has_progress=row.progress is not None,
+            progress_step=rows.progress_steps.get(row.id),
+            ended_with_dependency=row.id in rows.dependents_deadlines,
+            expires_at=expires_at,
+            expires_s=expires_s,
+            holder=self._key_holder(self._as_retried(row, at), at),
+            newer=self._newer(row),
+            after=self._dependencies.cancelling(row.id),
+            joins={name: [job_id for job_id in jobs if self._has_failed(job_id)] for name, jobs in joins.items()},
+        )
+
+    def _has_failed(self, job_id: JobId) -> bool:
+        row = self._rows.find(job_id)
+        return row is None or (row.state in ENDED and row.state is not State.DONE)
+
+    def _newer(self, row: JobRow) -> JobId | None:
+        key = self._rows.replace_keys.get(row.id)
+        if key is None or row.state not in ENDED:
+            return None
+        ids = [job_id for job_id, other in self._rows.replace_keys.items() if other == key and job_id > row.id]
+        newer = [
+            other.id
+            for other in map(self._rows.find, ids)
+            if other is not None and other.state is not State.QUEUED and other.started_at is not None
+            if other.kind == row.kind and other.payload != row.payload
+            if other.tenant == row.tenant or None in (other.tenant, row.tenant)
+        ]
+        return max(newer, default=None)
+
+    def _key_holder(self, row: JobRow, at: datetime) -> JobId | None:
+        """Returns the open job that has the unique key of an ended one."""
+        if row.state not in ENDED or row.dedupe_key is None or row.dedupe_scope not in (Scope.OPEN, Scope.QUEUED):
+            return None
+        return self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
+
+    def _as_retried(self, row: JobRow, at: datetime) -> JobRow:
+        """Returns an ended job with the keys that it has after a retry, like the SQL fragment of this name."""
+        if row.state in ENDED and row.dedupe_key == f"pass:{row.kind}":
+            return replace(row, dedupe_key=None, dedupe_scope=None, order_key=row.dedupe_key)
+        holder = self._key_holder(row, at)
+        if holder is not None and row.order_key and row.order_key == self._rows.open[holder].order_key:
+            return replace(row, dedupe_key=None, dedupe_scope=None)
+        return row
+
+    def _apply(self, changes: RetryChanges, at: datetime) -> None:
+        if changes.state is State.QUEUED:
+            row = self._make_due(self._rows.open[changes.id], at)
+        else:
+            row = self._reopen(self._as_retried(self._rows.ended[changes.id], at), changes, at)
+        if changes.clears_progress:
+            row = self._rows.write(row, progress=None)
+        if changes.steps is not None:
+            self._steps.apply_changes(row.id, changes.steps, row.run_after)
+        self._rows.wake([row.kind], at)
+        if changes.state is not State.QUEUED:
+            self._dependencies.job_retried(row)
+            if (cancelled := self._dependencies.settle(row.id, at)) is not None:
+                self._batches.job_ended(cancelled, at)
+
+    def _make_due(self, row: JobRow, at: datetime) -> JobRow:
+        run_after = min(self._dependencies.run_after(row), self._rows.parked_at.get(row.id, at), at)
+        self._steps.retry_now(row.id, at)
+        return self._rows.write(row, run_after=self._dependencies.reschedule(row.id, run_after))
+
+    def _reopen(self, row: JobRow, changes: RetryChanges, at: datetime) -> JobRow:
+        run_after = max(at, changes.run_after or at, self._leases.runs_until.pop(row.id, at))
+        if changes.expires_s is not None:
+            self._rows.expires_s[row.id] = changes.expires_s
+        self._steps.retried(row.id)
+        return self._rows.write(
+            row,
+            state=State.QUEUED,
+            run_after=run_after,
+            expires_at=changes.expires_at,
+            tries=0,
+            finished_at=None,
+            result=None,
+        )

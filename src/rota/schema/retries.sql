@@ -1,0 +1,113 @@
+-- Applies the plans of manual retries. queue/history/retry_plan.py makes every decision, and describes the fields.
+
+-- Makes a join that has returned a failure wait again, for the current outcomes of the jobs that did not succeed.
+CREATE FUNCTION :"schema".reopen_join(of_job uuid, of_name text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE :"schema".steps AS s SET state = 'waiting', ended_at = NULL, due_at = NULL
+    WHERE s.job_id = of_job AND s.name = of_name;
+    WITH outdated AS (
+        DELETE FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.step = of_name AND d.final
+        RETURNING d.*
+    )
+    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step, kind, state, error, other_tenant)
+    SELECT job_id, awaited_id, position, type, step, kind, state, error, other_tenant FROM outdated;
+END
+$$;
+
+-- Applies a StepChanges to a job that the caller has locked. For the timeout, see write_wait.
+CREATE FUNCTION :"schema".apply_step_changes(of_job uuid, changes jsonb, due timestamptz) RETURNS void
+    LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
+DECLARE
+    planned record;
+    signals :"schema".steps[];
+BEGIN
+    SELECT * INTO planned FROM jsonb_to_record(changes)
+        AS c(reopened text[], deleted text[], restored text[], joins text[], clears_from integer, keeps_signals boolean);
+    IF planned.keeps_signals THEN
+        -- The lock keeps a signal from arriving in a row that is about to be deleted.
+        signals := ARRAY(SELECT s FROM :"schema".steps AS s
+                         WHERE s.job_id = of_job AND s.type = 'wait' AND s.number >= planned.clears_from FOR UPDATE);
+    END IF;
+    UPDATE :"schema".steps AS s SET state = 'waiting', result = NULL, tries = 0, ended_at = NULL, due_at = due
+    WHERE s.job_id = of_job AND s.name = ANY (planned.reopened);
+    DELETE FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = ANY (planned.deleted);
+    UPDATE :"schema".steps AS s SET abandoned = false, turn = NULL
+    WHERE s.job_id = of_job AND s.name = ANY (planned.restored);
+    PERFORM :"schema".reopen_join(of_job, name) FROM unnest(planned.joins) AS name;
+    IF planned.clears_from IS NOT NULL THEN
+        PERFORM :"schema".repeat_steps(of_job, planned.clears_from);
+    END IF;
+    INSERT INTO :"schema".steps (job_id, name, type, state, result, result_notes, ended_at)
+    SELECT of_job, k.name, k.type, k.state, k.result, k.result_notes, k.ended_at FROM unnest(signals) AS k
+    WHERE k.state = 'done';
+END
+$$;
+
+-- Applies an array of RetryChanges, and returns the jobs that are queued. It leaves out a job that has changed its state
+-- or has run since it was planned, and one whose key another job holds. Of several with one key, the newest is requeued.
+-- A job whose worker has not confirmed its cancellation may still be running, and waits until that lease has expired.
+CREATE FUNCTION :"schema".apply_retries(plans jsonb, at timestamptz) RETURNS SETOF uuid
+    LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    clock   timestamptz := coalesce(at, now());
+    ended   uuid[];
+    retried uuid[];
+    kinds   text[];
+    planned record;
+    due     timestamptz;
+BEGIN
+    ended := ARRAY(
+        SELECT job.id FROM (SELECT * FROM jsonb_to_recordset(plans) AS p(id uuid, state text, epoch bigint) ORDER BY p.id) AS p
+        CROSS JOIN LATERAL (SELECT e.id FROM :"schema".ended_jobs AS e
+                            WHERE e.id = p.id AND :unindexed(e.state) = p.state AND e.lease_epoch = p.epoch FOR UPDATE) AS job);
+    PERFORM set_config('rota.retry_is_planned', 'on', true);
+    WITH again AS (
+        INSERT INTO :"schema".open_jobs (run_after, tries, last_error, progress, progress_step, :carried_columns)
+        SELECT greatest(clock, runs_until), 0, last_error, progress, progress_step, :carried_columns
+        FROM (SELECT job.* FROM :"schema".ended_jobs AS e CROSS JOIN :as_retried AS job WHERE e.id = ANY (ended)) AS e
+        ORDER BY dedupe_key COLLATE "C", dedupe_scope, e.id DESC
+        ON CONFLICT DO NOTHING
+        RETURNING id
+    ), gone AS (
+        DELETE FROM :"schema".ended_jobs AS e USING again WHERE e.id BETWEEN again.id AND again.id
+    )
+    SELECT array_agg(again.id) INTO retried FROM again;
+    PERFORM set_config('rota.retry_is_planned', '', true);
+
+    FOR planned IN
+        SELECT * FROM jsonb_to_recordset(plans) AS p(id uuid, state text, epoch bigint, steps jsonb, clears_progress boolean,
+                                                     run_after timestamptz, expires_at timestamptz, expires_s double precision)
+        ORDER BY p.id
+    LOOP
+        IF planned.state = 'queued' THEN
+            UPDATE :"schema".open_jobs AS j SET run_after = least(j.run_after, j.parked_at, clock)
+            WHERE j.id = planned.id AND :unindexed(j.state) = 'queued' AND j.lease_epoch = planned.epoch;
+            CONTINUE WHEN NOT FOUND;
+            UPDATE :"schema".steps AS s SET due_at = least(s.due_at, clock)
+            WHERE s.job_id = planned.id AND s.type = 'step' AND s.state = 'waiting';
+            retried := retried || planned.id;
+        ELSIF (planned.id = ANY (retried)) IS NOT TRUE THEN
+            CONTINUE;
+        END IF;
+        IF planned.run_after IS NOT NULL THEN
+            -- The trigger dependent_moved keeps the job waiting for its `after`.
+            UPDATE :"schema".open_jobs AS j
+            SET run_after = greatest(planned.run_after, clock), expires_at = planned.expires_at, expires_s = planned.expires_s
+            WHERE j.id = planned.id;
+        END IF;
+        IF planned.clears_progress THEN
+            UPDATE :"schema".open_jobs AS j SET progress = NULL WHERE j.id = planned.id;
+        END IF;
+        IF planned.steps IS NOT NULL THEN
+            SELECT j.run_after INTO due FROM :"schema".open_jobs AS j WHERE j.id = planned.id;
+            PERFORM :"schema".apply_step_changes(planned.id, planned.steps, due);
+        END IF;
+    END LOOP;
+
+    SELECT array_agg(DISTINCT j.kind) INTO kinds FROM :"schema".open_jobs AS j WHERE j.id = ANY (retried);
+    IF kinds IS NOT NULL THEN
+        PERFORM :"schema".wake(kinds, at);
+    END IF;
+    RETURN QUERY SELECT unnest(retried);
+END
+$$;

@@ -1,0 +1,53 @@
+"""Rows of older releases have some facts only in the text of their errors."""
+
+import pytest
+
+from rota.queue.job import Outcome
+from rota.queue.steps import Succeeded
+from tests.conformance.step_calls import started, states, write, write_all
+from tests.conformance.test_retry_plans import DAY_S, cancelled_dependent, failed, has_progress, plan, retry
+
+
+@pytest.fixture
+def target(stored):
+    """Leaves out the in-memory store, which has no older rows."""
+    return stored
+
+
+async def as_of_an_older_release(queue):
+    await queue.inner.database.fetch("UPDATE rota.tries SET end_reason = NULL, failed_step = NULL")
+    await queue.inner.database.fetch("UPDATE rota.ended_jobs SET ended_with_dependency = NULL, progress_step = NULL")
+
+
+@pytest.mark.parametrize("name", ["hotel", "it's", "a\"b'c", "C:\\new", "a\nb", "a  b", "(.*"])
+async def test_the_failed_step_of_an_older_release_is_read_from_the_error(queue, name):
+    lease = await started(queue)
+    await write_all(queue, failed(lease, "handled", 1), failed(lease, name, 2))
+    await write(queue, Succeeded(lease, "undo", 3, "1"))
+    # The step's own error quotes that of another job.
+    error = f"StepFailed: Step {name!r} failed after 1 try: Step 'handled' failed after 1 try: down"
+    await queue.finish_one(lease, Outcome.FAILED, error=" ".join(error.split()))
+    assert (await plan(queue, lease.job_id)).repeats == []
+    await as_of_an_older_release(queue)
+    assert await retry(queue, lease.job_id) == "needs_choice"
+    await retry(queue, lease.job_id, keep_steps=True)
+    assert await states(queue, lease.job_id) == {"handled": "failed", name: "waiting", "undo": "done"}
+
+
+async def test_a_dependent_of_an_older_release_keeps_its_time(queue):
+    start = queue.at(DAY_S)
+    first, dependent = await cancelled_dependent(queue, run_after=start)
+    await as_of_an_older_release(queue)
+    await queue.inner.database.fetch("UPDATE rota.ended_jobs SET last_error = 'It was to run after job 1 (work)'")
+    await queue.retry_many(first, dependent)
+    await queue.finish_one(await queue.claim_one(first))
+    assert (await queue.row(dependent)).run_after == start
+
+
+async def test_progress_of_an_unknown_step_goes_with_any_step(queue):
+    lease = await started(queue)
+    await write(queue, Succeeded(lease, "report", 1, "1"))
+    await queue.finish_one(lease, Outcome.FAILED, progress='{"next_page": 4}', progress_step=0)
+    await as_of_an_older_release(queue)
+    await retry(queue, lease.job_id, from_step="report")
+    assert not await has_progress(queue, lease.job_id)
