@@ -511,6 +511,73 @@ BEGIN
 END
 $$;
 
+-- Inserts a job of add_jobs, and returns false if another open job holds its key.
+CREATE FUNCTION :"schema".insert_keyed_job(job record, clock timestamptz, at timestamptz) RETURNS boolean
+    LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO :"schema".open_jobs
+        (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
+         execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
+         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate,
+         payload_notes, replace_key)
+    VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
+            job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
+            job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
+            job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
+            job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
+            job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END,
+            :notes_of(job), CASE WHEN job.dedupe_scope IN ('replace', 'debounce') THEN job.dedupe_key END)
+    ON CONFLICT DO NOTHING;
+    RETURN FOUND;
+END
+$$;
+
+-- Whether a job that runs in this transaction's snapshot is still running. FOR KEY SHARE ignores heartbeats and
+-- progress, and fails after the end of a lease. The block is rolled back, because its lock would delay the job's end.
+CREATE FUNCTION :"schema".is_still_running(of_job uuid) RETURNS boolean
+    LANGUAGE plpgsql STRICT SET enable_seqscan = off AS $$
+DECLARE
+    is_running boolean;
+BEGIN
+    PERFORM FROM :"schema".open_jobs AS o WHERE o.id = of_job AND :unindexed(o.state) = 'leased' FOR KEY SHARE;
+    is_running := FOUND;
+    -- finish_with may have left the row unchanged, also in this transaction. Its role cannot read this table.
+    IF is_running AND has_table_privilege(':"schema".pending_successes', 'INSERT') THEN
+        INSERT INTO :"schema".pending_successes (job_id, epoch) VALUES (of_job, 0) ON CONFLICT DO NOTHING;
+        is_running := FOUND;
+    END IF;
+    RAISE SQLSTATE 'RT000';
+EXCEPTION
+    WHEN SQLSTATE 'RT000' THEN RETURN is_running;
+    WHEN serialization_failure OR insufficient_privilege THEN RETURN false;
+END
+$$;
+
+-- Like insert_keyed_job, for an open key above READ COMMITTED. There, ON CONFLICT raises a serialization failure if the
+-- holder's row has changed since the snapshot, as it does with each heartbeat and each report of progress.
+CREATE FUNCTION :"schema".insert_despite_snapshot(job record, clock timestamptz, at timestamptz) RETURNS boolean
+    LANGUAGE plpgsql AS $$
+BEGIN
+    -- A new key needs no subtransaction. But serializable transactions that look up new keys conflict with each other.
+    IF current_setting('transaction_isolation') <> 'serializable' THEN
+        IF :"schema".key_holder(job.dedupe_key, 'open') IS NULL THEN
+            RETURN :"schema".insert_keyed_job(job, clock, at);
+        END IF;
+    END IF;
+    BEGIN
+        RETURN :"schema".insert_keyed_job(job, clock, at);
+    EXCEPTION WHEN serialization_failure THEN
+        IF :"schema".is_still_running(:"schema".key_holder(job.dedupe_key, 'open')) THEN
+            RETURN false;
+        END IF;
+    END;
+    -- This fails again, unless the holder has just ended.
+    RETURN :"schema".insert_keyed_job(job, clock, at);
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".insert_keyed_job, :"schema".is_still_running, :"schema".insert_despite_snapshot
+    TO PUBLIC;
+
 -- Adds jobs inside the caller's transaction. Rows in the same order: number (from 1), id, created; created is false
 -- when another job holds the key, and id is then that job's. An insert that meets an uncommitted duplicate waits for its
 -- transaction. The scopes replace, merge and debounce are stored as queued: they say what becomes of the job that holds
@@ -624,21 +691,10 @@ BEGIN
                     ON CONFLICT (dedupe_key) DO UPDATE SET job_id = EXCLUDED.job_id, until = EXCLUDED.until
                     WHERE t.until <= clock;
                 END IF;
-                IF job.stored_scope IN ('open', 'queued') OR FOUND THEN
-                    INSERT INTO :"schema".open_jobs
-                        (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-                         execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
-                         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate,
-                         payload_notes, replace_key)
-                    VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
-                            job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
-                            job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
-                            job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
-                            job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
-                            job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END,
-                            :notes_of(job), CASE WHEN job.dedupe_scope IN ('replace', 'debounce') THEN job.dedupe_key END)
-                    ON CONFLICT DO NOTHING;
-                    EXIT WHEN FOUND;
+                IF job.stored_scope = 'open' AND current_setting('transaction_isolation') <> 'read committed' THEN
+                    EXIT WHEN :"schema".insert_despite_snapshot(job, clock, at);
+                ELSIF job.stored_scope IN ('open', 'queued') OR FOUND THEN
+                    EXIT WHEN :"schema".insert_keyed_job(job, clock, at);
                 END IF;
                 holder := :"schema".key_holder(job.dedupe_key, job.stored_scope);
                 CONTINUE WHEN holder IS NULL;
