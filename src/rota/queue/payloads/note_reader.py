@@ -165,33 +165,62 @@ class _Reader:
     def _settled(self, record: Any, note: Note, json: Any, kept: set[str]) -> Any:
         """Returns a validated record, or its replacement if the validation has changed a field that must be kept."""
         cls: Any = type(record)
-        validated = (self.snapshot and fields_of(record)) or {}
+        validated = fields_of(record) if self.snapshot else None
         corrected = self._apply(record, note, json, kept)
         if not corrected or not records.convertible_fields(cls):
             return record
         # The class's code has seen wrong values, so nothing that it has derived can be trusted.
-        fields = fields_of(record) or {}
-        given = {name: fields[name] for name in fields if self.snapshot or name in kept | corrected}
-        fresh = self._validated_around(cls, given, note, json)
-        if fresh is not INVALID:
-            altered = _differing(given, fresh)
-            # A snapshot lacks the fields that were added later, which a hook may derive but must not convert.
-            if not altered or not (altered & note.rules.keys() or self._unstable(fresh, given, note, json)):
-                self._apply(fresh, note, json, set())
-                return fresh
-        # A hook converts fields itself, so the record is restored as it was sent.
-        if self.snapshot is not None:
-            # Its source was converted only once, so only the attributes that follow from a generated field are wrong.
-            if fresh is not INVALID and (other := self._validated_around(cls, validated, note, json)) is not INVALID:
-                for name in _differing(records.attributes_of(fresh), other) - _differing(_state(record), other):
-                    records.assign(record, name, getattr(fresh, name))
+        given = fields_of(record) or {}
+        if self.snapshot is None:
+            given = {name: value for name, value in given.items() if name in kept | corrected}
+        rebuilt = self._validated_around(cls, given, note, json)
+        if self._hooks_keep_fields(rebuilt, given, note, json):
+            return self._as_rebuilt(rebuilt, note, json)
+        if validated is not None:
+            return self._as_first_received(record, rebuilt, validated, note, json)
+        return self._as_sent(record, rebuilt, given, note, json)
+
+    def _hooks_keep_fields(self, rebuilt: Any, given: dict[str, Any], note: Note, json: Any) -> bool:
+        """Returns whether the hooks of a class have accepted the given fields, and converted none of them."""
+        if rebuilt is INVALID:
+            return False
+        altered = _differing(given, rebuilt)
+        if not altered:
+            return True
+        if altered & note.rules.keys():
+            return False
+        # A snapshot lacks the fields that were added later, which a hook may derive but must not convert.
+        return not self._unstable(rebuilt, given, note, json)
+
+    def _as_rebuilt(self, rebuilt: Any, note: Note, json: Any) -> Any:
+        """Returns a record whose hooks have run on the right fields, so all that they have derived is right."""
+        self._apply(rebuilt, note, json, set())
+        return rebuilt
+
+    def _as_first_received(self, record: Any, rebuilt: Any, validated: dict[str, Any], note: Note, json: Any) -> Any:
+        """Restores a snapshot of a record whose hooks convert its fields.
+
+        The snapshot's source was converted only once, so only the attributes that follow from a generated field are
+        wrong. `validated` has the fields before the snapshot replaced them.
+        """
+        if rebuilt is INVALID:
             return record
-        derived = set() if fresh is INVALID else self._unstable(fresh, given, note, json)
-        self._apply(record, note, json, _with_same_rules(cls, note) if self.is_unedited else set())
-        stored = {name for name in fields if records.key_of(cls, name, records.as_object(cls, json))}
-        random = _differing(_state(record), fresh) if derived else set()
-        lost = derived - stored - random - note.attributes.keys()
-        if lost := lost | {name for name, noted in note.attributes.items() if noted is None}:
+        control = self._validated_around(type(record), validated, note, json)
+        if control is INVALID:
+            return record
+        from_snapshot = _differing(records.attributes_of(rebuilt), control)
+        converted_twice = _differing(_state(record), control)
+        for name in from_snapshot - converted_twice:
+            records.assign(record, name, getattr(rebuilt, name))
+        return record
+
+    def _as_sent(self, record: Any, rebuilt: Any, given: dict[str, Any], note: Note, json: Any) -> Any:
+        """Restores a record whose hooks convert its fields. Raises `PayloadError` if they derive what is not stored."""
+        cls: Any = type(record)
+        derived = set() if rebuilt is INVALID else self._unstable(rebuilt, given, note, json)
+        kept = _with_same_rules(cls, note) if self.is_unedited else set()
+        self._apply(record, note, json, kept)
+        if lost := _lost_attributes(record, rebuilt, derived, note, json):
             raise _not_stored(cls, min(lost))
         return self._with_attributes(record, note)
 
@@ -370,6 +399,20 @@ def _state(record: Any) -> dict[str, Any]:
 def _differing(expected: Mapping[str, Any], record: Any) -> set[str]:
     state = _state(record)
     return {name for name, value in expected.items() if are_distinct(value, state.get(name))}
+
+
+def _lost_attributes(record: Any, rebuilt: Any, derived: set[str], note: Note, json: Any) -> set[str]:
+    """Returns what a hook derives from converted fields, if neither the value nor its notes have it."""
+    lost = {name for name, noted in note.attributes.items() if noted is None}
+    if not derived:
+        return lost
+    cls = record.__class__
+    stored = records.as_object(cls, json)
+    restorable = {name for name in fields_of(record) or () if records.key_of(cls, name, stored)}
+    restorable |= note.attributes.keys()
+    # Both records were built from the same fields, so what differs between them is random.
+    random = _differing(_state(record), rebuilt)
+    return lost | (derived - restorable - random)
 
 
 def _not_stored(cls: type, name: str) -> PayloadError:
