@@ -3,7 +3,7 @@
 The database validates jobs again (`rota.job_ok`), because they can also be enqueued in SQL.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -12,7 +12,7 @@ from typing import Any, Final, TypedDict
 
 from msgspec import Struct, structs
 
-from rota.errors import BatchNotFound, EnqueueError, JobNotFound
+from rota.errors import BatchNotFound, EnqueueError, JobNotFound, PayloadError
 from rota.formats.durations import Duration, to_seconds
 from rota.model.ids import BatchId, JobId
 from rota.model.stored_options import LEFT_OUT, OPTIONS, refused_by
@@ -69,6 +69,29 @@ class KindRules(Struct, frozen=True):
     max_tries: int | None = None
     at_most_once: bool = False
     why_no_timeout: str | None = None
+
+
+class ExpiredJob(NewJob, frozen=True, gc=False):
+    """A job whose arguments have become invalid since an earlier run built it. Only a stored step can take it.
+
+    Attributes:
+        _reason: The message of the `PayloadError` that adding it raises.
+        _path: The path of that error.
+    """
+
+    _reason: str = ""
+    _path: str = "$"
+
+
+def expired_job(kind: str, error: PayloadError, options: Mapping[str, Any]) -> NewJob:
+    """Returns a job that raises this error if it is added."""
+    job = build_job(kind, **options)
+    return ExpiredJob(**structs.asdict(job), _reason=str(error), _path=error.path)
+
+
+def _refuse_expired(job: NewJob) -> None:
+    if isinstance(job, ExpiredJob):
+        raise PayloadError(job._reason, path=job._path)
 
 
 def build_job(
@@ -165,6 +188,7 @@ def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any
 
 def _unchanged(job: NewJob, given: dict[str, Any]) -> NewJob:
     """Returns a job that was passed instead of a kind. Raises `EnqueueError` if another argument is given."""
+    _refuse_expired(job)
     if given["payload"] is not None or any(given[option.name] not in (None, option.default) for option in OPTIONS):
         raise EnqueueError(
             f"The job of task {job.kind!r} is already built, so it takes no payload and no options. "
@@ -215,6 +239,7 @@ def following(follow_up: NewJob, jobs: Iterable[NewJob]) -> NewJob:
 
 def checked_follow_up(job: NewJob) -> NewJob:
     """Returns the job, or raises `EnqueueError` if it has an option that the follow-up of a batch cannot have."""
+    _refuse_expired(job)
     for name in refused_by("then", values_of(job)):
         raise EnqueueError(f"The follow-up of a batch cannot have `{name}`: {LEFT_OUT['then'][name]}.")
     return job
@@ -319,6 +344,7 @@ def checked(jobs: Iterable[Any]) -> list[NewJob]:
     """Returns the jobs as a list. Raises `EnqueueError` if any of them is not a `NewJob`."""
     given = list(jobs)
     if not set(map(type, given)) <= {NewJob}:
-        invalid = next(job for job in given if not isinstance(job, NewJob))
+        invalid = next(job for job in given if type(job) is not NewJob)
+        _refuse_expired(invalid)
         raise EnqueueError(f"{invalid!r} is not a NewJob: create one with app.new(task, payload).")
     return given

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from rota.queue.payloads import received
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson
 from rota.queue.steps import Step
@@ -20,7 +21,7 @@ class Reception:
     def decode(self, step: Step) -> str | None:
         """Returns the notes to store, if any. A call that is cancelled meanwhile asks again, and gets the same."""
         if self._text is None:
-            self._text = ReceivedJson(step.result or "null", parse_notes(step.notes))
+            self._text = ReceivedJson(step.result or "null", parse_notes(step.notes), received.from_steps())
             try:
                 self._value = self._decode(self._text)
             except Exception as error:

@@ -14,10 +14,11 @@ from rota.errors import PayloadError, StepError
 from rota.formats.text import visible
 from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
-from rota.queue.payloads import annotations
+from rota.queue.payloads import annotations, received
 from rota.queue.payloads.adapters import Adapter, Takes
 from rota.queue.payloads.codec import MASKED, decoder, encode
 from rota.queue.payloads.lost_types import lost_result_type
+from rota.queue.payloads.noted import NotedJson
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
 from rota.queue.steps import RESULT_BYTES_MAX
@@ -219,6 +220,8 @@ def _reason(error: PayloadError) -> str:
 
 def decode_result(name: str, text: str | None, decode: Decode, *, what: str = "stored result") -> Any:
     """Decodes a stored result or signal. Raises `StepError` if it does not fit the type."""
+    if type(text) is NotedJson:
+        received.from_steps().add(text, text.note)
     try:
         return decode(text or "null")
     except PayloadError as error:

@@ -5,10 +5,8 @@ from typing import Any, Final
 
 from rota.errors import JobNotFound, PayloadError, SignalRefused
 from rota.queue.job import Dedupe, Scope
-from rota.queue.payloads.codec import check_text, encode, is_plain
-from rota.queue.payloads.note_writer import Use, note_on
-from rota.queue.payloads.noted import noted
-from rota.queue.payloads.round_trip import encode_output
+from rota.queue.payloads.codec import check_text, encode
+from rota.queue.payloads.round_trip import encode_sent
 from rota.queue.steps import NAME_LENGTH_MAX, RESULT_BYTES_MAX
 
 UNREAD_MAX: Final = 10_000
@@ -35,10 +33,9 @@ def encode_message(name: Any, value: Any, key: Any) -> str:
 def _encoded(what: str, name: Any, value: Any) -> str:
     _check_name(f"{what} name", name)
     try:
-        text = encode_output(value, _write, what=f"value of {what} {name!r}", whole_models=True)
+        return encode_sent(value, _write, what=f"value of {what} {name!r}")
     except PayloadError as error:
         raise SignalRefused(str(error)) from None
-    return text if is_plain(value, text) else noted(text, note_on(value, text, Use.SIGNAL))
 
 
 def _check_name(what: str, name: Any) -> None:

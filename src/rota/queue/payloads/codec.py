@@ -439,7 +439,7 @@ def _decodable(wanted: Any, value: Any, *, protocols: Mapping[Any, type] | None 
 
 
 @functools.cache
-def _by_name(model: Any) -> Mapping[str, bool]:
+def reading_by_name(model: Any) -> Mapping[str, bool]:
     """Returns the `by_name` option if pydantic supports it (2.11 and later).
 
     A model is stored under its field names, but by default it reads only their aliases.
@@ -449,7 +449,7 @@ def _by_name(model: Any) -> Mapping[str, bool]:
 
 def _validate_pydantic(model: Any, text: str | bytes) -> Any:
     try:
-        return model.model_validate_json(text, **_by_name(model))
+        return model.model_validate_json(text, **reading_by_name(model))
     except ValueError as error:
         if not hasattr(error, "errors"):
             raise

@@ -17,9 +17,10 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import PayloadError
-from rota.queue.payloads import annotations
+from rota.queue.payloads import annotations, records
 from rota.queue.payloads.adapters import instructs_pydantic
 from rota.queue.payloads.codec import MASKED, children, class_decoder, encode, fields_of, is_model, is_secret, key_step
+from rota.queue.payloads.model_checks import passes_checks
 from rota.queue.payloads.note_writer import Use, note_on
 from rota.queue.payloads.noted import noted
 from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
@@ -32,6 +33,7 @@ _EXCLUDED: Final = "is left out when the model is serialized: remove `exclude`, 
 _PRIVATE: Final = "is a private attribute, which is not stored: make it a field"
 _UNKNOWN_KEY: Final = "is lost, because its TypedDict has no such key"
 _COLLIDING: Final = "has keys that become the same string in JSON"
+_UNREADABLE: Final = "has fields that its class {} refuses: correct them, or send the input of the class as a dict"
 _NO_JSON: Final = object()
 
 
@@ -103,6 +105,37 @@ def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterat
                 done.add(id(value))
             elif not _is_dumped_unchanged(value):
                 yield from (replace(each, minor=each.reason != MASKED) for each in own)
+
+
+def find_unreadable(root: Any) -> Iterator[Difference]:
+    """Finds the records in a signal or message that their own class would refuse, even with their notes."""
+    done: set[int] = set()
+    for path, value, _ in parts(root, "$", done=done):
+        if fields_of(value) is None or not _validates_itself(value.__class__):
+            continue
+        done.add(id(value))
+        if _is_readable(value):
+            continue
+        # A valid model may be serialized for a reader of another type. `find_losses` reports that.
+        if not is_model(value) or _is_dumped_unchanged(value) or not passes_checks(value):
+            yield Difference(path, _UNREADABLE.format(type(value).__name__))
+
+
+def _validates_itself(cls: type) -> bool:
+    return hasattr(cls, "__pydantic_validator__") or records.has_hooks(cls)
+
+
+def _is_readable(record: Any) -> bool:
+    try:
+        decode = class_decoder(record.__class__)
+    except (TypeError, NameError):
+        return True  # Its reader declares another type.
+    text = encode(record, as_input=True)
+    try:
+        decode(noted(text, note_on(record, text, Use.SIGNAL)))
+    except PayloadError:
+        return False
+    return True
 
 
 def find_base64(sent: Any, got: Any) -> Iterator[Difference]:

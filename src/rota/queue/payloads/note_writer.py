@@ -14,11 +14,11 @@ from uuid import UUID
 import msgspec
 
 from rota.errors import PayloadError
-from rota.queue.payloads import annotations, records
+from rota.queue.payloads import annotations, received, records
 from rota.queue.payloads.codec import INVALID, decode_as, decode_scalar, encode, fields_of, is_plain
 from rota.queue.payloads.dict_order import note_on_json, note_on_keys
+from rota.queue.payloads.model_checks import passes_checks
 from rota.queue.payloads.note import ANY_VALUE, DEPTH_MAX, NO_NOTE, Note, checksum_of, note_on_parts
-from rota.queue.payloads.partial_validation import passes_checks
 from rota.queue.payloads.scalars import ATOMS, STANDARD, are_distinct, are_equal
 
 
@@ -163,7 +163,8 @@ class _Writer:
     def _keeps_invalid(self, record: Any, *, has_invalid_models: bool) -> bool:
         """Returns whether a record that refuses its own JSON may be restored without validation."""
         if not records.is_pydantic(type(record)):
-            return has_invalid_models  # Unlike a model, a dataclass has never checked the types of its fields.
+            # Unlike a model, a dataclass has never checked the types of its fields.
+            return has_invalid_models or received.match(record).is_whole
         is_kept = self.use in _FINISHED or passes_checks(record)
         self.invalid_models += is_kept
         return is_kept

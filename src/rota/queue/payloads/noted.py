@@ -13,6 +13,7 @@ from rota.queue.payloads.dict_order import in_order
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
 from rota.queue.payloads.note_reader import from_notes, restore
 from rota.queue.payloads.note_writer import Use, note_on
+from rota.queue.payloads.received import Received
 from rota.queue.payloads.scalars import are_equal
 
 
@@ -31,29 +32,36 @@ class NotedJson(SelfDecoding):
 
 
 class ReceivedJson(NotedJson):
-    """JSON text that a job decodes again in each replay. Decoding it takes a snapshot, if its type needs one."""
+    """JSON text that a job decodes again in each replay. Decoding it takes a snapshot, if its type needs one.
 
-    __slots__ = ("_parts", "_stored")
+    Attributes:
+        received: Gets each value that is decoded from this text or its parts.
+    """
+
+    __slots__ = ("_parts", "_stored", "received")
+    received: Received
     _parts: dict[str, "ReceivedJson"]
     _stored: Note
 
-    def __new__(cls, text: str, note: Note) -> Self:
+    def __new__(cls, text: str, note: Note, received: Received | None = None) -> Self:
         """Takes the text and its stored note."""
         self = super().__new__(cls, text)
         self.note, self._stored, self._parts = note, note, {}
+        self.received = received or Received()
         return self
 
     def decoded(self, decode: Callable[[str], Any], annotation: Any) -> Any:
         """Returns the value, given the decoder for plain text."""
         value = super().decoded(decode, annotation)
         self.note = with_snapshot(self, value, annotation)
+        self.received.add(self, self.note)
         return value
 
     def part(self, key: str, text: str, note: Note = NO_NOTE) -> str:
         """Returns the text of one field, whose snapshot belongs to this value. `note` is the field's newer note."""
         own = self.note.part(key)
         note = own if note is NO_NOTE else msgspec.structs.replace(note, snapshot=own.snapshot)
-        return self._parts.setdefault(key, ReceivedJson(text, note))
+        return self._parts.setdefault(key, ReceivedJson(text, note, self.received))
 
     def new_notes(self) -> str | None:
         """Returns the notes that must be stored before a step depends on the value, or None if they are."""

@@ -41,6 +41,7 @@ from rota.queue.payloads.differences import (
     find_base64,
     find_differences,
     find_losses,
+    find_unreadable,
 )
 from rota.queue.payloads.lost_types import warn_of_lost_types
 from rota.queue.payloads.note_writer import Use, note_on
@@ -289,6 +290,16 @@ def encode_job_result(value: Any) -> str:
         return noted(text, note_on_json(value))
     _check_output(value, text, what="result", whole_models=False)
     return noted(text, note_on(value, text, Use.JOB_RESULT))
+
+
+def encode_sent(value: Any, write: Write, *, what: str) -> str:
+    """Like `encode_output`, for a signal or message with its notes. It also refuses what a worker would discard."""
+    text = encode_output(value, write, what=what, whole_models=True)
+    if is_plain(value, text):
+        return text
+    if (difference := _first(find_unreadable(value))) is not None:
+        raise refusal(what, difference)
+    return noted(text, note_on(value, text, Use.SIGNAL))
 
 
 def _with_order(flat: dict[str, Any], text: str) -> str:

@@ -6,6 +6,7 @@ import sys
 import typing
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import AbstractContextManager
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 import msgspec
@@ -14,11 +15,14 @@ from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
+from rota.queue.new_job import expired_job
+from rota.queue.payloads.expiry import has_expired
 from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions, check_names
 from rota.worker.handlers.task_arguments import Arguments
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
 
@@ -148,7 +152,8 @@ class Task(Generic[P, R_co]):
         """Builds and validates a job without enqueueing it, for `enqueue_many`, batches and `ctx.enqueue`.
 
         Raises:
-            PayloadError: The arguments are invalid, as for `enqueue`.
+            PayloadError: The arguments are invalid, as for `enqueue`. In a replay, the error for a time that has passed
+                since the job was created is raised only if the new job is added.
             EnqueueError: An option of `using` is invalid.
         """
         options = dict(self.__rota_options__)
@@ -156,7 +161,13 @@ class Task(Generic[P, R_co]):
             raise EnqueueError(f"{self.name}.new() cannot use conn=…: pass it to the call that enqueues the job.")
         if options.pop("database", None) is not None:
             raise EnqueueError(f"{self.name}.new() cannot use database=…: enqueue the job through app.on(name).")
-        job = self._app.new(self.name, self._arguments.by_name(args, kwargs), **options)
+        named = self._arguments.by_name(args, kwargs)
+        try:
+            job = self._app.new(self.name, named, **options)
+        except PayloadError as error:
+            if not _may_repeat_valid_call(named, error):
+                raise
+            return expired_job(self.name, error, options)
         # `ctx.spawn` takes 0 for the default, and replaces it. It keeps None, which is stored as 0.
         return msgspec.structs.replace(job, priority=None) if options.get("priority") == 0 else job
 
@@ -225,6 +236,15 @@ def explain_enqueue(function: Callable[..., Any]) -> None:
     if inspect.isfunction(function):
         for method in _ENQUEUE_METHODS:
             vars(function).setdefault(method, refuse)
+
+
+def _may_repeat_valid_call(named: Mapping[str, Any], error: PayloadError) -> bool:
+    """Returns whether an earlier run may have built a job from these arguments, and passed it to a stored step."""
+    context = CURRENT.get()
+    if context is None or (run := context._steps_if_any()) is None:
+        return False
+    is_replaying = run.branches.logs.is_holding or run.branches.scheduler.turns.is_replaying
+    return is_replaying and has_expired(named, error.path, since=context.job.created_at, now=datetime.now(UTC))
 
 
 def _result_of(task: Task[..., Any], text: str) -> Any:

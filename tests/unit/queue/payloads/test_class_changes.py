@@ -243,6 +243,6 @@ def test_a_model_that_was_made_invalid_is_kept_only_as_a_result(name, value):
     for one in (refund, refund.parts[0]):
         with pytest.raises(rota.PayloadError):
             PayloadType(list[Refund]).encode([one])
-        with pytest.raises(rota.PayloadError):
+        with pytest.raises(rota.SignalRefused):
             signal(Refund, one)
         assert step(Refund, one)[0] == result(Refund, one)[0] == one

@@ -1,0 +1,46 @@
+"""Copies a value before a validator gets it, because a validator may change its argument."""
+
+import copy
+from collections import deque
+from collections.abc import Iterator, Mapping, Set
+from typing import Any, TypeVar
+
+from rota.queue.payloads import records
+from rota.queue.payloads.codec import fields_of
+
+T = TypeVar("T")
+
+
+def copied(value: T) -> T:
+    """Returns a deep copy that shares what cannot be copied, such as a private lock or client."""
+    try:
+        return copy.deepcopy(value)
+    except Exception:
+        return copy.deepcopy(value, {id(part): part for part in _leaves(value) if not _can_copy(part)})
+
+
+def _leaves(root: Any) -> Iterator[Any]:
+    """Yields the parts of a value that are neither records nor containers."""
+    seen: set[int] = set()
+    todo = [root]
+    while todo:
+        part = todo.pop()
+        if id(part) in seen:
+            continue
+        seen.add(id(part))
+        if (fields := fields_of(part)) is not None:
+            todo += [*fields.values(), *records.attributes_of(part).values()]
+        elif isinstance(part, Mapping):
+            todo += part.values()
+        elif isinstance(part, list | tuple | deque | Set):
+            todo += part
+        else:
+            yield part
+
+
+def _can_copy(value: Any) -> bool:
+    try:
+        copy.deepcopy(value)
+    except Exception:
+        return False
+    return True
