@@ -1,6 +1,7 @@
 """A duplicate of a running job, in a transaction whose snapshot is older than the job's last report of progress."""
 
 import asyncio
+from contextlib import asynccontextmanager
 from uuid import uuid4
 
 import asyncpg
@@ -9,11 +10,23 @@ import pytest
 import rota
 from rota.queue.job import Finish, Outcome
 from tests.integration.worker import test_old_snapshots
-from tests.integration.worker.test_old_snapshots import claim, finish, old_snapshot
+from tests.integration.worker.test_old_snapshots import claim, finish
 
 bench = test_old_snapshots.bench
 KEY = rota.open_key("export")
 levels = pytest.mark.parametrize("isolation", ["repeatable_read", "serializable"])
+
+
+@asynccontextmanager
+async def old_snapshot(bench, lease, isolation="repeatable_read"):
+    conn = await asyncpg.connect(bench.store.database.target.dsn)
+    try:
+        async with conn.transaction(isolation=isolation):
+            await conn.execute("SELECT 1")
+            await bench.conn.execute("UPDATE rota.open_jobs SET progress = '50' WHERE id = $1", lease.job_id)
+            yield conn
+    finally:
+        await conn.close()
 
 
 async def enqueue(conn, key=KEY.key):

@@ -4,9 +4,8 @@ A `FutureDatetime` passes, and a validator may look up data that changes. Neithe
 has received and left as it was.
 """
 
-import threading
 from collections import defaultdict
-from itertools import product
+from itertools import count, product
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -28,8 +27,8 @@ class Received:
     def __init__(self) -> None:
         self._values: list[tuple[str, Note]] = []
         self._records_with: defaultdict[_Field, set[int]] = defaultdict(set)
-        self._count = 0
-        self._lock = threading.Lock()
+        self._numbers = count()
+        self._indexed = 0
 
     def add(self, text: str, note: Note) -> None:
         """Adds a value that the job has decoded."""
@@ -40,19 +39,19 @@ class Received:
 
     def records_with(self, field: _Field) -> set[int]:
         """Returns a number for each record that has this field."""
-        with self._lock:
-            while self._values:
-                text, note = self._values.pop()
-                self._index(msgspec.json.decode(text), note)
-            return self._records_with.get(field, set())
+        # Two threads may index the same value, which changes no answer.
+        while (position := self._indexed) < len(self._values):
+            text, note = self._values[position]
+            self._index(msgspec.json.decode(text), note)
+            self._indexed = position + 1
+        return self._records_with.get(field, set())
 
     def _index(self, stored: Any, note: Note) -> None:
         if "root" in note.rules and not (isinstance(stored, dict) and "root" in stored):
             stored = {"root": stored}
         if note is NO_NOTE or not isinstance(stored, dict | list):
             return
-        self._count += 1
-        number = self._count
+        number = next(self._numbers)
         for key, item in stored.items() if isinstance(stored, dict) else enumerate(stored):
             if note.type and note.rules:
                 self._records_with[note.type, str(key), checksum_of(item)].add(number)
