@@ -3,6 +3,7 @@
 import pytest
 
 from rota.queue.job import Finish, Outcome
+from rota.queue.steps import Succeeded, Wait
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page
 from tests.integration.console.test_jobs_browser import button, confirm
@@ -47,3 +48,40 @@ async def test_the_pages_show_the_plan(site, jobs):
     await confirm(page)
     await expect(page.locator("#notices")).to_contain_text("Dependents queued again: 2.")
     assert await jobs.step_names(trip) == []
+
+
+async def paid_order(jobs):
+    run = await jobs.start("order", tenant="acme")
+    await jobs.store.steps.signal(run.id, f"paid {MARKUP}", "true")
+    await jobs.store.steps.write([Wait(run.lease, f"paid {MARKUP}", 1), Succeeded(run.lease, "charge", 2, "1")])
+    await jobs.store.finish([Finish(run.lease, Outcome.FAILED, error="No carrier")])
+    return run.id
+
+
+async def signals_of(jobs, job_id):
+    return [step.name for step in (await jobs.store.steps.load(job_id)).steps if step.number is None]
+
+
+async def test_the_api_names_the_signals_that_it_discards(site, jobs):
+    kept, discarded = await paid_order(jobs), await paid_order(jobs)
+    client = await site.client("operator", tenant="acme")
+    assert f"/jobs/{kept}/retry?restart=true" in (await client.get(f"/jobs/{kept}")).text
+    assert "Keep the signals" in (await client.get(f"/jobs/{kept}/retry?restart=true")).text
+    assert "Keep the signals" not in (await client.get(f"/jobs/{kept}/retry?from_step=charge")).text
+    answer = await client.post(f"/api/jobs/{discarded}/retry", json={"restart": True})
+    assert "It discards signal" in answer.json()["message"]
+    await client.post(f"/api/jobs/{kept}/retry", json={"restart": True, "keep_signals": True})
+    assert (await signals_of(jobs, kept), await signals_of(jobs, discarded)) == ([f"paid {MARKUP}"], [])
+
+
+@pytest.mark.ci
+async def test_the_console_asks_about_signals(site, jobs):
+    order = await paid_order(jobs)
+    page = await site.page(f"/jobs/{order}/correct", "operator")
+    await check_page(page, "retry-correct-signals")
+    page = await site.page(f"/jobs/{order}", "operator")
+    await page.get_by_role("link", name="Retry from the start").click()
+    await check_page(page, "retry-signals")
+    await button(page, "Keep the signals and retry").click()
+    await expect(page.locator("#signals")).to_contain_text("paid")
+    assert await signals_of(jobs, order) == [f"paid {MARKUP}"]
