@@ -1,4 +1,4 @@
-"""Rota's connections to a primary with a synchronous standby: unconfirmed commits, dead machines, choice of host."""
+"""Rota with a primary and a standby: unconfirmed and lost commits, dead machines, choice of host."""
 
 import asyncio
 import socket
@@ -7,15 +7,18 @@ from contextlib import closing
 
 import pytest
 
+import rota
 from rota.errors import DatabaseAway
 from rota.io.postgres import database, hosts
 from rota.io.postgres.database import Database, Target, connect
 from rota.io.postgres.direct import DirectConnection
 from rota.io.postgres.job_pool import JobPool
+from rota.steps.io.records import FAILOVER_S_MIN
 from tests.faults.network import network
 from tests.faults.processes import WAIT_S, until
 from tests.faults.proxy import Proxy
 from tests.faults.replication import PRIMARY, STANDBY, cluster
+from tests.integration.worker.test_worker import working
 
 CLIENT = "client"
 ENQUEUE = "SELECT rota.enqueue('thumbnail')"
@@ -183,6 +186,55 @@ def test_connections_to_a_dead_primary_break_and_later_ones_go_straight_to_the_n
             idle.terminate()
             await for_handlers.stop()
             await pool.stop()
+
+    with network(PRIMARY, STANDBY, CLIENT) as net, cluster(net, fast_place) as servers:
+        net.call(CLIENT, lambda: asyncio.run(scenario(net, servers)))
+
+
+def test_workflows_replay_the_records_that_an_asynchronous_standby_has_missed(fast_place, monkeypatch):
+    monkeypatch.setattr(hosts, "_last_primary", {})
+
+    async def scenario(net, servers):
+        app = rota.App(settings=rota.Settings(dsn=servers.dsn, poll_s=0.1))
+        claimed, recorded, charges = asyncio.Barrier(4), asyncio.Barrier(4), []
+
+        async def meet(ctx, barrier):
+            """Waits while the test acts between its own two waits."""
+            if ctx.job.lease.epoch == 1:
+                await barrier.wait()
+                await barrier.wait()
+
+        @app.job
+        async def child(ctx):
+            return "child"
+
+        @app.job(max_tries=1)
+        async def flow(ctx, way: str):
+            await meet(ctx, claimed)
+            if way == "step":
+                await ctx.step("charge", charges.append, "charge")
+            else:
+                spawned = await ctx.spawn("child", child, delay_s=3600 if ctx.job.lease.epoch == 1 else 0)
+            await meet(ctx, recorded)
+            return await ctx.join("join", [spawned]) if way == "join" else None
+
+        async with asyncio.timeout(2 * WAIT_S), working(app):
+            jobs = [await app.enqueue(flow, way) for way in ("join", "spawn", "step")]
+            await claimed.wait()
+            servers.primary.sql("ALTER SYSTEM SET synchronous_commit = local")
+            servers.primary.sql("SELECT pg_reload_conf()")
+            net.cut(PRIMARY, STANDBY)
+            await claimed.wait()
+            await recorded.wait()
+            await asyncio.sleep(FAILOVER_S_MIN)
+            servers.primary.crash()
+            await asyncio.to_thread(servers.standby.promote)
+            assert servers.standby.sql("SELECT name FROM rota.steps") == []
+            await recorded.wait()
+            assert [await app.result(job) for job in jobs] == [["child"], None, None]
+        await app.stop()
+        assert charges == ["charge"] * 2
+        assert servers.standby.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'child'") == [2]
 
     with network(PRIMARY, STANDBY, CLIENT) as net, cluster(net, fast_place) as servers:
         net.call(CLIENT, lambda: asyncio.run(scenario(net, servers)))

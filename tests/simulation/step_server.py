@@ -206,6 +206,9 @@ class _Services(HostedSteps):
         self._server.waits.answered(self.job.lease, [one for one in stored.steps if action_for(one) is Action.SUSPEND])
         return stored
 
+    def ended_steps(self, *, blocking: bool) -> Any:
+        return self._server.writer.read(partial(self._server.call, "steps.ended", self.job.id))
+
     def joined(self, name: str, *, blocking: bool) -> Any:
         return self._server.writer.read(partial(self._server.call, "steps.dependencies", self.job.id, name))
 

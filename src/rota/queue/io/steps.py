@@ -74,6 +74,11 @@ class SqlSteps:
         steps = [step_from_row(row[:-1]) for row in rows if row[1] is not None]
         return StoredSteps(steps, rows[0][0], has_transactions=any(row[-1] for row in rows))
 
+    async def ended(self, job_id: JobId) -> frozenset[str]:
+        """Returns the names of a job's steps that have ended."""
+        ((names,),) = await self._sql.fetch("ended_steps.sql", job_id)
+        return frozenset(names)
+
     async def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> list[Step | Rejected]:
         """Stores writes of any jobs, and returns each step as it is stored afterwards, in the same order.
 

@@ -86,6 +86,11 @@ class MemorySteps:
         read = [_as_read(step, at) for step in steps if signals or step.number is not None]
         return StoredSteps(read, self._generations.get(job_id, 0))
 
+    def ended(self, job_id: JobId) -> frozenset[str]:
+        """Returns the names of a job's steps that have ended."""
+        steps = self._steps.get(job_id, {}).values()
+        return frozenset(step.name for step in steps if step.state is not StepState.WAITING)
+
     def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
         if name is None:

@@ -29,6 +29,7 @@ from rota.steps.events import event_of
 from rota.steps.idle import Evict
 from rota.steps.io.call import Call
 from rota.steps.io.job_clock import PAUSE_S, JobClock
+from rota.steps.io.records import Records
 from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.io.services import StepServices
@@ -51,6 +52,7 @@ class Branches:
         unstored: The abandonments and turns to store before the handler's next call continues, by name.
         transactions: The handler's transactions in which steps have written.
         left_to_commit: The steps with `conn=` that are recorded in a transaction of the handler.
+        records: The steps that this run has stored.
         warn: Reports a likely mistake.
         logs: The log records that an earlier run may have logged.
         cancelled: The reason of the job's cancellation, once a call has raised it.
@@ -71,6 +73,7 @@ class Branches:
         self.unstored: dict[str, Order] = {}
         self.transactions = Transactions(services)
         self.left_to_commit: list[str] = []
+        self.records = Records(services, self.clock, self.left_to_commit)
         self.warn = warn
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
         self.cancelled: str | None = None
@@ -355,8 +358,8 @@ class Branches:
             self._suspension = None
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=False)
-        if last and (self.transactions.written or self.left_to_commit):
-            error = await self._check_transactions(returned, error, blocking=False)
+        if last:
+            error = await self._check_records(returned, error, blocking=False)
         return self.conclude(returned, error, last=last)
 
     async def _wait_for_threads(self) -> None:
@@ -371,9 +374,22 @@ class Branches:
             await self.clock.wait_until(lambda: all(map(asyncio.isfuture, self.threads.copy())), blocking=True)
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=True)
-        if last and (self.transactions.written or self.left_to_commit):
-            error = await self._check_transactions(returned, error, blocking=True)
+        if last:
+            error = await self._check_records(returned, error, blocking=True)
         return self.conclude(returned, error, last=last)
+
+    async def _check_records(
+        self, returned: Any, error: BaseException | None, *, blocking: bool
+    ) -> BaseException | None:
+        """Returns the error with which the run ends. If records are lost, a replay replaces any outcome."""
+        if self.transactions.written or self.left_to_commit:
+            error = await self._check_transactions(returned, error, blocking=blocking)
+        if isinstance(error, KeyboardInterrupt):
+            return error
+        if (replay := await self.records.replay_at_end(blocking=blocking)) is None:
+            return error
+        self._suspension = replay
+        return Suspended(replay)
 
     async def _check_transactions(
         self, returned: Any, error: BaseException | None, *, blocking: bool

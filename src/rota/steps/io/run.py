@@ -36,6 +36,7 @@ from rota.queue.steps import (
     Join,
     Order,
     Receive,
+    Rejected,
     Sleep,
     Spawn,
     Step,
@@ -509,7 +510,10 @@ class StepRun:
                     placed = structs.replace(
                         write, number=call.number, turn=None if is_open else turn, after_turn=call.after_turn
                     )
-                    step = branches.accepted(name, called, await services.write(placed, blocking=blocking))
+                    written = await services.write(placed, blocking=blocking)
+                    if isinstance(written, Rejected) and written.reason is not None:
+                        await self._replay_if_records_are_lost(call)
+                    step = branches.accepted(name, called, written)
                 if check is not None and step.state is StepState.DONE:
                     step = await check(call, step)
                     if step.state is StepState.WAITING:
@@ -519,6 +523,11 @@ class StepRun:
             return step
 
         return await self._call(name, called, advance, blocking=blocking, before_turn=before_turn)
+
+    async def _replay_if_records_are_lost(self, call: Call) -> None:
+        """Ends the run if the store may have rejected a call because it has lost the job that the call names."""
+        if await self.branches.records.are_lost(blocking=call.blocking):
+            await self.branches.wait_for_event(call, Step(call.name, call.type, StepState.DONE), ends_run=True)
 
     async def _call(
         self, name: str, called: StepType, advance: Advance, *, blocking: bool, before_turn: Prepare | None = None,
@@ -542,6 +551,8 @@ class StepRun:
                         raise
                     call.cancel(cancellation)
             call.is_received = True
+            if step is not None and step is not call.stored:
+                self.branches.records.add(call)
             if call.stored is not None and self._replay is not None:
                 scheduler, turn = self.branches.scheduler, self._replay.turns.held(name) or 0
                 by_handler, alone = not scheduler.is_branch(call), scheduler.is_alone(call)

@@ -43,6 +43,10 @@ class StepServices(Protocol):
         """Stores a write, even if the caller is cancelled while it waits."""
         ...
 
+    def ended_steps(self, *, blocking: bool) -> Awaitable[frozenset[str] | None]:
+        """Returns the names of the job's steps that have ended, or None if the store cannot tell in time."""
+        ...
+
     def joined(self, name: str, *, blocking: bool) -> Awaitable[list[Dependency]]:
         """Returns the jobs of a join."""
         ...

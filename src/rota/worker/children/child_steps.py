@@ -10,6 +10,10 @@ class Load(Struct, frozen=True, tag=True):
     """Asks for the job's stored steps."""
 
 
+class EndedSteps(Struct, frozen=True, tag=True):
+    """Asks for the names of the job's steps that have ended."""
+
+
 class Joined(Struct, frozen=True, tag=True):
     """Asks for the jobs of a join."""
 
@@ -59,6 +63,7 @@ Query = (
     | AwaitItems
     | CheckTransactions
     | Load
+    | EndedSteps
     | Joined
     | KindBackoff
     | GiveUpKey
@@ -82,6 +87,7 @@ class StepReply(Struct, frozen=True, tag=True):
 
     number: int
     stored: StoredSteps | None = None
+    ended: frozenset[str] | None = None
     step: Step | None = None
     rejected: Rejected | None = None
     jobs: list[Dependency] = []

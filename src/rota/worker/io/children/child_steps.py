@@ -15,6 +15,7 @@ from rota.worker.children.child_messages import Run
 from rota.worker.children.child_steps import (
     CancelReason,
     CheckTransactions,
+    EndedSteps,
     GiveUpKey,
     Joined,
     KindBackoff,
@@ -47,6 +48,10 @@ class ChildSteps(HostedSteps):
         stored = (await self._ask(Load(), blocking=blocking)).stored
         assert stored is not None, "the reply to a load has the steps"
         return stored
+
+    async def ended_steps(self, *, blocking: bool) -> frozenset[str] | None:
+        """Returns the names of the job's steps that have ended."""
+        return (await self._ask(EndedSteps(), blocking=blocking)).ended
 
     async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
         """Stores a write."""

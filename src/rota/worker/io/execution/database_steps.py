@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from queue import Empty, SimpleQueue
@@ -24,6 +25,7 @@ from rota.worker.children.child_steps import (
     AwaitItems,
     CancelReason,
     CheckTransactions,
+    EndedSteps,
     GiveUpKey,
     Joined,
     KindBackoff,
@@ -44,6 +46,8 @@ T = TypeVar("T")
 
 LAST_WRITES_S: Final = 2.0
 """How long the completion of a stopped run waits for the records of its finished steps."""
+CHECK_S: Final = 1.0
+"""The least time for the query of `ended_steps`, and the time that it leaves before the run would be asked to stop."""
 PAUSE_S: Final = 0.005
 REPLY_CHARS_MAX: Final = 1024 * 1024
 """A reply to a child process takes no further job of a join once it has this much text."""
@@ -104,6 +108,19 @@ class WorkerSteps(HostedSteps):
             if sum(step.type is StepType.JOIN and step.state is StepState.DONE for step in stored.steps) < 2:
                 return stored
             return structs.replace(stored, joins=await steps.joins(self.job.id))
+
+        return await self._read(read, blocking=blocking)
+
+    async def ended_steps(self, *, blocking: bool) -> frozenset[str] | None:
+        """Returns None if the lease would end first. A finished job then keeps its outcome, as in any long outage."""
+        held, shared = self._held, self._shared
+        stop_at = held.deadline - held.stall_notice_s
+
+        async def read() -> frozenset[str] | None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(max(CHECK_S, stop_at - CHECK_S - lease_clock())):
+                    return await shared.writer.read(lambda: shared.store.steps.ended(self.job.id))
+            return None
 
         return await self._read(read, blocking=blocking)
 
@@ -255,6 +272,8 @@ class WorkerSteps(HostedSteps):
             match request:
                 case Load():
                     replies = [StepReply(number, stored=await self.load(blocking=False))]
+                case EndedSteps():
+                    replies = [StepReply(number, ended=await self.ended_steps(blocking=False))]
                 case Joined(name):
                     replies = list(_in_parts(number, await self.joined(name, blocking=False)))
                 case KindBackoff(tries, ancestries):

@@ -183,6 +183,10 @@ class LocalStore(Protocol):
         """Returns all steps of a job."""
         ...
 
+    def ended(self, job_id: JobId) -> frozenset[str] | None:
+        """Returns the names of a job's steps that have ended, or None if it keeps no steps."""
+        ...
+
     def write(self, writes: Sequence[StepWrite]) -> list[Step | Rejected]:
         """Stores writes."""
         ...
@@ -220,6 +224,10 @@ class LocalSteps(HostedSteps):
     async def load(self, *, blocking: bool) -> StoredSteps:
         """Returns the job's stored steps."""
         return self._store.load(self.job.id, signals=False)
+
+    async def ended_steps(self, *, blocking: bool) -> frozenset[str] | None:
+        """Returns the names of the job's steps that have ended."""
+        return self._store.ended(self.job.id)
 
     async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
         """Stores a write."""

@@ -15,6 +15,9 @@ class _NoStore:
     def load(self, job_id: JobId, *, signals: bool = True) -> StoredSteps:
         return StoredSteps([])
 
+    def ended(self, job_id: JobId) -> None:
+        return None
+
     def write(self, writes: Sequence[StepWrite]) -> list[Step | Rejected]:
         return [self._write(write) for write in writes]
 

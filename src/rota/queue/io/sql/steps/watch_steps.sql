@@ -1,14 +1,14 @@
 -- Asks for a notification when a step of an idle run changes (see announce_step), and finds those that can continue.
 -- Parameters, per step: $1 job ids uuid[], $2 epochs bigint[], $3 names text[]. Then $4 boolean: whether a job that was
 --   asked to compensate can continue.
--- Rows: the id of each job that may be able to continue.
+-- Rows: the id of each job that may be able to continue. That includes one whose step was lost in a failover.
 -- Locks: the steps that are not watched yet. A locked step is about to change, so it is skipped and can continue.
 -- Index: steps_pkey and open_jobs_pkey, one lookup per step regardless of statistics (for BETWEEN, see finish.sql).
 WITH given AS MATERIALIZED (
     SELECT g.*, s.watched_epoch IS NOT DISTINCT FROM g.epoch AS is_watched,
            s.state <> 'waiting' OR s.due_at <= now() AS is_ready
     FROM unnest($1::uuid[], $2::bigint[], $3::text[]) AS g(id, epoch, name)
-    CROSS JOIN LATERAL (SELECT * FROM :"schema".steps AS s WHERE s.job_id = g.id AND s.name = g.name LIMIT 1) AS s
+    LEFT JOIN LATERAL (SELECT * FROM :"schema".steps AS s WHERE s.job_id = g.id AND s.name = g.name LIMIT 1) AS s ON true
 ), locked AS MATERIALIZED (
     SELECT g.*, s.waits
     FROM given AS g LEFT JOIN LATERAL (
