@@ -17,7 +17,6 @@ from rota.steps.io.scheduler import Scheduler
 from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
-from rota.steps.turns import Turns
 from rota.worker.claiming.capacity import Slots
 from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -220,7 +219,7 @@ _OF_CHATS: Final = (
     Mutation("delivery", "no successor starts", method(MemorySteps, "hand_over", _nothing)),
     Mutation("messages", "a message stays unread", around(Mailbox, "receive", _keeps_the_message)),
     Mutation("messages", "a loser keeps its message", method(Mailbox, "put_back", _nothing)),
-    Mutation("messages", "the first topic wins", method(Turns, "exchange", _nothing)),
+    Mutation("messages", "the first topic wins", method(run, "has_event", lambda _: False)),
     Mutation("again", "the payload stays", around(outcomes, "split_payload", _keeps_the_payload)),
 )
 _OF_AGENTS: Final = (

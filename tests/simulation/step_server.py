@@ -27,6 +27,7 @@ from rota.worker.completions.time_limit import time_limit_of
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.database_steps import CHECK_S
 from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
@@ -206,8 +207,11 @@ class _Services(HostedSteps):
         self._server.waits.answered(self.job.lease, [one for one in stored.steps if action_for(one) is Action.SUSPEND])
         return stored
 
-    def ended_steps(self, *, blocking: bool) -> Any:
-        return self._server.writer.read(partial(self._server.call, "steps.ended", self.job.id))
+    async def ended_steps(self, *, blocking: bool) -> Any:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CHECK_S):
+                return await self._server.writer.read(partial(self._server.call, "steps.ended", self.job.id))
+        return None
 
     def joined(self, name: str, *, blocking: bool) -> Any:
         return self._server.writer.read(partial(self._server.call, "steps.dependencies", self.job.id, name))

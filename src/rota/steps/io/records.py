@@ -49,6 +49,7 @@ class Records:
         uncommitted = set(self._uncommitted)
         expected = [name for name in self._names.copy() if name not in uncommitted]
         if expected and not self._lost:
+            self._services.progressed()
             self._clock.hold(paused=True)
             try:
                 stored = await self._services.ended_steps(blocking=blocking)
