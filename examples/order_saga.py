@@ -2,6 +2,8 @@
 
 The task registers each undo before its step, because a step that fails may still have taken effect, for instance
 when only the reply was lost. An undo must therefore do nothing if there is nothing to undo.
+
+To fulfil a failed order after all, run `rota jobs retry ID --restart --keep-signals`: the customer has already paid.
 """
 
 import asyncio

@@ -542,7 +542,7 @@ class App(Declarations):
         """Returns the backend, behind any enqueue middleware and tracing, and the jobs with their tenants."""
         backend, context = self._backend, CURRENT.get()
         running = None if context is None or context.job.tenant is None else context.job
-        is_replay = context is not None and context.job._has_steps
+        has_steps = context is not None and (context.job._has_steps or context._host.steps is not None)
         tenant = None if running is None else running.tenant
         inherits = tenant is not None and any(job.tenant is None for job in jobs)
         if inherits and backend is self._router and self.settings.databases:
@@ -550,7 +550,7 @@ class App(Declarations):
         jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
         if (join := framework.current.join_transaction) is not None and self._replacement is None:
             backend = join(backend)
-        is_wrapped = is_replay or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
+        is_wrapped = has_steps or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
         return self._with_middleware(backend) if is_wrapped else backend, jobs
 
     def _with_middleware(self, backend: "Backend") -> "MiddlewareBackend":

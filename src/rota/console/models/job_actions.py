@@ -15,7 +15,7 @@ from rota.errors import EnqueueError
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
 from rota.queue.arguments.validation import checked_option
-from rota.queue.history.retry_plan import listed
+from rota.queue.history.retry_plan import NAMES_SHOWN, listed
 
 LABELS: Final = {
     Action.RETRY: "Retry",
@@ -121,13 +121,13 @@ def destination(action: Action, to_queue: str | None, user: User) -> str | None:
 def job_outcome(result: ActionResult) -> JobOutcome:
     """Adds the words to a result."""
     outcome = result.outcome
-    message = f"The job was {CHANGES[outcome]}." if outcome in CHANGES else REFUSALS[outcome]
+    message = _changed(outcome) if outcome in CHANGES else REFUSALS[outcome]
     notes = result.notes if outcome in CHANGES else ()
     return JobOutcome(result.id, outcome in CHANGES, outcome, " ".join([message, *notes]), result.holder)
 
 
 def summary(results: Sequence[JobOutcome]) -> str:
-    """Describes the outcomes of several jobs: what changed, and then why the others did not."""
+    """Describes the outcomes of several jobs: what changed, why the others did not, and the notes of a retry."""
     counts = Counter(result.outcome for result in results)
     parts = [f"{_jobs_were(counts[outcome])} {words}." for outcome, words in CHANGES.items() if counts[outcome]]
     parts += [
@@ -135,7 +135,16 @@ def summary(results: Sequence[JobOutcome]) -> str:
         for outcome, reason in REFUSALS.items()
         if counts[outcome]
     ]
+    noted = {one.id: one.message.removeprefix(_changed(one.outcome)) for one in results if one.changed}
+    notes = [f"Job {job_id}:{note}" for job_id, note in noted.items() if note]
+    parts += notes[:NAMES_SHOWN]
+    if len(notes) > NAMES_SHOWN:
+        parts.append(f"The plans of {len(notes) - NAMES_SHOWN:,} more jobs have notes too.")
     return " ".join(parts)
+
+
+def _changed(outcome: ActionOutcome) -> str:
+    return f"The job was {CHANGES[outcome]}."
 
 
 def not_retried(dependents: Sequence[UUID]) -> str:

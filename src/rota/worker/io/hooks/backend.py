@@ -1,4 +1,4 @@
-"""Puts the enqueue middleware, tracing and the check for repeated enqueues between an app and its backend."""
+"""Puts the enqueue middleware, tracing and what a run with steps records of its enqueues between an app and its backend."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
