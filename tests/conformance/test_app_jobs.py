@@ -38,6 +38,17 @@ class Program:
                 await rota.current().step("refund", book, True)
                 raise
 
+        @app.task(max_tries=1)
+        async def order() -> str:
+            payment = await rota.current().wait("paid")
+            await rota.current().step("ship", book)
+            return payment
+
+        @app.task(max_tries=1)
+        async def flow() -> None:
+            ctx = rota.current()
+            await ctx.join("loaded", [await ctx.spawn("load", load.new("bad"))], check=True)
+
         async def book(works: bool = False) -> UUID:
             if self.broken and not works:
                 raise rota.Fail("broken")
@@ -46,7 +57,7 @@ class Program:
         self.load = load
 
     async def add(self, task: str = "load", path: str = "bad", **options) -> UUID:
-        return (await self.app.enqueue(task, {} if task == "trip" else {"path": path}, **options)).id
+        return (await self.app.enqueue(task, {} if task in ("trip", "order", "flow") else {"path": path}, **options)).id
 
     async def ids(self, **conditions) -> list[UUID]:
         found = [job.id for job in await self.jobs.list(**conditions)]
@@ -188,3 +199,39 @@ async def test_the_arguments_of_a_celery_task_are_found_by_name(program: Program
     assert await ids(task=mail, payload={"lang": "de"}) == [by_name]
     await program.app.cancel(hidden)
     assert (await program.jobs.cancel(task=mail, payload={"user": 7})).changed == [by_name, by_position]
+
+
+async def test_a_retry_can_include_dependents(program: Program) -> None:
+    add, jobs = program.add, program.jobs
+    parent, first, other = await add("flow"), await add(tenant="acme"), await add(tenant="umbrella")
+    second, both = await add(after=[first]), await add(after=[first, other])
+    third, unwanted = await add(after=[second], delay_s=3600), await add(after=[first])
+    await program.app.cancel(unwanted)
+    await program.drain()
+    (child,) = await program.ids(task="load", state="failed", tenant=rota.NO_TENANT)
+
+    program.broken = False
+    changes = await jobs.retry(tenant="acme", dependents=True)
+    assert changes == JobChanges([third, second, first], {both: "cancelled_again"})
+    assert await jobs.retry(ids=[child], dependents=True) == JobChanges([child, parent], {})
+    assert await jobs.retry(ids=[other]) == JobChanges([other], {})
+    await program.drain()
+    assert await jobs.retry(ids=[other], dependents=True) == JobChanges([both], {other: "no_match"})
+    await program.drain()
+    assert await program.ids(state=["queued", "failed", "cancelled"]) == [unwanted, third]
+
+
+async def test_a_restart_discards_signals_with_a_warning_or_keeps_them(program: Program, caplog) -> None:
+    discards, keeps = await program.add("order"), await program.add("order")
+    for job in (discards, keeps):
+        await program.app.signal(job, "paid", "card")
+    await program.drain()
+
+    program.broken = False
+    caplog.clear()
+    await program.jobs.retry(ids=[discards], restart=True)
+    await program.jobs.retry(ids=[keeps], restart=True, keep_signals=True)
+    (warning,) = [record for record in caplog.records if record.name == "rota.jobs"]
+    assert "may differ from a fresh one" in warning.getMessage()
+    await program.drain()
+    assert [(job.state, job.result) for job in await program.jobs.list()] == [("done", "card"), ("queued", None)]

@@ -456,7 +456,9 @@ class App(Declarations):
         """Runs a method for `app.sync`. With `conn`, it runs in this thread, which owns that connection."""
         if (joined := self._joined(options.get("conn"), blocking=True)) is None:
             return self._backend.wait_for(lambda: method(*args, **options))
-        return joined.run_blocking(method(*args, **options | {"conn": joined}))
+        from rota.io.without_loop import without_loop
+
+        return without_loop(method(*args, **options | {"conn": joined}))
 
     async def _backend_with(self, job: JobId, conn: Any) -> "Backend":
         """Returns the backend on the caller's connection, or else that of the database which has this job."""

@@ -2,26 +2,22 @@
 
 import json
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
-from rota.errors import StepError
 from rota.model.ids import JobId
-from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
+from rota.queue.admin.actions import Action, ActionResult, result_of
 from rota.queue.admin.answers import cancel_results
-from rota.queue.admin.bulk import ended_parents, selection, spared_runs
+from rota.queue.admin.bulk import in_other_states, selection, spared_runs
 from rota.queue.admin.io.job_source import PROGRAM, Found
 from rota.queue.admin.task_arguments import values_at
 from rota.queue.arguments.metadata import metadata_of
-from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import StepChoice
-from rota.queue.job import ENDED, JobRow, State
+from rota.queue.job import JobRow, State
 from rota.queue.memory.store import MemoryStore
 from rota.queue.monitor.search import Comparison, SearchFilter
 from rota.queue.monitor.waits import is_deferred
 from rota.testing.steps import waits_of
 from rota.testing.turns import rows_of
-
-_REFUSALS: Final = {"held": ActionOutcome.KEY_HELD, "needs_choice": ActionOutcome.NEEDS_CHOICE}
 
 
 class MemoryJobSource:
@@ -43,17 +39,17 @@ class MemoryJobSource:
         """Returns the queue's current time."""
         return self._store.clock()
 
-    async def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> list[ActionResult]:
+    async def retry(self, wanted: SearchFilter, *, choice: StepChoice, dependents: bool) -> list[ActionResult]:
         """Retries all matching jobs."""
         ids = self._selected(Action.RETRY, wanted)
-        return [ActionResult(one, self._retry(one, choice)) for one in awaited_first(ids, self._store.awaited(ids))]
+        others = self._store.ended_dependents(ids + self._in_other_states(Action.RETRY, wanted)) if dependents else []
+        plans = self._store.retry_jobs(ids, choice) | self._store.retry_jobs(others, dependents=others)
+        return [result_of(plan) for plan in plans.values()]
 
     async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:
         """Cancels all matching jobs."""
         ids = self._selected(Action.CANCEL, wanted)
-        parents = ids.copy()
-        if children and (ended := ended_parents(wanted)) is not None:
-            parents += [job.id for job in self._matching(ended)]
+        parents = ids + self._in_other_states(Action.CANCEL, wanted) if children else ids
         # A matching job may be cancelled as the dependent of another, before its own turn.
         states = dict.fromkeys(ids, State.CANCELLED)
         return cancel_results(states | self._store.cancel(parents, children=children, reason=reason))
@@ -64,17 +60,9 @@ class MemoryJobSource:
         spared = spared_runs(self._store.passes(), wanted)
         return [job.id for job in self._matching(selected) if job.id not in spared]
 
-    def _retry(self, job_id: JobId, choice: StepChoice) -> ActionOutcome:
-        try:
-            retried = self._store.retry(
-                job_id, from_step=choice.from_step, restart=choice.restart, keep_steps=choice.keep_steps
-            )
-        except StepError:
-            return ActionOutcome.NO_SUCH_STEP
-        if retried.outcome in _REFUSALS:
-            return _REFUSALS[retried.outcome]
-        (job,) = self._store.show(job_id)
-        return ActionOutcome.CANCELLED_AGAIN if job.state in ENDED else ActionOutcome.RETRIED
+    def _in_other_states(self, action: Action, wanted: SearchFilter) -> list[JobId]:
+        others = in_other_states(action, wanted)
+        return [] if others is None else [job.id for job in self._matching(others)]
 
     def _matching(self, wanted: SearchFilter) -> list[JobRow]:
         return [

@@ -104,7 +104,7 @@ def test_a_job_is_replaced_only_if_the_transaction_commits(caller, call, outside
 @pytest.mark.parametrize("caller", EACH_CALLER, indirect=True)
 def test_uncommitted_jobs_look_as_they_do_after_the_commit(dsn, caller, call, sql):
     caller.begin()
-    caller.execute("SET LOCAL TIME ZONE 'Asia/Kathmandu'" if not isinstance(caller, Django) else "SELECT 1")
+    caller.execute("SET LOCAL TIME ZONE 'Asia/Kathmandu'")
     options = {"tenant": TEXT, "queue": "mail", "metadata": {TEXT: TEXT}}
     parent = call("enqueue", "remind", {"n": 1}, delay_s=60, **options)
     child = call("enqueue", "remind", {"n": 2}, parent=parent.id, after=[parent])
@@ -126,6 +126,41 @@ def test_uncommitted_jobs_look_as_they_do_after_the_commit(dsn, caller, call, sq
     assert call("status", batched).error == TEXT
     caller.commit()
     assert queued(sql) == []
+
+
+@pytest.mark.parametrize("caller", EACH_CALLER, indirect=True)
+def test_a_retry_commits_with_the_transaction(caller, call, outside, sql):
+    first, held = outside("enqueue", "load"), outside("enqueue", "load", dedupe=KEY)
+    dependent = outside("enqueue", "later", after=[first])
+    outside("jobs.cancel", task="load")
+    holder = outside("enqueue", "other", dedupe=KEY)
+    for end, expected in ((caller.rollback, [holder.id]), (caller.commit, [first.id, dependent.id, holder.id])):
+        caller.begin()
+        changes = call("jobs.retry", task="load", state="cancelled", restart=True, dependents=True)
+        assert changes == JobChanges([dependent.id, first.id], {held.id: "key_held"})
+        assert call("status", first).state == "queued" and queued(sql) == [holder.id]
+        end()
+        assert queued(sql) == expected
+
+
+def test_a_retry_reports_the_jobs_that_the_commit_cancels_again(caller, call, outside, sql):
+    first = outside("enqueue", "load")
+    second = outside("enqueue", "load", after=[first])
+    third = outside("enqueue", "load", after=[second])
+    outside("cancel", first)
+    changes = call("jobs.retry", ids=[second], dependents=True)
+    caller.commit()
+    assert changes == JobChanges([], {second.id: "cancelled_again", third.id: "cancelled_again"})
+    assert queued(sql) == []
+
+
+def test_a_job_is_cancelled_and_retried_in_one_transaction(caller, call, outside, sql):
+    first = outside("enqueue", "load", dedupe=KEY)
+    dependent = outside("enqueue", "later", after=[first])
+    call("cancel", first)
+    assert call("jobs.retry", ids=[first], dependents=True) == JobChanges([first.id], {})
+    caller.commit()
+    assert queued(sql) == [first.id, dependent.id]
 
 
 @pytest.mark.parametrize("caller", [Asyncpg, Django, Psycopg, Psycopg2], indirect=True)

@@ -32,6 +32,7 @@ async def test_a_missing_value_never_widens_a_filter(method: str) -> None:
         ("retry", {"restart": True}, "needs a condition"),
         ("retry", {"state": "done"}, "use failed, cancelled, expired"),
         ("retry", {"task": "load", "restart": True, "keep_steps": True}, "only one of"),
+        ("retry", {"task": "load", "keep_signals": True}, "needs restart or from_step"),
         ("cancel", {"user_id": 3}, "no condition 'user_id'"),
         ("count", {"state": "pending"}, "use queued, running, done"),
         ("count", {"tenant": 3}, "use a string"),

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.job import ENDED, State
+from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
 from rota.queue.periodic import PeriodicRow
 
@@ -109,9 +109,12 @@ def selection(action: Action, wanted: SearchFilter, *, actor: Actor, as_of: date
     )
 
 
-def ended_parents(wanted: SearchFilter) -> SearchFilter | None:
-    """Selects the matching jobs that have ended, whose children a cancellation includes. None selects no job."""
-    states = tuple(state for state in wanted.possible_states if state in ENDED)
+def in_other_states(action: Action, wanted: SearchFilter) -> SearchFilter | None:
+    """Selects the matching jobs that the action does not apply to. None selects no job.
+
+    It may still apply to their children or dependents, as to the children of a parent that has ended.
+    """
+    states = tuple(state for state in wanted.possible_states if state not in APPLIES_TO[action])
     return replace(wanted, states=states) if states else None
 
 

@@ -115,8 +115,10 @@ def check_conditions(
     return CheckedConditions(wanted, ages, foreign, names)
 
 
-def for_action(action: Action, conditions: CheckedConditions, *, children: bool = False) -> CheckedConditions:
+def for_action(action: Action, conditions: CheckedConditions, *, with_related: bool) -> CheckedConditions:
     """Returns the conditions with the states of the jobs that a program's action selects.
+
+    `with_related` says that it includes children or dependents, whose own job may have any state.
 
     Raises:
         SettingsError: There is no condition, or the action applies to none of the jobs that they can select.
@@ -128,10 +130,9 @@ def for_action(action: Action, conditions: CheckedConditions, *, children: bool 
         raise SettingsError("since_s= selects jobs that have ended, so none to cancel. Use newer_s=.")
     if wanted.states and set(wanted.states).isdisjoint(APPLIES_TO[action]):
         raise SettingsError(f"state= selects no job to {action}: use {', '.join(map(label, APPLIES_TO[action]))}.")
-    # With `children`, a parent may have any state.
-    if wanted.states or children:
+    if wanted.states:
         return conditions
-    states: tuple[State, ...] = APPLIES_TO[action]
+    states: tuple[State, ...] = tuple(State) if with_related else APPLIES_TO[action]
     if action is Action.RETRY and wanted.ids is None:
         # A job that a user has cancelled must not come back with the failed ones.
         states = (State.FAILED,)

@@ -94,10 +94,6 @@ class MemoryDependencies:
         cancelled = [other for other in others if other in self._rows.dependents_deadlines]
         return [other for other in cancelled if self._after[other].get(job_id)]
 
-    def awaited(self, jobs: Iterable[JobId]) -> list[tuple[JobId, JobId]]:
-        """Returns each of these jobs with each job that it has spawned, joins or runs after."""
-        return [(job_id, other) for job_id in jobs for other in self._copies.get(job_id, ())]
-
     def is_awaited(self, job_id: JobId) -> bool:
         """Returns whether another job has spawned this one, joins it or runs after it."""
         return any(job_id != self._rows.stand_ins.get(other) for other in self._dependents.get(job_id, ()))

@@ -100,5 +100,4 @@ class MemoryStore:
         self.retry = retries.retry
         self.retry_jobs = retries.retry_jobs
         self.ended_dependents = retries.ended_dependents
-        self.awaited = dependencies.awaited
         self.show = jobs.show

@@ -7,8 +7,9 @@ from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, Unpack
 from uuid import UUID
 
 from rota.errors import SettingsError
+from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
-from rota.queue.admin.actions import Action
+from rota.queue.admin.actions import Action, ActionOutcome
 from rota.queue.admin.answers import JobChanges, ListedJob, changes_of, listed_job
 from rota.queue.admin.conditions import CheckedConditions, JobConditions, check_conditions, for_action
 from rota.queue.admin.io.job_source import PROGRAM, DatabaseJobSource, JobSource
@@ -28,6 +29,10 @@ T = TypeVar("T")
 
 LIMIT_MAX: Final = 10_000
 """The largest page, as for `rota jobs list`."""
+WARNINGS_MAX: Final = 20
+"""The most jobs that one retry logs a warning for, so that a large one does not flood the log."""
+
+log: Final = get_logger("rota.jobs")
 
 
 class _App(Protocol):
@@ -93,14 +98,23 @@ class Jobs:
         from_step: str | None = None,
         restart: bool = False,
         keep_steps: bool = False,
+        keep_signals: bool = False,
+        dependents: bool = False,
+        conn: Any = None,
         **conditions: Unpack[JobConditions],
     ) -> JobChanges:
         """Queues matching jobs again with new tries, like `rota jobs retry`. A job with steps continues.
+
+        It logs a warning if the plan of a job names a difference from a fresh job, such as a signal that is discarded.
 
         Args:
             from_step: Runs this step and all later ones again.
             restart: Runs all steps again.
             keep_steps: Continues even if steps have run after the failure.
+            keep_signals: With `restart` or `from_step`, the waits that run again receive the same signals.
+            dependents: Also retries the jobs that were cancelled because they run after a matching job, and the
+                parents that have failed because of one. They need not match, and they continue where they stopped.
+            conn: Your own connection. The jobs are retried only if its transaction commits.
             **conditions: At least one. Cancelled and expired jobs match only if `state` or `ids` names them.
 
         Returns:
@@ -109,10 +123,15 @@ class Jobs:
         if (from_step is not None) + restart + keep_steps > 1:
             raise SettingsError("Give only one of restart, from_step and keep_steps.")
         check_text("from_step", from_step)
-        choice = StepChoice(from_step, restart, keep_steps)
-        checked = for_action(Action.RETRY, self._checked(conditions))
-        async with self._source(checked, None) as source:
-            results = await source.retry(await _filter(checked, source), choice=choice)
+        choice = StepChoice(from_step, restart, keep_steps, keep_signals)
+        if keep_signals and not choice.clears:
+            raise SettingsError("keep_signals needs restart or from_step. Any other retry keeps the signals anyway.")
+        checked = for_action(Action.RETRY, self._checked(conditions), with_related=dependents)
+        async with self._source(checked, conn) as source:
+            results = await source.retry(await _filter(checked, source), choice=choice, dependents=dependents)
+        noted_results = [result for result in results if result.outcome is ActionOutcome.RETRIED and result.notes]
+        for result in noted_results[:WARNINGS_MAX]:
+            log.warning("retried job may differ from a fresh one", job_id=str(result.id), reason=" ".join(result.notes))
         return changes_of(results, named=checked.wanted.ids or ())
 
     async def cancel(
@@ -137,7 +156,7 @@ class Jobs:
             The jobs that were cancelled or asked to stop, and those that were skipped.
         """
         reason = cut_text(reason or f"Cancelled by {PROGRAM.name}")
-        checked = for_action(Action.CANCEL, self._checked(conditions), children=children)
+        checked = for_action(Action.CANCEL, self._checked(conditions), with_related=children)
         async with self._source(checked, conn) as source:
             results = await source.cancel(await _filter(checked, source), reason=reason, children=children)
         return changes_of(results, named=checked.wanted.ids or ())

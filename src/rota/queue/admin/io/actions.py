@@ -96,16 +96,21 @@ class JobActions:
     async def retry_dependents(self, ids: Sequence[JobId], *, actor: Actor) -> dict[JobId, RetryPlan]:
         """Retries those jobs from `read_dependents` that can continue. Returns the plans with the actual outcomes."""
         plans = await read_plans(self._queue_sql.fetch, ids, dependents=ids)
-        ready = [plan.id for plan in plans.values() if plan.outcome == "queued"]
+        for result in await self.retry_ready(plans.values(), actor=actor):
+            if result.outcome in REFUSALS:
+                reason = REFUSALS[result.outcome]
+                plans[result.id] = structs.replace(plans[result.id], outcome="blocked", notes=[reason])
+        return plans
+
+    async def retry_ready(self, plans: Iterable[RetryPlan], *, actor: Actor) -> list[ActionResult]:
+        """Retries the dependents that their plans would queue, in several transactions."""
+        ready = [plan.id for plan in plans if plan.outcome == "queued"]
+        results = []
         for start in range(0, len(ready), CHUNK_MAX):
             chunk = ready[start : start + CHUNK_MAX]
             async with self.transaction() as transaction:
-                results = await self.apply_in(transaction, Action.RETRY, chunk, actor=actor, are_dependents=True)
-            for result in results:
-                if result.outcome in REFUSALS:
-                    reason = REFUSALS[result.outcome]
-                    plans[result.id] = structs.replace(plans[result.id], outcome="blocked", notes=[reason])
-        return plans
+                results += await self.apply_in(transaction, Action.RETRY, chunk, actor=actor, are_dependents=True)
+        return results
 
     async def correct(self, job_id: JobId, payload: str, choice: StepChoice, *, actor: Actor) -> ActionResult:
         """Retries an ended job with another payload. If the job is not retried, its payload stays.

@@ -6,14 +6,16 @@ from typing import Final, Protocol
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.admin.actions import CHANGES, Action, ActionResult, Actor
+from rota.queue.admin.actions import CHANGES, Action, ActionOutcome, ActionResult, Actor, result_of
 from rota.queue.admin.answers import cancel_results
-from rota.queue.admin.bulk import ended_parents, selection, spared_runs
-from rota.queue.admin.io.actions import CHUNK_MAX
+from rota.queue.admin.bulk import in_other_states, selection, spared_runs
+from rota.queue.admin.io.actions import CHUNK_MAX, JobActions
 from rota.queue.admin.io.matching import MatchingJobs
+from rota.queue.admin.io.retries import preview, read_dependents
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.io.rows import job_from_row
+from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
 from rota.queue.monitor.io.search import EXAMINED_MAX, UNBOUNDED, JobSearch
@@ -43,8 +45,8 @@ class JobSource(Protocol):
         """Returns the queue's current time."""
         ...
 
-    def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> Awaitable[list[ActionResult]]:
-        """Retries all matching jobs."""
+    def retry(self, wanted: SearchFilter, *, choice: StepChoice, dependents: bool) -> Awaitable[list[ActionResult]]:
+        """Retries all matching jobs. `dependents` adds the jobs that have ended with any matching job."""
         ...
 
     def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> Awaitable[list[ActionResult]]:
@@ -80,10 +82,28 @@ class DatabaseJobSource:
         """Returns the database's current time."""
         return await self._store.clock()
 
-    async def retry(self, wanted: SearchFilter, *, choice: StepChoice) -> list[ActionResult]:
+    async def retry(self, wanted: SearchFilter, *, choice: StepChoice, dependents: bool) -> list[ActionResult]:
         """Retries all matching jobs, in several transactions."""
         jobs = await self._matching(Action.RETRY, wanted)
-        return [result async for results in jobs.apply(Action.RETRY, choice=choice) for result in results]
+        results = [result async for results in jobs.apply(Action.RETRY, choice=choice) for result in results]
+        if dependents:
+            matching = {result.id for result in results} | await self._in_other_states(Action.RETRY, wanted)
+            plans = await preview(self._database, [], dependents=await read_dependents(self._database, matching))
+            results += [result_of(plan) for plan in plans.values() if plan.outcome != "queued"]
+            results += await JobActions(self._database).retry_ready(plans.values(), actor=PROGRAM)
+        return await self._as_after_commit(results)
+
+    async def _as_after_commit(self, results: list[ActionResult]) -> list[ActionResult]:
+        """In the caller's transaction, a job that the commit cancels again looks queued to its own dependents."""
+        again = [str(result.id) for result in results if result.outcome is ActionOutcome.CANCELLED_AGAIN]
+        rows = await queue_statements(self._database).fetch("cancelled_again.sql", again) if again else []
+        cancelled = {row["id"] for row in rows}
+        return [
+            ActionResult(result.id, ActionOutcome.CANCELLED_AGAIN)
+            if result.outcome is ActionOutcome.RETRIED and result.id in cancelled
+            else result
+            for result in results
+        ]
 
     async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:
         """Cancels all matching jobs, in several transactions."""
@@ -95,13 +115,10 @@ class DatabaseJobSource:
 
     async def _cancel_with_children(self, wanted: SearchFilter, reason: str) -> list[ActionResult]:
         results = await self.cancel(wanted, reason=reason, children=False)
-        parents = {result.id for result in results if result.outcome in CHANGES}
-        if (ended := ended_parents(wanted)) is not None:
-            async for ids in self._all_ids(ended):
-                parents.update(ids)
-        ordered = sorted(parents)
-        for start in range(0, len(ordered), CHUNK_MAX):
-            states = await self._store.cancel(ordered[start : start + CHUNK_MAX], children=True, reason=reason)
+        changed = {result.id for result in results if result.outcome in CHANGES}
+        parents = sorted(changed | await self._in_other_states(Action.CANCEL, wanted))
+        for start in range(0, len(parents), CHUNK_MAX):
+            states = await self._store.cancel(parents[start : start + CHUNK_MAX], children=True, reason=reason)
             results += cancel_results(states)
         return results
 
@@ -110,6 +127,11 @@ class DatabaseJobSource:
         assert selected is not None, "`for_action` has checked the states"
         spared = spared_runs(await self._store.passes(), wanted)
         return MatchingJobs(self._database, selected, actor=PROGRAM, excluded=spared)
+
+    async def _in_other_states(self, action: Action, wanted: SearchFilter) -> set[JobId]:
+        if (others := in_other_states(action, wanted)) is None:
+            return set()
+        return {job_id async for ids in self._all_ids(others) for job_id in ids}
 
     async def _all_ids(self, wanted: SearchFilter) -> AsyncIterator[list[JobId]]:
         below: JobId | None = HIGHEST_ID

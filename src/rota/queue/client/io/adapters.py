@@ -13,6 +13,8 @@ import importlib
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext
+from datetime import timezone
+from functools import partial
 from typing import Any, Final, cast
 from uuid import UUID
 
@@ -68,9 +70,14 @@ async def fetch_on(conn: Any, text: str, args: Sequence[Any], *, schema: str) ->
         raise translated from error
 
 
-def fetch_on_sync(conn: Any, text: str, args: Sequence[Any], *, schema: str) -> list[Row]:
-    """Like `fetch_on`, on a synchronous connection of psycopg, psycopg2, SQLAlchemy or Django."""
+def fetch_on_sync(conn: Any, text: str, args: Sequence[Any], *, schema: str, with_zones: bool = False) -> list[Row]:
+    """Like `fetch_on`, on a synchronous connection of psycopg, psycopg2, SQLAlchemy or Django.
+
+    With `with_zones`, Django's connection returns times with their real offsets, whatever its time zone settings.
+    """
     run = _SYNC.get(known_name(conn))
+    if with_zones and run is _on_django:
+        run = partial(_on_django, with_zones=True)
     if run is None:
         raise EnqueueError(_unsupported_message(conn, mode="sync"))
     try:
@@ -183,14 +190,25 @@ def _on_psycopg2(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
         return _execute(cursor, text, args)
 
 
-def _on_django(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
+def _on_django(conn: Any, text: str, args: Sequence[Any], *, with_zones: bool = False) -> list[Any]:
     if conn.vendor != "postgresql":
         raise EnqueueError(
             f"This Django connection goes to {conn.vendor}, but Rota's tables are in PostgreSQL. "
             "Pass the connection to that database, such as connections['jobs']."
         )
     with conn.cursor() as cursor:
+        if with_zones:
+            _keep_zones(cursor.cursor)
         return _execute(cursor, text, args)
+
+
+def _keep_zones(cursor: Any) -> None:
+    """Restores the driver's own reading of times, for one cursor. Django drops or replaces their offsets."""
+    if known_name(cursor) == ("psycopg2", "cursor"):
+        cursor.tzinfo_factory = timezone
+    else:
+        loader = importlib.import_module("psycopg.types.datetime").TimestamptzLoader
+        cursor.adapters.register_loader("timestamptz", loader)
 
 
 def _execute(cursor: Any, text: str, args: Sequence[Any]) -> list[Any]:

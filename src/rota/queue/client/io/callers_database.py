@@ -1,6 +1,6 @@
 """`CallersDatabase`, which lets the code that finds and changes jobs run in the transaction of a `conn` argument.
 
-That code consists of coroutines. On a synchronous connection they never suspend, so `run_blocking` runs them in the
+That code consists of coroutines. On a synchronous connection they never suspend, so `without_loop` runs them in the
 caller's thread without an event loop.
 """
 
@@ -56,7 +56,7 @@ class CallersDatabase(Database):
         """Runs one statement, and returns its rows with the types that Rota's own connections return."""
         values = [_parameter(value) for value in args]
         if self._blocking:
-            rows = adapters.fetch_on_sync(self._conn, text, values, schema=self.target.schema)
+            rows = adapters.fetch_on_sync(self._conn, text, values, schema=self.target.schema, with_zones=True)
         else:
             rows = await adapters.fetch_on(self._conn, text, values, schema=self.target.schema)
         return [{name: _column(name, value) for name, value in row.items()} for row in rows]
@@ -105,16 +105,6 @@ class CallersDatabase(Database):
         else:
             await super().pause(seconds)
 
-    def run_blocking(self, work: Coroutine[Any, Any, T]) -> T:
-        """Runs a coroutine that awaits only this database, on a synchronous connection, and returns its result."""
-        try:
-            work.send(None)
-        except StopIteration as stop:
-            result: T = stop.value
-            return result
-        work.close()
-        raise AssertionError("a call on a synchronous connection has awaited the event loop")
-
     def backend(self) -> DatabaseBackend:
         """Returns a backend whose `asked`, `find` and `waits` use the caller's connection."""
 
@@ -133,7 +123,6 @@ def _parameter(value: Any) -> Any:
 
 def _column(name: str, value: Any) -> Any:
     if isinstance(value, datetime):
-        # Django without USE_TZ returns local times that have no zone.
         return value.astimezone(UTC)
     if name in _ID_COLUMNS and value is not None:
         return UUID(str(value))
