@@ -62,6 +62,7 @@ FILES: Final = {
         "compat/behaviour/test_django_pool.py",
         "compat/behaviour/test_django_signals.py",
         "compat/behaviour/test_listings.py",
+        "compat/behaviour/test_passed_values.py",
         "compat/behaviour/test_process_pool.py",
         "compat/behaviour/test_processes.py",
         "compat/behaviour/test_releases.py",
