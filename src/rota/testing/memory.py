@@ -28,7 +28,6 @@ from rota.model.lease import Lease, Renewal
 from rota.queue.arguments.validation import checked_option
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import from_message
-from rota.queue.history.retry_plan import APPLIED
 from rota.queue.history.tries import Try
 from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State
 from rota.queue.memory.store import MemoryStore
@@ -190,7 +189,7 @@ class Memory:
             raise AssertionError(
                 f"Job {retried.id} ran steps after its failure: pass restart, from_step or keep_steps."
             )
-        if retried.outcome not in APPLIED:
+        if retried.outcome != State.QUEUED:
             reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
             raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")
 

@@ -97,7 +97,7 @@ async def test_counts_follow_retry_cancel_and_retention(database: Database, conn
     store = Store(database)
     add(conn, 60, apart_s=60)
     await Statistics(database).roll_up()
-    retried = list(await store.retry_jobs([job.id for job in await store.failed(kinds=["mail"])]))
+    retried = await store.retry_many(job.id for job in await store.failed(kinds=["mail"]))
     await assert_exact(database, conn)
     await store.cancel(retried[:3], reason="No")
     await assert_exact(database, conn)

@@ -42,7 +42,7 @@ async def old_snapshot(bench, lease, isolation="repeatable_read"):
     try:
         async with conn.transaction(isolation=isolation):
             await conn.execute("INSERT INTO data VALUES ('long')")
-            renewal = [lease.job_id], [lease.epoch], [300.0], ["50"], None, HOLDER
+            renewal = [lease.job_id], [lease.epoch], [300.0], ["50"], None, HOLDER, None
             assert await bench.conn.fetchval(queue_sql("renew.sql", "rota"), *renewal, column=1) is False
             yield conn
     finally:

@@ -21,7 +21,7 @@ from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import preview, read_awaited, read_dependents
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_order import awaited_first
-from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, as_retried, listed, plan_of
+from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, listed, plan_of
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, State
 from rota.queue.monitor.io.waits import WaitQueries
@@ -78,7 +78,7 @@ async def retry_each(
     for job_id in awaited_first(ids, await read_awaited(database, ids)):
         if not dry_run:
             plans[job_id], words = await _retry(store, job_id, choice)
-            reports[job_id] = as_retried(plans[job_id], choice), words
+            reports[job_id] = Retried(job_id, plans[job_id].outcome, plans[job_id].holder), words
         elif plan := plans.get(job_id):
             reports[job_id] = Retried(job_id, plan.outcome, plan.holder), _predict(plan)
     if with_dependents and not dry_run:

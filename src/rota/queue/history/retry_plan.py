@@ -160,10 +160,14 @@ def plan_of(job_id: JobId, plans: Mapping[JobId, RetryPlan]) -> RetryPlan:
 
 
 def as_retried(plan: RetryPlan, choice: StepChoice) -> Retried:
-    """Returns the outcome of an applied plan. Raises `StepError` if the job lacks the chosen step."""
+    """Returns the result of `Store.retry`, for which a job that is cancelled again has been queued too.
+
+    Raises:
+        StepError: The job lacks the chosen step.
+    """
     if plan.outcome == "no_such_step":
         raise StepError(f"Job {plan.id} has no step {choice.from_step!r}. `rota jobs show {plan.id}` lists its steps.")
-    return Retried(plan.id, plan.outcome, plan.holder)
+    return Retried(plan.id, "queued" if plan.outcome in APPLIED else plan.outcome, plan.holder)
 
 
 def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_dependent: bool) -> RetryPlan:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from rota.model.ids import JobId
-from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, as_retried, plan_of
+from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, as_retried, plan_of
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
@@ -82,6 +82,12 @@ class Jobs(StorePart):
         """Returns one page of failed jobs, ordered by id. For the next page, pass its last id as `above`."""
         rows = await self._sql.fetch("failed.sql", None if kinds is None else list(kinds), since_s, above, limit, now)
         return [FailedJob(JobId(row["id"]), row["keyed"]) for row in rows]
+
+    async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
+        """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
+        rows = await self._sql.fetch("failed_without_key.sql", sorted(ids))
+        plans = await self.retry_jobs([row["id"] for row in rows], now=now)
+        return sorted(plan.id for plan in plans.values() if plan.outcome in APPLIED)
 
     async def plan_retry(
         self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None
