@@ -1,4 +1,4 @@
-"""Puts the enqueue middleware, tracing and what a run with steps records of its enqueues between an app and its backend."""
+"""Puts the enqueue middleware, tracing and the records of a run with steps between an app and its backend."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
