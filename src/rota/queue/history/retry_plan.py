@@ -16,7 +16,7 @@ from msgspec import Struct, structs
 from rota.errors import JobNotFound, StepError
 from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
-from rota.queue.history.retry_steps import StepChanges, called_after, continued
+from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued
 from rota.queue.job import ENDED, Retried, State
 from rota.queue.steps import FAILED, NEVER, Step, StepState, StepType
 
@@ -175,7 +175,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     clears_from = _first_cleared(job, choice)
     continues = job.state in ENDED and job.state is not State.DONE and not choice.restart
     steps = continued(job.steps, job.failed_step, job.joins) if continues else StepChanges()
-    steps = structs.replace(steps, clears_from=clears_from, keeps_signals=choice.keep_signals and choice.clears)
+    if clears_from is not None:
+        steps = structs.replace(cleared(steps, job.steps, clears_from), keeps_signals=choice.keep_signals)
 
     reopened = set(steps.reopened)
     failed = [step for step in job.steps if step.name in reopened and step.state is FAILED]
@@ -244,8 +245,8 @@ def _clears_progress(job: RetryFacts, clears_from: int | None) -> bool:
 def _received_signals(job: RetryFacts, clears_from: int | None) -> list[str]:
     if clears_from is None:
         return []
-    cleared = [step for step in job.steps if (step.number or 0) >= clears_from]
-    return [step.name for step in cleared if step.type is StepType.WAIT and step.state is StepState.DONE]
+    repeated = [step for step in job.steps if (step.number or 0) >= clears_from]
+    return [step.name for step in repeated if step.type is StepType.WAIT and step.state is StepState.DONE]
 
 
 def _step_notes(job: RetryFacts, steps: StepChanges, failed: Sequence[Step], later: Sequence[str]) -> Iterator[str]:

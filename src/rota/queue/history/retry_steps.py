@@ -9,7 +9,7 @@ failures, or if no other step has begun since.
 from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC, datetime
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from rota.queue.steps import FAILED, STEP, WAITING, Step, StepState, StepType, has_reached
 
@@ -41,9 +41,7 @@ def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Coll
     last_call = max((step.after_turn or 0 for step in steps), default=0)
     since = min([last_call, *turns])
 
-    abandoned = [step for step in steps if step.abandoned and (step.turn or 0) > since]
-    restored = [step.name for step in abandoned if step.state is StepState.DONE and step.type is not StepType.JOIN]
-    deleted = {step.name for step in abandoned}.difference(restored)
+    restored, deleted = _abandoned_since(since, steps)
     # The task made these calls only because of a failure that is now taken back.
     failed = [step for step in stopped if step.state is FAILED]
     deleted.update(step.name for step in called_after(failed, steps, failed_step) if is_interrupted(step))
@@ -55,6 +53,26 @@ def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Coll
         restored=restored,
         joins=[step.name for step in last_steps(kept) if step.name in failed_joins],
     )
+
+
+def cleared(changes: StepChanges, steps: Sequence[Step], first: int) -> StepChanges:
+    """Adds that the steps from this number on run again. A race that one of them has won starts again as a whole."""
+    turns = [step.turn for step in steps if (step.number or 0) >= first and step.turn is not None]
+    earlier = [step for step in steps if (step.number or 0) < first]
+    restored, deleted = _abandoned_since(min(turns), earlier) if turns else ([], set())
+    return structs.replace(
+        changes,
+        restored=sorted({*changes.restored, *restored}),
+        deleted=sorted({*changes.deleted, *deleted}),
+        clears_from=first,
+    )
+
+
+def _abandoned_since(turn: int, steps: Sequence[Step]) -> tuple[list[str], set[str]]:
+    """Returns the calls that were abandoned after a turn: those whose outcome is still good, and the others."""
+    abandoned = [step for step in steps if step.abandoned and (step.turn or 0) > turn]
+    restored = [step.name for step in abandoned if step.state is StepState.DONE and step.type is not StepType.JOIN]
+    return restored, {step.name for step in abandoned}.difference(restored)
 
 
 def stopped_at(steps: Iterable[Step], failed_step: str | None) -> list[Step]:

@@ -146,3 +146,12 @@ def test_a_dependent_counts_only_on_jobs_that_are_really_retried(holder, outcome
     plans = plan_retries(jobs, StepChoice(restart=True), dependents=[JOB])
     assert [(job_id, one.outcome) for job_id, one in plans.items()] == list(zip([OTHER, JOB], outcomes, strict=True))
     assert plans[JOB].changes.steps is None, "the choice is not for dependents"
+
+
+@pytest.mark.parametrize("state", [State.FAILED, State.QUEUED])
+@pytest.mark.parametrize(("from_step", "deleted"), [("paid", ["deadline"]), ("ship", [])])
+def test_a_race_whose_winner_is_cleared_starts_again_as_a_whole(state, from_step, deleted):
+    loser = step("deadline", 1, "waiting", type="sleep", abandoned=True, turn=2)
+    winner = step("paid", 2, type="wait", turn=1, after_turn=0)
+    job = facts(loser, winner, step("ship", 3, "failed"), state=state, failed_step="ship")
+    assert plan(job, from_step=from_step).changes.steps.deleted == deleted
