@@ -14,6 +14,7 @@ from rota.queue.steps import (
     NEVER,
     Failed,
     Rejected,
+    Restore,
     Sleep,
     Step,
     StepState,
@@ -299,3 +300,15 @@ async def test_a_retry_keeps_a_stored_exception_unless_it_has_become_a_failure(q
     await queue.finish_one(lease, Outcome.FAILED, failed_step=failed_step)
     await retry(queue, lease.job_id)
     assert [(step.state, step.result) for step in (await load(queue, lease.job_id)).steps] == [expected]
+
+
+async def test_a_lost_record_is_restored_unless_the_step_has_ended(queue):
+    lease, other = await started(queue), await started(queue)
+    await signal(queue, other.job_id, "paid", '{"z":1,"a":"é"}')
+    records = await write_all(queue, Wait(other, "paid", 1, turn=1, after_turn=0), failed(other, "hotel", 2))
+    kept = await write(queue, Succeeded(lease, "mail", 3, "1"))
+    await write(queue, Wait(lease, "paid", 1))
+    records.append(structs.replace(kept, result="2"))
+    await write_all(queue, *(Restore(lease, step.name, step.number, step) for step in records))
+    assert (await load(queue, lease.job_id)).steps == [*records[:2], kept]
+    assert await write(queue, Restore(Lease(lease.job_id, 7), "mail", 3, kept)) == Rejected()

@@ -247,7 +247,13 @@ class Interrupt(_Write, frozen=True, gc=False, tag=True):
     reason: str
 
 
-StepWrite = Begin | Succeeded | Failed | Sleep | Wait | Spawn | Join | Order | Receive | Discard | Interrupt
+class Restore(_Write, frozen=True, gc=False, tag=True):
+    """Stores a step that has ended again, after the database has lost its record."""
+
+    step: Step
+
+
+StepWrite = Begin | Restore | Succeeded | Failed | Sleep | Wait | Spawn | Join | Order | Receive | Discard | Interrupt
 
 
 class Rejected(Struct, frozen=True, gc=False):

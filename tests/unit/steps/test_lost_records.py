@@ -1,9 +1,11 @@
-"""A run whose newest records are gone, as after a failover to an asynchronous standby, is replayed."""
+"""A run whose newest records are gone, as after a failover to an asynchronous standby, restores them or is replayed."""
 
 import pytest
 
 import rota
+from rota.queue.steps import Step, StepState, StepType
 from rota.steps.io import records
+from rota.steps.lost_records import loss_of
 from rota.testing import in_memory
 from tests.conformance.queues import UNKNOWN_ID
 
@@ -64,20 +66,89 @@ async def test_a_lost_child_is_spawned_again(app, caplog, ending):
     assert caplog.text.count("step records lost") == 1
 
 
-async def test_a_lost_step_runs_again_with_its_key(app, monkeypatch):
+@pytest.mark.parametrize(
+    ("after_loss", "expected"),
+    [
+        (["return"], ["truncate"]),
+        (["sleep"], ["truncate", "truncate"]),
+        (["load", "sleep"], ["truncate", "load"]),
+        (["failing load"], ["truncate", "failing load", "failing load"]),
+    ],
+)
+async def test_a_lost_step_runs_again_only_if_that_is_harmless(app, monkeypatch, after_loss, expected):
     monkeypatch.setattr(records, "FAILOVER_S_MIN", 0.0)
-    keys = []
+    effects = []
+
+    def do(name):
+        effects.append(name)
+        if effects.count("failing load") == 1:
+            raise ConnectionError
+
+    @app.job(max_tries=2)
+    def flow(ctx):
+        ctx.step_sync("truncate", do, "truncate")
+        lose_records(queue, ctx)
+        for name in after_loss:
+            if name == "sleep":
+                ctx.sleep_sync(name, 60)
+            elif name != "return":
+                ctx.step_sync(name, do, name)
+
+    with in_memory(app, replay_steps=False) as queue:
+        job = await app.enqueue(flow)
+        await queue.drain(for_s=600)
+        await app.result(job)
+    assert effects == expected
+
+
+async def test_a_replay_for_a_lost_child_keeps_the_signal_and_the_failure_that_later_steps_depend_on(app):
+    effects = []
+
+    def hotel():
+        effects.append("hotel")
+        raise rota.Fail("Full")
 
     @app.job(max_tries=1)
-    def flow(ctx):
-        ctx.step_sync("charge", lambda: keys.append(ctx.current_step.key))
+    async def flow(ctx):
+        paid = await ctx.wait("paid", timeout_s=60)
+        with pytest.raises(rota.StepFailed):
+            await ctx.step("hotel", hotel)
+        child = await ctx.spawn("child", "child")
         lose_records(queue, ctx)
+        await ctx.step("refund", effects.append, "refund")
+        return paid, await ctx.join("join", [child])
+
+    with in_memory(app, replay_steps=False) as queue:
+        job = await app.enqueue(flow)
+        await app.signal(job, "paid", 5)
+        await queue.drain(for_s=600)
+        assert await app.result(job) == [5, ["child"]]
+    assert effects == ["hotel", "refund"]
+
+
+async def test_a_lost_step_that_enqueued_the_job_of_a_join_runs_again(app):
+    @app.job(max_tries=1)
+    async def flow(ctx):
+        async def add():
+            return str((await app.enqueue("child")).id)
+
+        child = await ctx.step("add", add)
+        lose_records(queue, ctx)
+        await ctx.step("note", lambda: None)
+        return await ctx.join("join", [child])
 
     with in_memory(app, replay_steps=False) as queue:
         job = await app.enqueue(flow)
         await queue.drain()
-        await app.result(job)
-    assert keys == [keys[0]] * 2
+        assert await app.result(job) == ["child"]
+
+
+@pytest.mark.parametrize(("state", "has_effects"), [(StepState.DONE, True), (StepState.FAILED, False)])
+def test_a_step_in_a_transaction_is_lost_with_its_changes(state, has_effects):
+    debit = Step("debit", StepType.STEP, state, 1, turn=1, after_turn=0)
+    mail = Step("mail", StepType.STEP, StepState.DONE, 2, turn=2, after_turn=1)
+    loss = loss_of([debit, mail], {"mail"}, with_conn={"debit"}, tried={})
+    assert (loss.has_effects, loss.to_restore) == (has_effects, [] if has_effects else [debit])
 
 
 @pytest.mark.parametrize("loses", [False, True])

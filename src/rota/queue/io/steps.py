@@ -31,6 +31,7 @@ from rota.queue.steps import (
     Order,
     Receive,
     Rejected,
+    Restore,
     Sleep,
     Spawn,
     Step,
@@ -119,6 +120,7 @@ class SqlSteps:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
         writers: tuple[tuple[Any, _Writer], ...] = (
             (Begin, self._begin),
+            (Restore, self._restore),
             ((Succeeded, Failed), self._record),
             ((Sleep, Wait), self._write_waits),
             (Spawn, self._spawn),
@@ -150,6 +152,15 @@ class SqlSteps:
             now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
+
+    async def _restore(self, writes: Sequence[Restore], _now: datetime | None) -> list[Step | Rejected]:
+        given = [
+            msgspec.structs.asdict(write.step) | {"id": str(write.lease.job_id), "epoch": write.lease.epoch}
+            for write in writes
+        ]
+        rows = await self._sql.fetch("restore_steps.sql", msgspec.json.encode(given).decode(), self._holder)
+        written = {row["position"] for row in rows}
+        return [write.step if position in written else LEASE_LOST for position, write in enumerate(writes, 1)]
 
     async def _record(self, writes: Sequence[Succeeded | Failed], now: datetime | None) -> list[Step | Rejected]:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)

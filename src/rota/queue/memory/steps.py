@@ -37,6 +37,7 @@ from rota.queue.steps import (
     Order,
     Receive,
     Rejected,
+    Restore,
     Sleep,
     Spawn,
     Step,
@@ -133,6 +134,11 @@ class MemorySteps:
         if row is None:
             return Rejected()
         steps = self._steps.setdefault(row.id, {})
+        if isinstance(write, Restore):
+            stored = steps.get(write.name)
+            if stored is None or stored.number is None or stored.state is StepState.WAITING:
+                steps[write.name] = structs.replace(write.step, epoch=row.lease_epoch, due_in_s=None)
+            return write.step
         if isinstance(write, Discard):
             return _as_read(self._discard(steps, write, at), at)
         step_type = write.called if isinstance(write, Order | Interrupt) else _TYPES[type(write)]

@@ -381,12 +381,12 @@ class Branches:
     async def _check_records(
         self, returned: Any, error: BaseException | None, *, blocking: bool
     ) -> BaseException | None:
-        """Returns the error with which the run ends. If records are lost, a replay replaces any outcome."""
+        """Returns the error with which the run ends. If effects are lost, a replay replaces any outcome."""
         if self.transactions.written or self.left_to_commit:
             error = await self._check_transactions(returned, error, blocking=blocking)
         if isinstance(error, KeyboardInterrupt):
             return error
-        if (replay := await self.records.replay_at_end(blocking=blocking)) is None:
+        if (replay := await self.records.repair_at_end(blocking=blocking)) is None:
             return error
         self._suspension = replay
         return Suspended(replay)

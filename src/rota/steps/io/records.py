@@ -10,64 +10,91 @@ import time
 from collections.abc import Collection
 from typing import Final
 
+from msgspec import structs
+
 from rota.io.logs.log import get_logger
-from rota.queue.steps import StepType
+from rota.queue.steps import Restore, Step, StepType
 from rota.steps.io.call import Call
 from rota.steps.io.job_clock import JobClock
 from rota.steps.io.services import StepServices
+from rota.steps.lost_records import Loss, loss_of
 from rota.steps.suspension import Suspension
 
 FAILOVER_S_MIN: Final = 1.0
 """A run that ends this soon after its first record, and has added no child, saves the query."""
 _SPAWN: Final = StepType.SPAWN
+_NO_LOSS: Final = Loss()
 
 log = get_logger("rota.worker")
 
 
 class Records:
-    """The records of one run. `uncommitted` names those in a transaction of the handler, which it may roll back."""
+    """The records of one run. `uncommitted` names those in a transaction of the handler, which it may roll back.
+
+    Attributes:
+        with_conn, tried: As for `loss_of`.
+    """
 
     def __init__(self, services: StepServices, clock: JobClock, uncommitted: Collection[str]) -> None:
-        self._names: list[str] = []
+        self.with_conn: set[str] = set()
+        self.tried: dict[str, int] = {}
+        self._received: list[tuple[Step, int, int]] = []
+        """Each step, with its turn and its `after_turn`, which may be stored later than the step."""
         self._check_from = math.inf
         """From when the end of the run needs a check, by `Call.now`."""
-        self._lost: list[str] = []
+        self._loss = _NO_LOSS
+        self._was_rejected = False
         self._services = services
         self._clock = clock
         self._uncommitted = uncommitted
 
-    def add(self, call: Call) -> None:
+    def add(self, call: Call, step: Step, turn: int) -> None:
         """Records that the handler receives the outcome of a step that this run has ended."""
         if call.type is _SPAWN:
             self._check_from = -math.inf
-        elif not self._names:
+        elif not self._received:
             self._check_from = call.now() + FAILOVER_S_MIN
-        self._names.append(call.name)
+        self._received.append((step, turn, call.after_turn))
 
-    async def are_lost(self, *, blocking: bool) -> bool:
-        """Returns whether records are gone. It is false if the database is unavailable until the lease nearly ends."""
+    async def explain_rejection(self, *, blocking: bool) -> bool:
+        """Returns whether lost records may be why the store has rejected a call. If so, the run must be replayed."""
+        await self._check(blocking=blocking)
+        self._was_rejected = bool(self._loss.names)
+        return self._was_rejected
+
+    async def _check(self, *, blocking: bool) -> None:
+        """Finds the lost records. It finds none if the database is unavailable until the lease nearly ends."""
         uncommitted = set(self._uncommitted)
-        expected = [name for name in self._names.copy() if name not in uncommitted]
-        if expected and not self._lost:
-            self._services.progressed()
-            self._clock.hold(paused=True)
-            try:
-                stored = await self._services.ended_steps(blocking=blocking)
-            finally:
-                self._clock.hold(paused=False)
-            if stored is not None:
-                self._lost = [name for name in expected if name not in stored]
-        return bool(self._lost)
+        expected = [one for one in self._received.copy() if one[0].name not in uncommitted]
+        if not expected or self._loss.names:
+            return
+        self._services.progressed()
+        self._clock.hold(paused=True)
+        try:
+            stored = await self._services.ended_steps(blocking=blocking)
+        finally:
+            self._clock.hold(paused=False)
+        if stored is not None and any(step.name not in stored for step, _, _ in expected):
+            received = [structs.replace(step, turn=turn, after_turn=after) for step, turn, after in expected]
+            self._loss = loss_of(received, stored, with_conn=self.with_conn, tried=self.tried)
 
-    async def replay_at_end(self, *, blocking: bool) -> Suspension | None:
-        """Returns the suspension that replaces the handler's outcome if records are gone. The job is due at once."""
+    async def repair_at_end(self, *, blocking: bool) -> Suspension | None:
+        """Stores lost records again. Returns a suspension if a replay must replace the handler's outcome at once."""
         services = self._services
         now = time.monotonic() if blocking else asyncio.get_running_loop().time()
-        if (now < self._check_from and not self._lost) or services.must_stop() or services.has_finished():
+        if (now < self._check_from and not self._was_rejected) or services.must_stop() or services.has_finished():
             return None
-        if not await self.are_lost(blocking=blocking):
+        await self._check(blocking=blocking)
+        job, loss = services.job, self._loss
+        if not loss.names:
             return None
-        job, first = services.job, self._lost[0]
-        log.warning("step records lost", job_id=str(job.id), kind=job.kind, step=first, count=len(self._lost))
+        first = loss.names[0]
+        log.warning("step records lost", job_id=str(job.id), kind=job.kind, step=first, count=len(loss.names))
+        # Without a lost spawn, the missing job of a rejected call was enqueued by one of the lost steps.
+        if loss.has_effects or not self._was_rejected:
+            for step in loss.to_restore:
+                await services.write(Restore(job.lease, step.name, step.number or 0, step), blocking=blocking)
+        if not (loss.has_effects or self._was_rejected):
+            return None
         reason = f"The database has lost the record of step {first!r}, as a failover to an asynchronous standby can"
         return Suspension((first,), reason, replay_in_s=0.0)

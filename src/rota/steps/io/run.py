@@ -198,6 +198,8 @@ class StepRun:
             options.timeout_s = arguments.step_timeout(name, options.timeout_s)
         if options.raises != ():
             options.raises = checked_raises(name, options.raises)
+        if options.conn is not None:
+            branches.records.with_conn.add(name)
         signature = signature_of(name, options.function, options.type)
 
         async def advance(call: Call, replay: Replay) -> Step:
@@ -224,6 +226,8 @@ class StepRun:
                 current._state = TryState.DONE if step.state is StepState.DONE else TryState.FAILED
                 if not attempt.commits and step.state is StepState.DONE:
                     branches.left_to_commit.append(name)
+                if step.state is WAITING:
+                    branches.records.tried[name] = call.after_turn
                 if step.state is WAITING or tried.suspends:
                     await branches.wait_for_event(call, step, tried.failed, ends_run=tried.suspends)
             return step
@@ -526,7 +530,7 @@ class StepRun:
 
     async def _replay_if_records_are_lost(self, call: Call) -> None:
         """Ends the run if the store may have rejected a call because it has lost the job that the call names."""
-        if await self.branches.records.are_lost(blocking=call.blocking):
+        if await self.branches.records.explain_rejection(blocking=call.blocking):
             await self.branches.wait_for_event(call, Step(call.name, call.type, StepState.DONE), ends_run=True)
 
     async def _call(
@@ -552,7 +556,7 @@ class StepRun:
                     call.cancel(cancellation)
             call.is_received = True
             if step is not None and step is not call.stored:
-                self.branches.records.add(call)
+                self.branches.records.add(call, step, self.branches.scheduler.turns.held(name) or 0)
             if call.stored is not None and self._replay is not None:
                 scheduler, turn = self.branches.scheduler, self._replay.turns.held(name) or 0
                 by_handler, alone = not scheduler.is_branch(call), scheduler.is_alone(call)

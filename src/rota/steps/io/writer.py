@@ -29,6 +29,7 @@ from rota.queue.steps import (
     Order,
     Receive,
     Rejected,
+    Restore,
     Sleep,
     Spawn,
     Step,
@@ -83,7 +84,7 @@ class StepWriter:
         self._held_rows = held_rows
         tries, waits, children = _Lane(), _Lane(), _Lane()
         self._lanes = {Succeeded: tries, Failed: tries, Sleep: waits, Wait: waits, Spawn: children, Join: children}
-        self._lanes |= dict.fromkeys((Order, Receive, Discard, Interrupt), waits) | {Begin: tries}
+        self._lanes |= dict.fromkeys((Order, Receive, Discard, Interrupt), waits) | {Begin: tries, Restore: waits}
         """An application's open transaction can block a wait with a signal, which must not delay the other types."""
         self._keyed = _Lane()
         """The same for children with a key."""
