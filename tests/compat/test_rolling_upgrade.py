@@ -67,7 +67,7 @@ def test_the_last_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollba
         site.finish()
         assert site.losses() == []
         installed = site.value(f"SELECT count(*) FROM rota.migrations WHERE applied_by <> '{rota.__version__}'")
-        assert installed == 80
+        assert installed == 91
 
 
 @pytest.mark.soak

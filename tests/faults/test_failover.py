@@ -233,7 +233,7 @@ def test_workflows_replay_the_records_that_an_asynchronous_standby_has_missed(fa
             await recorded.wait()
             assert [await app.result(job) for job in jobs] == [["child"], None, None]
         await app.stop()
-        assert charges == ["charge"] * 2
+        assert charges == ["charge"], "a run that has finished is not replayed for a record without an effect"
         assert servers.standby.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'child'") == [2]
 
     with network(PRIMARY, STANDBY, CLIENT) as net, cluster(net, fast_place) as servers:
