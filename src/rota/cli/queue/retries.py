@@ -35,6 +35,7 @@ KeepSignals = Annotated[
 
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
 CHOOSE = "Choose --restart, or --from-step with the first step that was undone. If none was, use --keep-steps."
+KEEP_SIGNALS = "With --keep-signals, a retry keeps the signals that the job has received."
 JOBS_SHOWN = 20
 """The most jobs in each list of a plan. The JSON output has all of them."""
 _PLAN_FIELDS = ("id", "kind", "state", "outcome", "holder", "repeats", "awaited", "notes")
@@ -263,6 +264,8 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
     for line in [*plan.notes, CHOOSE] if plan.outcome == "needs_choice" else plan.notes:
         _print(line, indent)
+    if plan.signals:
+        _print(KEEP_SIGNALS, indent)
 
 
 def _details_json(job_id: JobId, dependents: Sequence[JobId], plans: Mapping[JobId, RetryPlan]) -> dict[str, object]:

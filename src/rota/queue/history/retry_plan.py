@@ -110,7 +110,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
             success), or `blocked` for a dependent that would fail again.
         repeats: The failed steps and joins that get another try.
         awaited: The jobs that it depends on, which did not succeed and are not retried.
-        signals: The signals that it discards.
+        signals: The signals that it discards. If it needs a choice, those that a restart would.
         undo_jobs: The jobs that may have undone work which it keeps.
         newer: A job whose newer payload it may overwrite.
         notes: Sentences on these and on whatever else makes it differ from a fresh job.
@@ -217,7 +217,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         holder=job.holder if outcome == "held" else None,
         repeats=[] if choice.clears else [*(step.name for step in failed), *joins],
         awaited=sorted(awaited),
-        signals=[] if choice.keep_signals else _received_signals(job, clears_from),
+        signals=[] if choice.keep_signals else _received_signals(job, 0 if outcome == "needs_choice" else clears_from),
         undo_jobs=job.undo_jobs if job.has_steps or job.has_progress else [],
         newer=job.newer,
         notes=[],
@@ -265,7 +265,8 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
     if plan.signals:
         # Unlike steps and jobs, all of them are named, because each may have to be sent again.
         names = listed("signal", plan.signals, shown=len(plan.signals))
-        yield f"It discards {names} and waits again, unless you keep its signals."
+        subject = "A restart would discard" if plan.outcome == "needs_choice" else "It discards"
+        yield f"{subject} {names}, which the job must then receive again."
     if plan.changes.clears_progress:
         yield "Its progress is cleared."
     if plan.newer is not None:

@@ -18,3 +18,8 @@ def foreign_task(task: Any) -> ForeignTask | None:
         return ForeignTask(task.name, (task.name,), tuple(signature.parameters.values()), is_celery=True)
     describe = framework.current.describe_task
     return None if describe is None else describe(task)
+
+
+def may_have_foreign_tasks() -> bool:
+    """Returns whether this process has loaded Celery's tasks, or Rota's backend for Django's."""
+    return "celery.app.task" in sys.modules or framework.current.describe_task is not None

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
-from functools import wraps
+from functools import cache, wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, Unpack, cast
 from uuid import UUID
 
@@ -22,7 +22,7 @@ from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text, cut_text
 from rota.queue.payloads.noted import noted
-from rota.tasks.io.foreign_tasks import foreign_task
+from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -162,7 +162,10 @@ class Jobs:
         return changes_of(results, named=checked.wanted.ids or ())
 
     def _checked(self, conditions: JobConditions) -> CheckedConditions:
-        return check_conditions(conditions, identify=self._identify)
+        checked = check_conditions(conditions, identify=self._identify)
+        if checked.wanted.payload and not checked.wanted.kinds and may_have_foreign_tasks():
+            _warn_of_missing_task()
+        return checked
 
     def _identify(self, task: object) -> str | ForeignTask:
         return foreign_task(task) or kind_of(task, registry=self._app._registry)
@@ -179,6 +182,12 @@ class Jobs:
 
     def _result(self, job: JobRow) -> Any:
         return job.result and self._app._registry.decode_result(job.kind, noted(job.result, job._result_notes))
+
+
+@cache
+def _warn_of_missing_task() -> None:
+    """Warns once. Matching those jobs too would make an existing cancellation select more of them."""
+    log.warning("payload condition without a task", reason="It finds no job of a Django or Celery task. Add task=.")
 
 
 async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFilter:

@@ -155,3 +155,8 @@ def test_a_race_whose_winner_is_cleared_starts_again_as_a_whole(state, from_step
     winner = step("paid", 2, type="wait", turn=1, after_turn=0)
     job = facts(loser, winner, step("ship", 3, "failed"), state=state, failed_step="ship")
     assert plan(job, from_step=from_step).changes.steps.deleted == deleted
+
+
+def test_a_refusal_names_the_signals_that_the_advised_restart_would_discard():
+    planned = plan(facts(step("paid", 1, type="wait"), HOTEL, step("refund", 3), failed_step="hotel"))
+    assert (planned.outcome, planned.signals) == ("needs_choice", ["paid"])
