@@ -3,7 +3,7 @@
 import pytest
 
 from rota.queue.job import Finish, Outcome
-from rota.queue.steps import Succeeded, Wait
+from rota.queue.steps import Begin, Failed, Succeeded, Wait
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page
 from tests.integration.console.test_jobs_browser import button, confirm
@@ -85,3 +85,15 @@ async def test_the_console_asks_about_signals(site, jobs):
     await button(page, "Keep the signals and retry").click()
     await expect(page.locator("#signals")).to_contain_text("paid")
     assert await signals_of(jobs, order) == [f"paid {MARKUP}"]
+
+
+@pytest.mark.ci
+async def test_the_page_shows_an_interrupted_undo(site, jobs):
+    run = await jobs.start("trip")
+    await jobs.store.steps.write([Failed(run.lease, "hotel", 1, "OSError", "Full", None, turn=1, after_turn=0)])
+    await jobs.store.steps.write([Begin(run.lease, "cancel", 2, after_turn=1)])
+    await jobs.store.finish([Finish(run.lease, Outcome.FAILED, error="Timed out")])
+    page = await site.page(f"/jobs/{run.id}", "operator")
+    await expect(page.locator("#step-2")).to_contain_text("interrupted")
+    await expect(page.locator("#retry-plan")).to_contain_text("the task ran step 'cancel'")
+    await check_page(page, "retry-interrupted")

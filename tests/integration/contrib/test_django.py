@@ -71,7 +71,10 @@ def test_a_view_enqueues_jobs_that_the_worker_runs_and_the_admin_shows(shop: str
     with running_worker(shop, psql, tmp_path / "log", "--role", "all") as drained:
         drained()
     assert psql(shop, "SELECT thumbnail FROM shop_video WHERE path = 'a.mp4'").strip() == "a.jpg"
+    # The retry in the admin must show this part of its plan.
+    psql(shop, "UPDATE rota.tries SET undo_jobs = ARRAY[job_id]; UPDATE rota.ended_jobs SET progress = '{}'")
     seen = json.loads(run(shop, "visit.py", "operate"))
+    assert "which may undo its work" in seen["after action"]
     assert "no frame" in seen["list"] and "no frame" in seen["detail"]
     assert seen["add"] == 403
     assert seen["after reader"] == "failed", "a read-only user changed a job"
