@@ -229,7 +229,7 @@ class Queue:
         return result
 
     async def retry_many(self, *ids: JobId) -> list[JobId]:
-        plans = await self.call("retry_jobs", ids, now=self.now)
+        plans = await self.call("_retry_jobs", ids, now=self.now)
         return sorted(plan.id for plan in plans.values() if plan.outcome == "queued")
 
     async def page(self, *, limit: int = 100, below: JobId | None = None, **wanted: Any) -> list[JobRow]:

@@ -16,7 +16,8 @@ def target(stored):
 
 async def as_of_an_older_release(queue):
     await queue.inner.database.fetch("UPDATE rota.tries SET end_reason = NULL, failed_step = NULL")
-    await queue.inner.database.fetch("UPDATE rota.ended_jobs SET ended_with_dependency = NULL, progress_step = NULL")
+    await queue.inner.database.fetch("UPDATE rota.ended_jobs SET ended_with_dependency = NULL")
+    await queue.inner.database.fetch("UPDATE rota.ended_jobs SET progress_step = NULL, again_progress = NULL")
 
 
 @pytest.mark.parametrize("name", ["hotel", "it's", "a\"b'c", "C:\\new", "a\nb", "a  b", "(.*"])
@@ -51,3 +52,13 @@ async def test_progress_of_an_unknown_step_goes_with_any_step(queue):
     await as_of_an_older_release(queue)
     await retry(queue, lease.job_id, from_step="report")
     assert not await has_progress(queue, lease.job_id)
+
+
+async def test_progress_that_may_precede_an_again_stays_and_is_named(queue):
+    lease = await started(queue)
+    await queue.finish_one(lease, Outcome.AGAIN, progress='{"next_page": 4}', progress_step=0)
+    await queue.finish_one(await queue.claim_one(lease.job_id), Outcome.FAILED)
+    await as_of_an_older_release(queue)
+    assert "stays" in (await plan(queue, lease.job_id, restart=True)).notes[0]
+    await retry(queue, lease.job_id, restart=True)
+    assert await has_progress(queue, lease.job_id)

@@ -1,5 +1,7 @@
 """What each store keeps when a job runs again, and the facts from which a manual retry is planned."""
 
+import json
+
 import pytest
 
 from rota.queue.history.retry_plan import StepChoice
@@ -19,7 +21,7 @@ def failed(lease, name, number, **order):
 
 
 async def plan(queue, job_id, **choice):
-    return await queue.call("plan_retry", job_id, StepChoice(**choice), now=queue.now)
+    return await queue.call("_plan_retry", job_id, StepChoice(**choice), now=queue.now)
 
 
 async def retry(queue, job_id, **choice):
@@ -87,12 +89,33 @@ async def test_a_second_retry_still_knows_the_step_of_the_progress(queue):
     assert not await has_progress(queue, lease.job_id)
 
 
-async def test_a_restart_keeps_the_progress_of_an_earlier_round(queue):
+@pytest.mark.parametrize("last", [{}, {"progress": '{"next_page": 5}', "progress_step": 1}])
+async def test_a_restart_returns_to_the_progress_of_the_last_again(queue, last):
     lease = await started(queue)
     await queue.finish_one(lease, Outcome.AGAIN, progress='{"next_page": 4}', progress_step=1)
-    await queue.finish_one(await queue.claim_one(lease.job_id), Outcome.FAILED)
+    await queue.finish_one(await queue.claim_one(lease.job_id), Outcome.FAILED, **last)
+    assert bool((await plan(queue, lease.job_id, restart=True)).notes) is bool(last)
     await retry(queue, lease.job_id, restart=True)
-    assert await has_progress(queue, lease.job_id)
+    assert json.loads((await queue.row(lease.job_id)).progress) == POSITION
+
+
+async def test_a_new_payload_also_forgets_the_progress_of_the_last_again(queue):
+    lease = await started(queue, dedupe=replace_key("k"))
+    await queue.finish_one(lease, Outcome.AGAIN, keyed=True, progress='{"next_page": 4}', progress_step=0)
+    await queue.enqueue(NewJob("work", '{"version": 2}', dedupe=replace_key("k")))
+    await queue.finish_one(await queue.claim_one(lease.job_id), Outcome.FAILED, progress="{}", progress_step=0)
+    await retry(queue, lease.job_id, restart=True)
+    assert not await has_progress(queue, lease.job_id)
+
+
+async def test_the_plan_names_a_wait_whose_time_has_run_out(queue):
+    lease = await started(queue)
+    await write_all(queue, Wait(lease, "approval", 1, 60), failed(lease, "prepare", 2))
+    await queue.finish_one(lease, Outcome.FAILED, failed_step="prepare")
+    assert (await plan(queue, lease.job_id)).notes == []
+    queue.advance(60)
+    assert "'approval'" in (await plan(queue, lease.job_id)).notes[0]
+    assert (await plan(queue, lease.job_id, from_step="approval")).notes == []
 
 
 @pytest.mark.parametrize(
@@ -182,7 +205,7 @@ async def test_a_dependent_keeps_its_time_and_its_deadline(queue, deadline, is_d
     due_at_once = await queue.add("other", after=(first,))
     queue.advance(60)
     ids = [first, dependent, due_at_once]
-    await queue.call("retry_jobs", ids, dependents=ids[1:] if is_dependent else (), now=queue.now)
+    await queue.call("_retry_jobs", ids, dependents=ids[1:] if is_dependent else (), now=queue.now)
     assert (await queue.row(dependent)).run_after == NEVER
     await queue.finish_one(await queue.claim_one(first))
     row = await queue.row(dependent)

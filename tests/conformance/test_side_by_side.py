@@ -316,7 +316,7 @@ class SideBySide(RuleBasedStateMachine):
         failed = self.runner.run(self.store.failed(now=self.now))
         assert failed == self.mirror.failed(now=self.now)
         ids = [job.id for job in failed[:2]] + data.draw(st.lists(st.sampled_from(self.ids)))
-        self.both("retry_jobs", list(dict.fromkeys(ids)))
+        self.both("_retry_jobs", list(dict.fromkeys(ids)))
 
     def sweep(self, data: st.DataObject) -> None:
         self.now += timedelta(seconds=data.draw(st.sampled_from([25.0, 0.0, 1.0, 65.0])))

@@ -1,9 +1,6 @@
 """A progress report, which belongs to the work that made it: a manual retry clears both or neither."""
 
-from typing import Any, Final
-
-BEFORE_AGAIN: Final = -1
-"""The step of the progress from before the last `rota.Again`. No retry repeats that work."""
+from typing import Any
 
 
 class Progress(dict[str, Any]):

@@ -115,6 +115,12 @@ class Step(Struct, frozen=True, gc=False):
     follows_failure: bool = False
 
 
+def timer_of(join: str) -> str:
+    """Returns the name of the sleep that stands for the `timeout_s` of a join."""
+    suffix = " (timeout)"
+    return join[: NAME_LENGTH_MAX - len(suffix)] + suffix
+
+
 def has_reached(failure_turn: int, *, after_turn: int, missed_turn: int | None) -> bool:
     """Returns whether the branch that made a call had received the failure with this turn."""
     return after_turn >= failure_turn and (missed_turn is None or missed_turn > failure_turn)

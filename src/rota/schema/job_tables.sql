@@ -86,6 +86,7 @@ CREATE TABLE :"schema".open_jobs (
     interrupted_epoch     bigint,
     progress_step         integer,
     replace_key           text,
+    again_progress        jsonb,
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -114,7 +115,8 @@ CREATE INDEX open_jobs_lease ON :"schema".open_jobs (lease_until) WHERE state = 
 --   progress, heartbeat_at     The last ctx.progress, and its time. A heartbeat_at one microsecond before started_at marks
 --                              a prefetched job, which may not have started: see prefetch.sql.
 --   progress_step              The number of the step in or after which the progress was reported, so that a retry clears
---                              both together. 0 is before the first step, -1 before the last rota.Again, and null unknown.
+--                              both together. 0 is before the first step, and null is unknown.
+--   again_progress             The progress at the last rota.Again. No retry repeats that work, so clearing restores it.
 
 -- ## Retries and lost leases
 --   released_as, released_epoch  Why that run ended with the job queued again: retrying, suspended or scheduled. Sweeps and
@@ -287,6 +289,7 @@ CREATE TABLE :"schema".ended_jobs (
     ended_with_dependency boolean DEFAULT false,
     expires_at      timestamptz,
     expires_s       double precision,
+    again_progress  jsonb,
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.

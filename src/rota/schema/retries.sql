@@ -96,7 +96,7 @@ BEGIN
             WHERE j.id = planned.id;
         END IF;
         IF planned.clears_progress THEN
-            UPDATE :"schema".open_jobs AS j SET progress = NULL WHERE j.id = planned.id;
+            UPDATE :"schema".open_jobs AS j SET progress = j.again_progress WHERE j.id = planned.id;
         END IF;
         IF planned.steps IS NOT NULL THEN
             SELECT j.run_after INTO due FROM :"schema".open_jobs AS j WHERE j.id = planned.id;

@@ -43,7 +43,7 @@ class MemoryJobSource:
         """Retries all matching jobs."""
         ids = self._selected(Action.RETRY, wanted)
         others = self._store.ended_dependents(ids + self._in_other_states(Action.RETRY, wanted)) if dependents else []
-        plans = self._store.retry_jobs(ids, choice) | self._store.retry_jobs(others, dependents=others)
+        plans = self._store._retry_jobs(ids, choice) | self._store._retry_jobs(others, dependents=others)
         return [result_of(plan) for plan in plans.values()]
 
     async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:

@@ -141,7 +141,7 @@ class MemoryQueue(Queue):
         await self._memory.drain(for_s=self.time_of(minute) - self._memory.clock())
 
     async def plan_retry(self, job_id, choice):
-        return self._store.plan_retry(job_id, choice)
+        return self._store._plan_retry(job_id, choice)
 
     async def retry(self, job_id, choice):
         self._store.retry(job_id, **structs.asdict(choice))
@@ -217,7 +217,7 @@ class PostgresQueue(Queue):
         await self.skip_to(minute)
 
     async def plan_retry(self, job_id, choice):
-        return await self._store.plan_retry(job_id, choice)
+        return await self._store._plan_retry(job_id, choice)
 
     async def retry(self, job_id, choice):
         await self._store.retry(job_id, **structs.asdict(choice))

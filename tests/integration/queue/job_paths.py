@@ -88,8 +88,8 @@ async def follow(store: Store, job_id: JobId, path: Path) -> None:
     await _end(store, Lease(job_id, 1), path.ending)
     ended = await stored_row(store, job_id)
     assert ended["state"] == ending.state, path
-    # Only a retry reads the step of the progress.
-    changed = ("state", *ending.sets, *(["progress_step"] if ending.state == "done" else []))
+    # Only a retry reads these facts about the progress.
+    changed = ("state", *ending.sets, *(["progress_step", "again_progress"] if ending.state == "done" else []))
     assert _kept(ended, *changed) == _kept(before, *changed), path
     if path.retry is not None:
         await _retry(store, ended, path.retry)
@@ -115,7 +115,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     await store.database.fetch(
         """UPDATE rota.open_jobs
            SET state = $2, place = $3, leased_by = $4, lease_epoch = 1, tries = 1, own_run_after = NULL,
-               compensates = true, received_notes = '{}', replace_key = 'k', progress_step = 1,
+               compensates = true, received_notes = '{}', replace_key = 'k', progress_step = 1, again_progress = '{}',
                started_at = now() - interval '2 s', heartbeat_at = now() - interval '1 s', progress = '{"done": 1}',
                lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run'
            WHERE id = $1 AND set_config('rota.program', '9999', true) <> ''""",

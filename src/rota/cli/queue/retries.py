@@ -118,7 +118,7 @@ async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[Retry
     from_step, restart = choice.from_step, choice.restart
     queries = WaitQueries(store.database)
     before = (await queries.waits_by_id([job_id])).get(job_id, [])
-    result = plan_of(job_id, await store.retry_jobs([job_id], choice))
+    result = plan_of(job_id, await store._retry_jobs([job_id], choice))
     rows = await store.show(job_id) if result.outcome in APPLIED else []
     if not rows:
         return result, _describe(result)

@@ -17,7 +17,7 @@
 
 -- The columns that stay the same when a job moves between open_jobs and ended_jobs.
 :carried_columns =
-    :success_columns, compensates, baggage, received_notes
+    :success_columns, compensates, baggage, received_notes, again_progress
 
 -- Those that the fastest paths of a success keep. The others matter only to a retry.
 :success_columns =

@@ -18,7 +18,7 @@ from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued
 from rota.queue.job import ENDED, Retried, State
-from rota.queue.steps import FAILED, NEVER, Step, StepState, StepType
+from rota.queue.steps import FAILED, NEVER, WAITING, Step, StepState, StepType
 
 NAMES_SHOWN: Final = 3
 """The most steps or jobs that one sentence names."""
@@ -54,6 +54,8 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
             waits, and the step that was called last.
         failed_step: The step whose failure has ended the job.
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
+        has_progress: Whether it has reported progress since its last `rota.Again`, if any.
+        may_have_run_again: Whether an older release has stored the progress, perhaps before a `rota.Again`.
         holder: The job that has taken its uniqueness key.
         newer: The newest job with its replace key and another payload that has started.
         after: The jobs without success that would cancel it again.
@@ -74,6 +76,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     undo_jobs: list[JobId] = []
     has_progress: bool = False
     progress_step: int | None = None
+    may_have_run_again: bool = False
     ended_with_dependency: bool = False
     expires_at: datetime | None = None
     expires_s: float | None = None
@@ -88,7 +91,8 @@ class RetryChanges(Struct, frozen=True, omit_defaults=True):
     """What a store changes in a job, unless it has left this `state` or `epoch`.
 
     An ended job is queued with new tries, and a queued job's backoff ends. The job is due at once and has no deadline,
-    unless `run_after` is given with the deadline that it keeps.
+    unless `run_after` is given with the deadline that it keeps. Cleared progress returns to its value at the last
+    `rota.Again`, if any.
     """
 
     id: JobId
@@ -237,7 +241,7 @@ def _first_cleared(job: RetryFacts, choice: StepChoice) -> int | None:
 
 def _clears_progress(job: RetryFacts, clears_from: int | None) -> bool:
     """Progress goes with the work that reported it. An earlier release has not stored which work that was."""
-    if clears_from is None or not job.has_progress:
+    if clears_from is None or not job.has_progress or job.may_have_run_again:
         return False
     return job.progress_step is None or job.progress_step >= clears_from
 
@@ -257,6 +261,9 @@ def _step_notes(job: RetryFacts, steps: StepChanges, failed: Sequence[Step], lat
     failures = {step.name for step in kept if _has_failed(step) or step.name in job.joins}
     if stays := failures - repeated:
         yield f"The failure of {listed('step', sorted(stays))} stays, unless you retry from there."
+    waiting = [step for step in kept if step.state is WAITING and step.name not in repeated and not step.abandoned]
+    if overdue := [step.name for step in waiting if _is_overdue(step, job.now)]:
+        yield f"The time of {listed('step', overdue)} has run out, unless you retry from there."
 
 
 def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
@@ -269,6 +276,9 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
         yield f"{subject} {names}, which the job must then receive again."
     if plan.changes.clears_progress:
         yield "Its progress is cleared."
+    steps = plan.changes.steps
+    if job.may_have_run_again and steps is not None and steps.clears_from is not None:
+        yield "Its progress stays, because an older release has not stored which work reported it."
     if plan.newer is not None:
         yield f"Job {plan.newer} has run since, with the same key and a newer payload. This job has the older one."
     yield from _time_notes(job, plan.changes)
@@ -294,6 +304,12 @@ def _time_notes(job: RetryFacts, changes: RetryChanges) -> Iterator[str]:
 
 def _has_failed(step: Step) -> bool:
     return step.state is FAILED and step.result is None and not step.abandoned
+
+
+def _is_overdue(step: Step, now: datetime) -> bool:
+    """Rota cannot start such a sleep or timeout again, because the task may have computed it from a fixed deadline."""
+    has_timer = step.type in (StepType.SLEEP, StepType.WAIT, StepType.RECEIVE)
+    return has_timer and step.due_at is not None and step.due_at <= now
 
 
 def _time(at: datetime) -> str:

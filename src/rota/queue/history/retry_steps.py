@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 
 from msgspec import Struct, structs
 
-from rota.queue.steps import FAILED, STEP, WAITING, Step, StepState, StepType, has_reached
+from rota.queue.steps import FAILED, STEP, WAITING, Step, StepState, StepType, has_reached, timer_of
 
 
 class StepChanges(Struct, frozen=True, omit_defaults=True):
@@ -47,11 +47,15 @@ def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Coll
     deleted.update(step.name for step in called_after(failed, steps, failed_step) if is_interrupted(step))
 
     kept = [step for step in steps if step.name not in deleted]
+    joins = [step.name for step in last_steps(kept) if step.name in failed_joins]
+    # A join that waits again gets its whole timeout again.
+    timers = set(map(timer_of, joins))
+    deleted.update(step.name for step in kept if step.name in timers and step.type is StepType.SLEEP)
     return StepChanges(
         reopened=[step.name for step in stopped if step.name not in deleted],
         deleted=sorted(deleted),
         restored=restored,
-        joins=[step.name for step in last_steps(kept) if step.name in failed_joins],
+        joins=joins,
     )
 
 

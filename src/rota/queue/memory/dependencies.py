@@ -162,6 +162,8 @@ class MemoryDependencies:
             error, newest = twin.last_error, row if way is OnDuplicate.KEEP else twin
             if twin.tenant not in (None, row.tenant):
                 error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
+        if newest is not row:
+            self._rows.again_progress.pop(row.id, None)
         return self._rows.write(
             row,
             state=twin.state,

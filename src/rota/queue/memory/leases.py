@@ -41,7 +41,7 @@ from rota.queue.memory.rows import LastRun, MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import notes_of, with_its_notes
-from rota.queue.progress import BEFORE_AGAIN, step_of
+from rota.queue.progress import step_of
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
@@ -201,7 +201,7 @@ class MemoryLeases:
                 self._history.trim_tries(row)
             if again and state is State.QUEUED:
                 self._steps.clear_for_again(row.id)
-                self._rows.note_progress(row.id, BEFORE_AGAIN)
+                self._rows.again_progress[row.id] = progress
                 self._rows.crashes.pop(row.id, None)
             if state is State.QUEUED:
                 self._requeue(

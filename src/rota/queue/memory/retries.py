@@ -124,7 +124,7 @@ class MemoryRetries:
             steps=steps,
             failed_step=run.failed_step,
             undo_jobs=list(run.undo_jobs),
-            has_progress=row.progress is not None,
+            has_progress=row.progress != rows.again_progress.get(row.id),
             progress_step=rows.progress_steps.get(row.id),
             ended_with_dependency=row.id in rows.dependents_deadlines,
             expires_at=expires_at,
@@ -174,7 +174,7 @@ class MemoryRetries:
         else:
             row = self._reopen(self._as_retried(self._rows.ended[changes.id], at), changes, at)
         if changes.clears_progress:
-            row = self._rows.write(row, progress=None)
+            row = self._rows.write(row, progress=self._rows.again_progress.get(row.id))
         if changes.steps is not None:
             self._steps.apply_changes(row.id, changes.steps, row.run_after)
         self._rows.wake([row.kind], at)

@@ -52,7 +52,7 @@ class MemoryRows:
         stopping: Each cancelled job that holds its keys because it may still be running, and until when.
         expires_s: The durations of the deadlines that were given as such.
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
-        replace_keys, progress_steps: As in the columns replace_key and progress_step.
+        replace_keys, progress_steps, again_progress: As in the columns replace_key, progress_step and again_progress.
         dependents_deadlines: For each job that has ended with a dependency, its expires_at and expires_s.
         last_runs: For each job, the columns of its last row in `tries` that only a manual retry reads.
         tenant_from: The job from which each job has inherited its tenant.
@@ -81,6 +81,7 @@ class MemoryRows:
         self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
         self.replace_keys: dict[JobId, str] = {}
         self.progress_steps: dict[JobId, int] = {}
+        self.again_progress: dict[JobId, str | None] = {}
         self.dependents_deadlines: dict[JobId, tuple[datetime | None, float | None]] = {}
         self.last_runs: dict[JobId, LastRun] = {}
         self.tenant_from: dict[JobId, JobId] = {}
@@ -144,6 +145,7 @@ class MemoryRows:
         self.replace_keys.pop(job_id, None)
         if dedupe.twin in REPLACING:
             self.replace_keys[job_id] = dedupe.key
+            self.again_progress.pop(job_id, None)
 
     def _keyed_job_changed(self, old: JobRow, new: JobRow) -> JobRow:
         """Does what the trigger of the same name does."""

@@ -96,8 +96,8 @@ class MemoryStore:
         self.tries = jobs.tries
         self.results = jobs.results
         retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps)
-        self.plan_retry = retries.plan_retry
+        self._plan_retry = retries.plan_retry
         self.retry = retries.retry
-        self.retry_jobs = retries.retry_jobs
+        self._retry_jobs = retries.retry_jobs
         self.ended_dependents = retries.ended_dependents
         self.show = jobs.show

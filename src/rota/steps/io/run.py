@@ -27,7 +27,6 @@ from rota.queue.steps import (
     CANCELLED,
     FAILED,
     LOST_WRITE,
-    NAME_LENGTH_MAX,
     STEP,
     WAITING,
     Begin,
@@ -45,6 +44,7 @@ from rota.queue.steps import (
     StoredSteps,
     Succeeded,
     Wait,
+    timer_of,
 )
 from rota.steps import arguments
 from rota.steps.aftermath import Aftermath
@@ -74,7 +74,6 @@ Prepare = Callable[[Step, Replay], Awaitable[None]]
 
 _NO_STEPS: Final = StoredSteps([])
 _TAKING: Final = (StepType.WAIT, StepType.RECEIVE)
-_TIMEOUT: Final = " (timeout)"
 _LAST_CALL: Final[ContextVar[tuple[object, str] | None]] = ContextVar("rota_last_step_call", default=None)
 """The token and the name of the last step call of this task or thread, or of the one that started it."""
 
@@ -432,7 +431,7 @@ class StepRun:
         """Implements `ctx.join` with a timeout, as a race against a sleep."""
         self.branches.unstarted.pop(name, None)
         seconds = arguments.wait_timeout(name, timeout_s)
-        timer = self.claim(name[: NAME_LENGTH_MAX - len(_TIMEOUT)] + _TIMEOUT)
+        timer = self.claim(timer_of(name))
         work = race({
             "jobs": lambda: self.join(name, jobs, result_type, check=check, blocking=False),
             "timer": lambda: self.sleep(timer, seconds, blocking=False),

@@ -90,7 +90,6 @@ def test_a_failed_join_is_reopened_only_if_no_step_has_begun_since(later, joins)
         (1, {"from_step": "hotel"}, False),
         (0, {"from_step": "flight"}, False),
         (0, {"restart": True}, True),
-        (-1, {"restart": True}, False),
         (None, {"from_step": "hotel"}, True),
     ],
 )
@@ -160,3 +159,10 @@ def test_a_race_whose_winner_is_cleared_starts_again_as_a_whole(state, from_step
 def test_a_refusal_names_the_signals_that_the_advised_restart_would_discard():
     planned = plan(facts(step("paid", 1, type="wait"), HOTEL, step("refund", 3), failed_step="hotel"))
     assert (planned.outcome, planned.signals) == ("needs_choice", ["paid"])
+
+
+def test_a_join_that_waits_again_gets_its_whole_timeout():
+    join = step("all", 1, type="join", ended_at=NOW)
+    timer = step("all (timeout)", 2, "waiting", type="sleep", due_at=NOW)
+    planned = plan(facts(join, timer, joins={"all": []}))
+    assert (planned.changes.steps, planned.notes) == (StepChanges(deleted=[timer.name], joins=["all"]), [])

@@ -86,10 +86,10 @@ class Jobs(StorePart):
     async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
         """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
         rows = await self._sql.fetch("failed_without_key.sql", sorted(ids))
-        plans = await self.retry_jobs([row["id"] for row in rows], now=now)
+        plans = await self._retry_jobs([row["id"] for row in rows], now=now)
         return sorted(plan.id for plan in plans.values() if plan.outcome in APPLIED)
 
-    async def plan_retry(
+    async def _plan_retry(
         self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None
     ) -> RetryPlan:
         """Returns what `retry` would do. Raises `JobNotFound` if there is no such job."""
@@ -112,9 +112,9 @@ class Jobs(StorePart):
             StepError: The job has no step `from_step`. Nothing was changed.
         """
         choice = StepChoice(from_step, restart, keep_steps, keep_signals)
-        return as_retried(plan_of(job_id, await self.retry_jobs([job_id], choice, now=now)), choice)
+        return as_retried(plan_of(job_id, await self._retry_jobs([job_id], choice, now=now)), choice)
 
-    async def retry_jobs(
+    async def _retry_jobs(
         self,
         ids: Sequence[JobId],
         choice: StepChoice = NO_CHOICE,

@@ -7,6 +7,7 @@
 UPDATE :"schema".open_jobs AS j
 SET payload = CASE WHEN j.payload -> '__sealed__' IS NULL THEN $2::jsonb
                    ELSE $2::jsonb || jsonb_build_object('__sealed__', j.payload -> '__sealed__') END,
-    progress = CASE WHEN $3::boolean THEN j.progress END
+    progress = CASE WHEN $3::boolean THEN j.progress END,
+    again_progress = CASE WHEN $3::boolean THEN j.again_progress END
 WHERE j.id = $1
 RETURNING EXISTS (SELECT FROM :"schema".steps AS s WHERE s.job_id = $1 AND s.number IS NOT NULL) AS has_steps

@@ -113,7 +113,8 @@ WITH given AS MATERIALIZED (
                     END,
         last_error = CASE WHEN held.afresh THEN NULL ELSE coalesce(held.reason, j.last_error) END,
         progress = coalesce(held.moved, j.progress),
-        progress_step = CASE WHEN held.afresh THEN -1 ELSE coalesce(held.moved_step, j.progress_step) END
+        progress_step = coalesce(held.moved_step, j.progress_step),
+        again_progress = CASE WHEN held.afresh THEN coalesce(held.moved, j.progress) ELSE j.again_progress END
     FROM held
     WHERE j.id BETWEEN held.id AND held.id AND held.next_state = 'queued'
     RETURNING CASE WHEN held.is_taken_over THEN :"schema".wait_for_duplicate(j, held.continuing_job, held.now) END
