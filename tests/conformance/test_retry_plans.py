@@ -126,6 +126,8 @@ async def test_a_duplicate_that_replaces_the_payload_clears_the_progress(queue, 
     job_id = await queue.add(dedupe=key)
     queue.advance(1)
     await queue.finish_one(await queue.claim_one(job_id), Outcome.RETRY, wait_s=30, progress='{"next_page": 4}')
+    await queue.enqueue(NewJob("work", dedupe=key))
+    assert await has_progress(queue, job_id), "the payload is the same"
     assert (await queue.enqueue(NewJob("work", '{"pages": [9]}', dedupe=key))).id == job_id
     assert await has_progress(queue, job_id) is is_kept
 

@@ -121,8 +121,8 @@ BEGIN
         SET payload = new_payload, payload_notes = notes, received_notes = NULL,
             on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
             -- The progress is a position in the old payload, to which a merge only appends.
-            progress = CASE WHEN way = 'merge' THEN j.progress END,
-            again_progress = CASE WHEN way = 'merge' THEN j.again_progress END,
+            progress = CASE WHEN way = 'merge' OR j.payload = new_payload THEN j.progress END,
+            again_progress = CASE WHEN way = 'merge' OR j.payload = new_payload THEN j.again_progress END,
             replace_key = CASE WHEN way <> 'merge' THEN j.dedupe_key END,
             -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
@@ -263,8 +263,9 @@ BEGIN
             started_at = coalesce(twin.started_at, o.started_at)
         WHERE o.id = outcome.job_id;
         UPDATE :"schema".open_jobs AS o
-        SET payload = twin.payload, payload_notes = twin.payload_notes, received_notes = NULL, progress = NULL,
-            again_progress = NULL
+        SET payload = twin.payload, payload_notes = twin.payload_notes, received_notes = NULL,
+            progress = CASE WHEN o.payload = twin.payload THEN o.progress END,
+            again_progress = CASE WHEN o.payload = twin.payload THEN o.again_progress END
         WHERE o.id = outcome.job_id AND twin.state <> 'done' AND o.on_duplicate IS DISTINCT FROM 'queued';
         WITH ended AS (DELETE FROM :"schema".open_jobs AS o WHERE o.id = outcome.job_id RETURNING o.*)
         INSERT INTO :"schema".ended_jobs

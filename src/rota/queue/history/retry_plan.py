@@ -18,7 +18,7 @@ from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued
 from rota.queue.job import ENDED, Retried, State
-from rota.queue.steps import FAILED, NEVER, WAITING, Step, StepState, StepType
+from rota.queue.steps import CANCELLED, FAILED, NEVER, WAITING, Step, StepState, StepType
 
 NAMES_SHOWN: Final = 3
 """The most steps or jobs that one sentence names."""
@@ -184,7 +184,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
 
     reopened = set(steps.reopened)
     failed = [step for step in job.steps if step.name in reopened and step.state is FAILED]
-    later = [step.name for step in called_after(failed, job.steps, job.failed_step)]
+    later = called_after(failed, job.steps, job.failed_step)
     joins = [] if choice.clears else steps.joins
     after = set(job.after) - retried
     awaited = after.union(*(job.joins[name] for name in joins)) - retried
@@ -229,7 +229,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     )
     if outcome in ("leased", "runner", "done", "no_such_step"):
         return plan
-    notes = [*(_step_notes(job, steps, failed, later) if continues else ()), *_notes(job, plan)]
+    step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
+    notes = [*step_notes, *_notes(job, plan)]
     return structs.replace(plan, notes=notes)
 
 
@@ -253,14 +254,24 @@ def _received_signals(job: RetryFacts, clears_from: int | None) -> list[str]:
     return [step.name for step in repeated if step.type is StepType.WAIT and step.state is StepState.DONE]
 
 
-def _step_notes(job: RetryFacts, steps: StepChanges, failed: Sequence[Step], later: Sequence[str]) -> Iterator[str]:
-    if later:
-        yield f"After {listed('step', [step.name for step in failed])} failed, the task ran {listed('step', later)}."
+def _step_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
     repeated = {*steps.reopened, *steps.joins, *steps.deleted}
     kept = [step for step in job.steps if steps.clears_from is None or (step.number or 0) < steps.clears_from]
     failures = {step.name for step in kept if _has_failed(step) or step.name in job.joins}
+
+    unchanged = {step.name for step in kept} - repeated
+    changed = [step for step in job.steps if step.name not in unchanged and not step.abandoned]
+    taken_back = [step for step in changed if step.state in (FAILED, CANCELLED) or step.name in job.joins]
+    if later := [step.name for step in called_after(taken_back, job.steps, job.failed_step)]:
+        names = listed("step", [step.name for step in taken_back if step.name not in later])
+        verb = "was cancelled" if taken_back[0].state is CANCELLED else "failed"
+        yield f"After {names} {verb}, the task ran {listed('step', later)}."
+        if steps.clears_from is not None and kept:
+            yield "If that has undone a step that stays, retry from that step instead."
+
     if stays := failures - repeated:
-        yield f"The failure of {listed('step', sorted(stays))} stays, unless you retry from there."
+        yield f"The failure of {listed('step', sorted(stays))} stays, unless you retry from there or earlier."
+
     waiting = [step for step in kept if step.state is WAITING and step.name not in repeated and not step.abandoned]
     if overdue := [step.name for step in waiting if _is_overdue(step, job.now)]:
         yield f"The time of {listed('step', overdue)} has run out, unless you retry from there."

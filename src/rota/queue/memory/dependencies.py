@@ -162,15 +162,13 @@ class MemoryDependencies:
             error, newest = twin.last_error, row if way is OnDuplicate.KEEP else twin
             if twin.tenant not in (None, row.tenant):
                 error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
-        if newest is not row:
-            self._rows.again_progress.pop(row.id, None)
         return self._rows.write(
             row,
             state=twin.state,
             result=twin.result,
             _result_notes=twin._result_notes,
             last_error=error,
-            progress=row.progress if newest is row else None,
+            progress=self._rows.progress_for(row, newest.payload),
             payload=newest.payload,
             _payload_notes=newest._payload_notes,
             tenant=row.tenant if row.tenant == twin.tenant else None,

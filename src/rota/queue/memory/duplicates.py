@@ -124,7 +124,7 @@ class MemoryDuplicates:
             tenant=job.tenant if job.tenant == row.tenant else None,
             tries=0,
             last_error=None,
-            progress=row.progress if dedupe.twin is OnDuplicate.MERGE else None,
+            progress=row.progress if dedupe.twin is OnDuplicate.MERGE else self._rows.progress_for(row, payload),
             **newer,
         )
 

@@ -3,6 +3,7 @@
 Rows are immutable. `write` is the only method that replaces one, and it checks the transition against `NEXT_STATES`.
 """
 
+import json
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -145,7 +146,13 @@ class MemoryRows:
         self.replace_keys.pop(job_id, None)
         if dedupe.twin in REPLACING:
             self.replace_keys[job_id] = dedupe.key
-            self.again_progress.pop(job_id, None)
+
+    def progress_for(self, row: JobRow, payload: str | None) -> str | None:
+        """Returns the progress of a job whose payload is replaced. It is a position in the old one."""
+        if json.loads(payload or "{}") == json.loads(row.payload or "{}"):
+            return row.progress
+        self.again_progress.pop(row.id, None)
+        return None
 
     def _keyed_job_changed(self, old: JobRow, new: JobRow) -> JobRow:
         """Does what the trigger of the same name does."""

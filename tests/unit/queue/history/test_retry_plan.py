@@ -166,3 +166,12 @@ def test_a_join_that_waits_again_gets_its_whole_timeout():
     timer = step("all (timeout)", 2, "waiting", type="sleep", due_at=NOW)
     planned = plan(facts(join, timer, joins={"all": []}))
     assert (planned.changes.steps, planned.notes) == (StepChanges(deleted=[timer.name], joins=["all"]), [])
+
+
+@pytest.mark.parametrize(
+    ("cause", "joins"),
+    [(step("hotel", 2, type="join"), {"hotel": []}), (step("hotel", 2, "cancelled", type="wait"), {}), (HOTEL, {})],
+)
+def test_a_retry_from_any_handled_failure_names_the_steps_that_followed_it(cause, joins):
+    planned = plan(facts(FLIGHT, cause, step("refund", 3), joins=joins), from_step="hotel")
+    assert planned.outcome == "queued" and "the task ran step 'refund'" in planned.notes[0]

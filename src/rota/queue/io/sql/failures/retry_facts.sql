@@ -63,7 +63,7 @@ CROSS JOIN LATERAL (
 ) AS joins
 CROSS JOIN LATERAL (
     SELECT count(*) > 0 AS has_steps, max(s.after_turn) AS last_after_turn,
-           min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting') OR s.abandoned OR s.name = CAST($2 AS text)
+           min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting', 'cancelled') OR s.abandoned OR s.name = CAST($2 AS text)
                                     OR joins.jobs -> s.name IS NOT NULL) AS first_number
     FROM :"schema".steps AS s WHERE s.job_id = e.id AND s.number IS NOT NULL
 ) AS bounds
