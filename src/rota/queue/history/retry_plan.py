@@ -266,7 +266,7 @@ def _step_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
         names = listed("step", [step.name for step in taken_back if step.name not in later])
         verb = "was cancelled" if taken_back[0].state is CANCELLED else "failed"
         yield f"After {names} {verb}, the task ran {listed('step', later)}."
-        if steps.clears_from is not None and kept:
+        if (steps.clears_from or 0) > 1:
             yield "If that has undone a step that stays, retry from that step instead."
 
     if stays := failures - repeated:

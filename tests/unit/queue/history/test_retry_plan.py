@@ -173,5 +173,6 @@ def test_a_join_that_waits_again_gets_its_whole_timeout():
     [(step("hotel", 2, type="join"), {"hotel": []}), (step("hotel", 2, "cancelled", type="wait"), {}), (HOTEL, {})],
 )
 def test_a_retry_from_any_handled_failure_names_the_steps_that_followed_it(cause, joins):
-    planned = plan(facts(FLIGHT, cause, step("refund", 3), joins=joins), from_step="hotel")
+    planned = plan(facts(cause, step("refund", 3), joins=joins), from_step="hotel")
+    assert "retry from that step instead" in planned.notes[1]
     assert planned.outcome == "queued" and "the task ran step 'refund'" in planned.notes[0]
