@@ -2,7 +2,8 @@
 
 A spawn and a step with `conn=` are lost together with their effects, so only a replay can make up for them. Any other
 record only describes what has happened. A replay would repeat it, which is harmless unless a later step has taken
-effect and is not repeated, such as `load` after `truncate`. So those records are stored again.
+effect and is not repeated, such as `load` after `truncate`, or the job resumes from later progress. So those records
+are stored again.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -27,7 +28,12 @@ class Loss(Struct, frozen=True):
 
 
 def loss_of(
-    received: Sequence[Step], stored: Collection[str], *, with_conn: Collection[str], tried: Mapping[str, int]
+    received: Sequence[Step],
+    stored: Collection[str],
+    *,
+    with_conn: Collection[str],
+    tried: Mapping[str, int],
+    progress_step: int = 0,
 ) -> Loss:
     """Compares what a run has received with the store.
 
@@ -36,6 +42,7 @@ def loss_of(
         stored: The names of the steps that have ended in the store.
         with_conn: The steps that have committed together with their changes.
         tried: The `after_turn` of each step that has had a failed try, which may have had an effect.
+        progress_step: The number of the step in or after which the run has last reported progress.
     """
     lost = [step for step in received if step.name not in stored]
     atomic = {step.name for step in lost if step.type is StepType.SPAWN}
@@ -43,8 +50,9 @@ def loss_of(
 
     effects = [step.after_turn or 0 for step in received if step.name in stored and step.type in (STEP, StepType.SPAWN)]
     last_effect = max([0, *effects, *tried.values()])
-    followed = [step for step in lost if (step.turn or 0) <= last_effect and step.name not in atomic]
-    return Loss([step.name for step in lost], bool(atomic), [step for step in followed if _stands_alone(step)])
+    followed = [step for step in lost if (step.turn or 0) <= last_effect or 0 < (step.number or 0) <= progress_step]
+    to_restore = [step for step in followed if step.name not in atomic and _stands_alone(step)]
+    return Loss([step.name for step in lost], bool(atomic), to_restore)
 
 
 def _stands_alone(step: Step) -> bool:

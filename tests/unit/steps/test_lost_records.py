@@ -72,6 +72,7 @@ async def test_a_lost_child_is_spawned_again(app, caplog, ending):
         (["return"], ["truncate"]),
         (["sleep"], ["truncate", "truncate"]),
         (["load", "sleep"], ["truncate", "load"]),
+        (["progress", "sleep"], ["truncate"]),
         (["failing load"], ["truncate", "failing load", "failing load"]),
     ],
 )
@@ -91,6 +92,8 @@ async def test_a_lost_step_runs_again_only_if_that_is_harmless(app, monkeypatch,
         for name in after_loss:
             if name == "sleep":
                 ctx.sleep_sync(name, 60)
+            elif name == "progress":
+                ctx.progress(page=1)
             elif name != "return":
                 ctx.step_sync(name, do, name)
 

@@ -32,12 +32,13 @@ class Records:
     """The records of one run. `uncommitted` names those in a transaction of the handler, which it may roll back.
 
     Attributes:
-        with_conn, tried: As for `loss_of`.
+        with_conn, tried, progress_step: As for `loss_of`.
     """
 
     def __init__(self, services: StepServices, clock: JobClock, uncommitted: Collection[str]) -> None:
         self.with_conn: set[str] = set()
         self.tried: dict[str, int] = {}
+        self.progress_step = 0
         self._received: list[tuple[Step, int, int]] = []
         """Each step, with its turn and its `after_turn`, which may be stored later than the step."""
         self._check_from = math.inf
@@ -76,7 +77,9 @@ class Records:
             self._clock.hold(paused=False)
         if stored is not None and any(step.name not in stored for step, _, _ in expected):
             received = [structs.replace(step, turn=turn, after_turn=after) for step, turn, after in expected]
-            self._loss = loss_of(received, stored, with_conn=self.with_conn, tried=self.tried)
+            self._loss = loss_of(
+                received, stored, with_conn=self.with_conn, tried=self.tried, progress_step=self.progress_step
+            )
 
     async def repair_at_end(self, *, blocking: bool) -> Suspension | None:
         """Stores lost records again. Returns a suspension if a replay must replace the handler's outcome at once."""

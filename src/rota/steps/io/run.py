@@ -120,12 +120,14 @@ class StepRun:
         """How many step calls the handler has made."""
         return len(self._names)
 
-    @property
-    def position(self) -> int:
-        """The number of the step that the caller is in, or else the highest that the handler has called, or 0."""
+    def place_progress(self) -> int:
+        """Returns the number of the step that new progress belongs to: the caller's, or the highest so far, or 0."""
         if (current := self.current) is not None:
-            return current._number
-        return 0 if self._replay is None else self._replay.highest_called
+            number = current._number
+        else:
+            number = 0 if self._replay is None else self._replay.highest_called
+        self.branches.records.progress_step = number
+        return number
 
     def whereabouts(self, *, is_branch: bool) -> tuple[tuple[str, int] | None, str]:
         """Returns the name and try of the step that the caller is in, and the call that it follows or an empty text.
