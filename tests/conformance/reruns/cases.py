@@ -96,6 +96,10 @@ CASES: Final = {
         Program((Import(0),)),
         History((Fault("0:truncate", "meets a failover", times=1), *IMPORT_FAILS_ONCE)),
     ),
+    "a step that a failover has lost does not run after a checkpoint between steps": (
+        Program((Import(0, "between steps"),)),
+        History((Fault("0:truncate", "meets a failover", times=1), *IMPORT_FAILS_ONCE)),
+    ),
     "a job replays after a failover has lost a spawn": (
         Program((Children(0),)),
         History((Fault("0:child-1", "meets a failover", times=1),)),
