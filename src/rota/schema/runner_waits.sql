@@ -47,7 +47,8 @@ BEGIN
         WITH idle AS MATERIALIZED (:idle_runners(now()))
         SELECT o.* FROM :"schema".session_callers AS j CROSS JOIN LATERAL (
             -- An older release has not stored whether the program chose the delay.
-            SELECT o.id, o.lease_epoch, o.run_after, j.unserved_at + interval '55 seconds' <= o.run_after AS has_usual_delay
+            SELECT o.id, o.lease_epoch, o.run_after,
+                   o.run_after - j.unserved_at BETWEEN interval '55 seconds' AND interval '65 seconds' AS has_usual_delay
             FROM :"schema".open_jobs AS o
             WHERE o.id = j.caller_id AND :unindexed(o.state) = 'queued' AND o.run_after > now()
               AND EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, now()))
