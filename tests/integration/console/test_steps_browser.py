@@ -55,9 +55,12 @@ async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(sit
         await expect(button(page, "Continue")).to_be_visible()
         await page.locator("#step-11 > summary").press("Enter")
         await expect(page.locator("#step-11 pre")).to_have_text('"yes"')
-        await button(page, "Retry from this step").click()
-        await confirm(page)
-        await expect(page.locator("#notices")).to_have_text("The job was queued again.")
+        await page.locator("#step-11").get_by_role("link", name="Retry from this step").click()
+        await expect(page.locator("main")).to_contain_text("They have received the signal approval")
+        await check_page(page, "job-retry")
+        await button(page, "Discard the signals and retry").click()
+        await expect(page.locator("#notices")).to_contain_text("The job was queued again.")
+        await expect(page.locator("#notices")).to_contain_text("It discards signal 'approval'")
         await suspended_at(app, film, "approval")
     assert studio.calls["part-0"] == 1
 
