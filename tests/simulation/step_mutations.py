@@ -99,8 +99,13 @@ def _rejects_after_writing(original: Any, steps: MemorySteps, write: Any, at: An
     return original(steps, write, at)
 
 
+def _has_step(steps: MemorySteps, job_id: Any, name: str) -> bool:
+    step = steps._steps.get(job_id, {}).get(name)
+    return step is not None and step.number is not None
+
+
 def _spawns_again(original: Any, steps: MemorySteps, write: Any, at: Any) -> Any:
-    if isinstance(write, Spawn) and steps._rows.leased(write.lease) and steps.number_of(write.lease.job_id, write.name):
+    if isinstance(write, Spawn) and steps._rows.leased(write.lease) and _has_step(steps, write.lease.job_id, write.name):
         steps._enqueuer.enqueue(write.job)
     return original(steps, write, at)
 
@@ -115,7 +120,7 @@ def _keeps_its_key(original: Any, steps: MemorySteps, write: Any, at: Any) -> An
 
 def _drops_early_signals(original: Any, steps: MemorySteps, job_id: Any, name: str, value: str) -> bool:
     stored = original(steps, job_id, name, value)
-    if steps.number_of(job_id, name) is None:
+    if not _has_step(steps, job_id, name):
         del steps._steps[job_id][name]
     return stored
 
