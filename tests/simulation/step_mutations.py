@@ -105,7 +105,11 @@ def _has_step(steps: MemorySteps, job_id: Any, name: str) -> bool:
 
 
 def _spawns_again(original: Any, steps: MemorySteps, write: Any, at: Any) -> Any:
-    if isinstance(write, Spawn) and steps._rows.leased(write.lease) and _has_step(steps, write.lease.job_id, write.name):
+    if (
+        isinstance(write, Spawn)
+        and steps._rows.leased(write.lease)
+        and _has_step(steps, write.lease.job_id, write.name)
+    ):
         steps._enqueuer.enqueue(write.job)
     return original(steps, write, at)
 
