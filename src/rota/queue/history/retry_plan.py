@@ -213,6 +213,10 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     if job.ended_with_dependency and (is_dependent or outcome == "cancelled"):
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
+    # Without a choice, the plan names the signals that a restart would discard.
+    first_cleared = 0 if outcome == "needs_choice" else clears_from
+    discarded_signals = [] if choice.keep_signals else _received_signals(job, first_cleared)
+
     plan = RetryPlan(
         id=job.id,
         kind=job.kind,
@@ -221,7 +225,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         holder=job.holder if outcome == "held" else None,
         repeats=[] if choice.clears else [*(step.name for step in failed), *joins],
         awaited=sorted(awaited),
-        signals=[] if choice.keep_signals else _received_signals(job, 0 if outcome == "needs_choice" else clears_from),
+        signals=discarded_signals,
         undo_jobs=job.undo_jobs if job.has_steps or job.has_progress else [],
         newer=job.newer,
         notes=[],
