@@ -56,7 +56,7 @@ FILES: Final = {
         "integration/worker/test_traces.py",
     ),
     "ci": (
-        "budgets/*",
+        "budgets/test_budgets.py",
         "compat/behaviour/test_busy_children.py",
         "compat/behaviour/test_django_commands.py",
         "compat/behaviour/test_django_pool.py",
@@ -274,7 +274,13 @@ FILES: Final = {
     ),
 }
 """Patterns for paths below `tests`. The first match counts."""
-ON_EACH_SERVER_IN_CI: Final = ("conformance/*", "integration/io/*", "integration/monitor/*", "integration/scaling/*")
+ON_EACH_SERVER_IN_CI: Final = (
+    "budgets/*",
+    "conformance/*",
+    "integration/io/*",
+    "integration/monitor/*",
+    "integration/scaling/*",
+)
 """The tests of `./dev test` that CI repeats on other PostgreSQL versions. `./dev soak` repeats the rest."""
 QUICK: Final = (
     "unit/*",

@@ -41,6 +41,9 @@ class VirtualTime(selectors.DefaultSelector):
         for name in ("execute", "executemany", "fetch", "fetchrow", "fetchval", "copy_records_to_table"):
             setattr(asyncpg.Connection, name, self._in_turn(getattr(asyncpg.Connection, name)))
 
+    def advance(self, seconds: float) -> None:
+        self._now += seconds
+
     def select(self, timeout=None):
         if timeout == 0:
             return []

@@ -1,0 +1,74 @@
+"""The shapes: what else is in the database while a worker runs a few jobs. To add one, add an entry to `SHAPES`."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+SIZES = (1000, 10_000)
+"""How many other rows there are in the first and in the second count."""
+OWN_JOBS = 30
+"""How many jobs are added for the worker before each count."""
+FUTURE = "now() + interval '1 day'"
+
+
+class Shape(NamedTuple):
+    """Rows are given as SQL expressions by column, in which `i` is the row's number.
+
+    By default, a row is a due job of the task `send`. The worker's own jobs are newer than the others.
+
+    Attributes:
+        others: The rows that grow tenfold. The worker may run them too, as far as it gets.
+        own: The jobs that the worker must run.
+        queues: The worker's queues, or none for all. Its tasks are declared in the queue `default`.
+        task_options: The options of the task `send`.
+        table: The table of the other rows.
+        setup: A statement that runs before the worker starts.
+        settle_s: How long the worker gets to set the other rows aside.
+        workers: The keys of `WORKERS` in workers.py to which the shape applies.
+        limits: For the workers that docs/reference/limits.md exempts from the rule, how many buffers each thousand
+            other rows may add.
+    """
+
+    others: Mapping[str, str]
+    own: Mapping[str, str] = {}
+    queues: tuple[str, ...] = ()
+    task_options: Mapping[str, object] = {}
+    table: str = "open_jobs"
+    setup: str = ""
+    settle_s: float = 0.0
+    workers: tuple[str, ...] = ("own limit", "shared slots", "celery")
+    limits: Mapping[str, float] = {}
+
+
+def paused(scope: str, name: str) -> str:
+    if scope == "queue":
+        return f"INSERT INTO rota.queue_pauses (name, paused_by, paused_at) VALUES ('{name}', 'test', now())"
+    return f"INSERT INTO rota.pauses (scope, name, paused_by, paused_at) VALUES ('{scope}', '{name}', 'test', now())"
+
+
+MAIL = {"queue": "'mail'"}
+BULK = {"queue": "'bulk'"}
+ENDED = {"state": "'done'", "place": "'worker'", "finished_at": "now()", "lease_epoch": "1", "tries": "1"}
+NOT_CELERY = ("own limit", "shared slots")
+
+SHAPES = {
+    "another task": Shape({"kind": "'unknown'", "queue": "'bulk'"}),
+    "another task in the same queue": Shape(
+        MAIL | {"kind": "'unknown'"}, own=MAIL, queues=("mail",), limits={"celery": 20}
+    ),
+    "a paused task": Shape({"kind": "'task1'"}, setup=paused("kind", "task1"), limits={"celery": 20}),
+    "a paused tenant": Shape({"tenant": "'late'"}, setup=paused("tenant", "late"), settle_s=12),
+    "a paused queue": Shape(BULK, queues=("default", "bulk"), setup=paused("queue", "bulk"), settle_s=12),
+    "future jobs": Shape({"run_after": FUTURE}),
+    "future jobs with a higher priority": Shape({"run_after": FUTURE, "priority": "1"}),
+    "tenants of due jobs": Shape({"tenant": "'tenant' || i", "priority": "-1"}),
+    "tenants that take turns": Shape(
+        {"tenant": "'tenant' || i"}, own={"tenant": "'a' || i"}, task_options={"fair": True}, workers=NOT_CELERY
+    ),
+    "tenants of future jobs": Shape(
+        {"tenant": "'tenant' || i", "run_after": FUTURE},
+        own={"tenant": "'a' || i"},
+        task_options={"fair": True},
+        workers=NOT_CELERY,
+    ),
+    "history": Shape(ENDED, table="ended_jobs"),
+}
