@@ -33,24 +33,62 @@
 :queued_in(queue) =
     o.state = 'queued' AND o.place = 'worker' AND o.queue IS NOT NULL AND o.queue COLLATE "C" = {queue}
 
--- The queues to which a cursor confines the kind k at its priority, as a JSON array, or null. '' stands for no queue.
-:cursor_queues =
+-- The body of the functions in schema/queue_turns.sql. The jobs that name no queue are only in open_jobs_next. The index
+-- of a named queue has all kinds, so its scan ends at the kind's last job.
+:in_turn(locking, columns) =
+    SELECT job.*
+    FROM (SELECT t.number, t.queue, t.is_default AND (of_kind = ANY (guests)) IS NOT TRUE AS is_default,
+                 least(t.run_after, clock - make_interval(secs => 1 + t.age_s)) AS run_after,
+                 coalesce(t.job_id, '00000000-0000-0000-0000-000000000000') AS id
+          FROM jsonb_to_recordset(turns)
+              AS t(number integer, queue text, is_default boolean, run_after timestamptz, job_id uuid, age_s float8)
+          OFFSET 0) AS t
+    CROSS JOIN LATERAL (
+        SELECT * FROM (
+            SELECT {columns} FROM :"schema".open_jobs AS o
+            WHERE t.is_default AND o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
+              AND o.priority = of_priority AND (o.run_after, o.id) > (t.run_after, t.id) AND o.run_after <= clock
+              AND coalesce(o.queue, t.queue) = t.queue AND :may_claim(queues, guests, clock)
+            ORDER BY o.run_after, o.id LIMIT most {locking}) AS of_default_queue
+        UNION ALL
+        SELECT * FROM (
+            SELECT {columns} FROM :"schema".open_jobs AS o
+            WHERE NOT t.is_default AND :queued_in(t.queue) AND :unindexed(o.kind) = of_kind
+              AND o.priority = of_priority AND (o.run_after, o.id) > (t.run_after, t.id)
+              AND o.run_after <= (SELECT last.run_after FROM :"schema".open_jobs AS last
+                                  WHERE last.state = 'queued' AND last.queue IS NOT NULL AND last.kind = of_kind
+                                    AND last.queue COLLATE "C" = t.queue AND last.run_after <= clock
+                                  ORDER BY last.run_after DESC LIMIT 1)
+              AND :may_claim(queues, guests, clock)
+            ORDER BY o.run_after, o.id LIMIT most {locking}) AS of_named_queue
+    ) AS job
+    LIMIT most
+
+-- The turns of the queues of the kind k, or null. They apply at the priority of its only cursor.
+:queue_turns =
     ($6::jsonb -> k.kind -> 2)
 
--- Whether the request k may take the job o at this level.
+-- The first jobs of those turns at this level. `function` is one of those in schema/queue_turns.sql.
+:turns_at_level(function, count) =
+    :"schema".{function}(k.kind, level.priority, :queue_turns, {count}, :claim_time, $13, $14) AS o
+    WHERE level.mark IS NOT NULL AND :queue_turns IS NOT NULL
+
+-- Whether the request k may take the job o at this level, after the jobs of the queues that have a turn.
 :due_at_level =
     o.run_after <= :claim_time AND :queued_at_level($8, $9, $10, $13, $14, :claim_time)
-    AND CASE WHEN level.mark IS NULL THEN true ELSE (:cursor_queues ? coalesce(o.queue, '')) IS NOT FALSE END
+    AND CASE WHEN level.mark IS NULL THEN true ELSE ($6::jsonb -> k.kind -> 3 ? coalesce(o.queue, '')) IS NOT TRUE END
 
--- Locks the next `count` due jobs o of the request k, and returns these columns in queue order.
+-- Locks the next `count` due jobs o of the request k, and returns these columns in the order of the claim.
 :lock_next(count, columns) =
     SELECT due.*
     FROM :priority_levels($6::jsonb -> k.kind, $7, k.lowest) CROSS JOIN LATERAL (
-        SELECT {columns} FROM :"schema".open_jobs AS o
-        WHERE :due_at_level
-        ORDER BY o.run_after, o.id
-        LIMIT {count}
-        FOR UPDATE SKIP LOCKED
+        SELECT {columns} FROM :turns_at_level(lock_in_turn, {count})
+        UNION ALL
+        SELECT * FROM (SELECT {columns} FROM :"schema".open_jobs AS o
+                       WHERE :due_at_level
+                       ORDER BY o.run_after, o.id
+                       LIMIT {count}
+                       FOR UPDATE SKIP LOCKED) AS oldest
     ) AS due
     LIMIT {count}
 
@@ -119,15 +157,13 @@
     FROM (SELECT asked.*, array_position($15::text[], asked.kind) AS n, ($6::jsonb -> asked.kind -> 0)::integer AS first,
                  ($6::jsonb -> asked.kind -> 1)::integer AS last
           FROM asked WHERE asked.kind = ANY ($15::text[]) ORDER BY n OFFSET 0) AS k
-    CROSS JOIN LATERAL :"schema".claim_within_limits(
+    CROSS JOIN LATERAL :"schema".claim_turns_within_limits(
         k.kind, k.free, :of_kind($3::double precision[], k.number), :of_kind($4::integer[], k.number), k.lowest,
         ($16::integer[])[k.n], ($17::integer[])[k.n], ($18::boolean[])[k.n], ($19::text[])[k.n], ($20::integer[])[k.n],
         ($21::double precision[])[k.n], $11, $12::timestamptz,
         ($22::text[])[k.first:k.last], ($7::integer[])[k.first:k.last],
         ARRAY(SELECT :cursor_time(mark, $8, $10, :claim_time) FROM generate_series(k.first, k.last) AS mark),
-        ($9::uuid[])[k.first:k.last],
-        CASE WHEN :cursor_queues IS NULL THEN $13::text[] ELSE ARRAY[:cursor_queues ->> 0] END,
-        CASE WHEN NOT :cursor_queues ? '' THEN ARRAY[k.kind] ELSE coalesce($14::text[], '{}') END) AS j
+        ($9::uuid[])[k.first:k.last], $13::text[], coalesce($14::text[], '{}'), :queue_turns) AS j
 
 -- In refill(): the position of the options for the job j.
 :kind_group =

@@ -43,11 +43,40 @@ LEVELS_MAX: Final = 32
 """The most cursors for one kind. Beyond that, the least recently reached are dropped."""
 
 
+class QueueCursor(Struct, frozen=True, gc=False):
+    """The turn of one queue in a claim. Its position is given as in `ClaimCursor`.
+
+    Attributes:
+        is_default: Whether it is the kind's default queue, which includes the jobs that name none.
+        last_tenant: Where tenants take turns, the one that was served last in this queue.
+        number: Its place among the turns of the claim, which kinds may share.
+    """
+
+    queue: str
+    is_default: bool
+    run_after: datetime | None = None
+    job_id: JobId | None = None
+    age_s: float = 0.0
+    last_tenant: str | None = None
+    number: int = 0
+
+
+class QueueHead(Struct, frozen=True, gc=False):
+    """A row of queue_heads.sql."""
+
+    kind: str
+    priority: int
+    queue: str
+    run_after: datetime | None
+    ends_lookup: bool
+
+
 class ClaimCursor(Struct, frozen=True, gc=False):
     """Where to start in one level: after a given job, or at the jobs that became due `age_s` seconds ago.
 
     Where tenants take turns, a cursor applies to the jobs of its `tenant`. "" stands for the jobs without one.
-    With `queues`, it must be the only cursor of its kind, and the claim skips the other queues at this level.
+    With `turns`, it must be the only cursor of its kind. At this level, the claim then takes the jobs of these queues
+    first, one queue after another.
     """
 
     kind: str
@@ -56,11 +85,12 @@ class ClaimCursor(Struct, frozen=True, gc=False):
     job_id: JobId | None = None
     age_s: float | None = None
     tenant: str = ""
-    queues: tuple[str, ...] = ()
+    turns: tuple[QueueCursor, ...] = ()
 
-    def in_queue(self, kind: str, queue: str, *, default_queue: str) -> "ClaimCursor":
-        """Returns a copy for one kind and queue. The default queue includes the jobs that name none, written as ""."""
-        return structs.replace(self, kind=kind, queues=(queue, "") if queue == default_queue else (queue,))
+    def rewound(self, age_s: float) -> "ClaimCursor":
+        """Returns a copy that also sees the jobs that have been due for so long."""
+        turns = tuple(structs.replace(turn, age_s=max(turn.age_s, age_s)) for turn in self.turns)
+        return structs.replace(self, age_s=max(self.age_s or 0.0, age_s), turns=turns)
 
 
 @dataclass(slots=True)

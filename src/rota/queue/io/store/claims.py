@@ -12,7 +12,7 @@ import msgspec
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.validation import PRIORITY_MIN
-from rota.queue.claims.claim_cursor import ClaimCursor
+from rota.queue.claims.claim_cursor import ClaimCursor, QueueHead
 from rota.queue.claims.kind_groups import KindGroups
 from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 from rota.queue.io.rows import (
@@ -36,6 +36,7 @@ from rota.queue.payloads.noted import NotedJson
 RESULT_LENGTH_MAX: Final = 10_000
 """A longer result would delay the claim that writes it."""
 _CURSOR_ORDER: Final = attrgetter("kind", "tenant", "priority")
+_ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 _SUMMARY: Final = msgspec.json.Decoder(tuple[dict[str, int], dict[str, int], dict[str, int], list[JobId]])
 _REFILL_SUMMARY: Final = msgspec.json.Decoder(tuple[dict[str, int], list[JobId]])
 
@@ -151,20 +152,20 @@ class Claims(StorePart):
         return claimed_jobs(await self._sql.fetch("claim_chosen.sql", *terms, holder, ids, *self._served, None))
 
     async def _queue_heads(
-        self, default_queues: Mapping[str, str], *, of_all: bool, marks: Sequence[ClaimCursor] = ()
-    ) -> list[ClaimCursor]:
-        """Returns a cursor for each kind and queue with due jobs. queue_heads.sql describes the arguments."""
-        parameters = (
-            list(default_queues),
-            list(default_queues.values()),
-            of_all,
-            *cursor_columns(marks),
-            *self._served,
-        )
-        return [
-            ClaimCursor(kind, priority, run_after).in_queue(kind, queue, default_queue=default_queues[kind])
-            for kind, queue, priority, run_after in await self._sql.fetch("queue_heads.sql", *parameters)
-        ]
+        self,
+        default_queues: Mapping[str, str],
+        *,
+        after: str,
+        most: int,
+        of_all: bool,
+        marks: Sequence[ClaimCursor] = (),
+    ) -> list[QueueHead]:
+        """Runs queue_heads.sql, which describes the arguments."""
+        queues, guests = self._served
+        kinds = (list(default_queues), list(default_queues.values()), of_all)
+        served = (queues and sorted(queues), guests)
+        rows = await self._sql.fetch("queue_heads.sql", *kinds, *cursor_columns(marks), *served, after, most)
+        return [QueueHead(*row) for row in rows]
 
     def _claim_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
@@ -268,10 +269,11 @@ def cursor_columns(marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
     positions: dict[str, list[object]] = {}
     for number, mark in enumerate(marks, 1):
         positions.setdefault(mark.kind, [number, number])[1] = number
-        if mark.queues:
-            positions[mark.kind].append(mark.queues)
+        if mark.turns:
+            queues = [turn.queue for turn in mark.turns] + ["" for turn in mark.turns if turn.is_default]
+            positions[mark.kind] += [mark.turns, queues]
     columns = zip(*map(attrgetter("priority", "run_after", "job_id", "age_s"), marks), strict=True)
-    return (msgspec.json.encode(positions).decode(), *[null_if_all(list(column), None) for column in columns])
+    return (_ENCODER.encode(positions).decode(), *[null_if_all(list(column), None) for column in columns])
 
 
 def _one_if_equal(values: list[float]) -> list[float]:

@@ -24,9 +24,9 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, FullKind, Poll, SharedClaim
 from rota.queue.limits import last_turn
 from rota.settings import WEBHOOK_KIND
-from rota.worker.claiming.capacity import at_least, may_be_cut_short
+from rota.worker.claiming.capacity import may_be_cut_short
 from rota.worker.claiming.events import Claim
-from rota.worker.claiming.queue_turns import QueueTurns
+from rota.worker.claiming.queue_turns import LOOKUP_QUEUES, QueueTurns, in_claim_order
 from rota.worker.io.built_in import BuiltIn
 
 SWEEP_WAIT_S: Final = 5.0
@@ -96,7 +96,7 @@ class Claimer:
         self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
 
     async def run(self, claim: Claim, successes: Sequence[Finish] = ()) -> SharedClaim | list[ClaimedJob]:
-        """Runs a claim with the statement that its kinds need. The jobs are in queue order."""
+        """Runs a claim with the statement that its kinds need. The jobs are in the order in which they start."""
         self._in_flight = claim, (now := lease_clock())
         try:
             if not claim.requests and claim.refill:
@@ -108,17 +108,23 @@ class Claimer:
                 self._uncounted -= kinds - await self.store.count_leases(kinds)
             if claim.chosen:
                 return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
-            if (turns := self._queue_turns).needs_lookup(claim.requests, now=now):
-                marks = self._cursors.all(turns.default_queues, now=now) if self._queues else ()
-                heads = await self.store._queue_heads(turns.default_queues, of_all=claim.in_order, marks=marks)
-                turns.looked_up(heads, sent_at=now, took_s=lease_clock() - now)
+            if self._queue_turns.needs_lookup(claim.requests, now=now):
+                await self._look_up_queues(of_all=claim.in_order)
             if claim.places is None:
                 return await self.take(claim.requests)
-            if claim.refill and not turns.is_mixed(claim.requests):
+            if claim.refill and not self._queue_turns.is_mixed(claim.requests):
                 return await self._refill(claim, claim.refill, successes)
             return await self._share(claim, claim.places, successes)
         finally:
             self._in_flight = None
+
+    async def _look_up_queues(self, *, of_all: bool) -> None:
+        turns, sent_at = self._queue_turns, lease_clock()
+        marks = self._cursors.all(turns.default_queues, now=sent_at) if self._queues else ()
+        heads = await self.store._queue_heads(
+            turns.default_queues, after=turns.lookup_after, most=LOOKUP_QUEUES, of_all=of_all, marks=marks
+        )
+        turns.looked_up(heads, sent_at=sent_at, took_s=lease_clock() - sent_at)
 
     async def _refill(self, claim: Claim, kinds: KindGroups, successes: Sequence[Finish]) -> SharedClaim:
         queues, number = self._queue_turns.in_turn(self._queues), next(self._numbers)
@@ -158,13 +164,14 @@ class Claimer:
         """Claims jobs for kinds that do not compete."""
         sent_at = lease_clock()
         marks = self._cursors.of([one.kind for one in requests if not one.limits.by_turns], now=sent_at)
-        requests, marks, in_queue = self._prepare(requests, marks, in_order=False, now=sent_at)
+        requests, marks = self._prepare(requests, marks, places=None, in_order=False, now=sent_at)
         claim = self.store.claim_turns if any(one.limits for one in requests) else self.store.claim
         jobs = await claim(requests, holder=self.holder, marks=marks)
-        self._advance([one for one in requests if one.kind not in in_queue], jobs, marks=marks, sent_at=sent_at)
-        reply = SharedClaim(jobs, {one.kind: one.free for one in requests}, dict.fromkeys(in_queue, PRIORITY_MAX))
-        if unfinished := self._queue_turns.claimed(requests, in_queue, reply):
-            self.on_due(unfinished)
+        shares = {one.kind: one.free for one in requests}
+        with_turns = self._record_queues(
+            requests, marks, SharedClaim(jobs, shares, dict.fromkeys(shares, PRIORITY_MAX))
+        )
+        self._advance([one for one in requests if one.kind not in with_turns], jobs, marks=marks, sent_at=sent_at)
         return jobs
 
     async def _share(self, claim: Claim, places: int, successes: Sequence[Finish]) -> SharedClaim:
@@ -175,7 +182,7 @@ class Claimer:
         else:
             marks = self._cursors.of(kinds, now=sent_at) if is_slow or len(claim.requests) <= FEW_KINDS else []
         is_full_scan = claim.is_survey and not marks
-        requests, marks, in_queue = self._prepare(claim.requests, marks, in_order=claim.in_order, now=sent_at)
+        requests, marks = self._prepare(claim.requests, marks, places=places, in_order=claim.in_order, now=sent_at)
         reply = await self.store.claim_shared(
             requests,
             places=places,
@@ -188,24 +195,42 @@ class Claimer:
         if is_full_scan:
             self._surveys.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
             self._slow_scans = self._slow_scans + 1 if self._surveys.took_s > SLOW_SCAN_S else 0
-        if unfinished := self._queue_turns.claimed(requests, in_queue, reply):
-            self.on_due(unfinished)
+        with_turns = self._record_queues(requests, marks, reply)
         # Another kind may have stopped the claim at any job, so each counts as full.
-        served = {job.kind for job in reply.jobs}.difference(in_queue)
+        served = {job.kind for job in reply.jobs}.difference(with_turns)
         requests = [structs.replace(one, free=0) for one in requests if one.kind in served]
         self._advance(requests, reply.jobs, marks=marks, sent_at=sent_at)
         return reply
 
     def _prepare(
-        self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, in_order: bool, now: float
-    ) -> tuple[Sequence[ClaimRequest], list[ClaimCursor], dict[str, ClaimCursor]]:
-        """Applies the turns of tenants and queues. The last value has the cursors that confine kinds to one queue."""
+        self,
+        requests: Sequence[ClaimRequest],
+        marks: list[ClaimCursor],
+        *,
+        places: int | None,
+        in_order: bool,
+        now: float,
+    ) -> tuple[Sequence[ClaimRequest], list[ClaimCursor]]:
+        """Returns the requests and the cursors, after the turns of tenants and queues and the rewinds are applied."""
         requests = self._continue_turns(requests, marks, now=now)
-        if in_queue := self._queue_turns.cursors(requests, in_order=in_order, now=now):
-            requests = [at_least(one, in_queue[one.kind].priority) if one.kind in in_queue else one for one in requests]
-            marks = [mark for mark in marks if mark.kind not in in_queue] + list(in_queue.values())
-        self._last_marks = marks = self._rewound(requests, marks, now=now) if self._rewinds else marks
-        return requests, marks, in_queue
+        if with_turns := self._queue_turns.cursors(requests, places=places, in_order=in_order, now=now):
+            marks = [mark for mark in marks if mark.kind not in with_turns]
+            marks += with_turns.values()
+        if self._rewinds:
+            marks = self._rewound(requests, marks, now=now)
+        self._last_marks = marks
+        return requests, marks
+
+    def _record_queues(
+        self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], reply: SharedClaim
+    ) -> Collection[str]:
+        """Records which queues a claim has served, and reorders its jobs. Returns the kinds whose queues took turns."""
+        with_turns = {mark.kind: mark for mark in marks if mark.turns}
+        if with_turns:
+            reply.jobs[:] = in_claim_order(reply.jobs, with_turns)
+        if unfinished := self._queue_turns.claimed(requests, with_turns, reply):
+            self.on_due(unfinished)
+        return with_turns
 
     def _continue_turns(
         self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float
@@ -218,7 +243,7 @@ class Claimer:
 
     def _rewound(self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float) -> list[ClaimCursor]:
         ages = {one.kind: now - self._rewinds.pop(one.kind) for one in requests if one.kind in self._rewinds}
-        return [structs.replace(mark, age_s=max(mark.age_s or 0.0, ages.get(mark.kind, 0.0))) for mark in marks]
+        return [mark.rewound(ages.get(mark.kind, 0.0)) for mark in marks]
 
     def _advance(
         self, requests: Sequence[ClaimRequest], jobs: list[ClaimedJob], *, marks: list[ClaimCursor], sent_at: float

@@ -5,7 +5,7 @@
 -- tenants are skipped. The claim stops once its payloads add up to 32 MiB. The parts are in claim_fragments.sql.
 -- Parameters, per kind: $1 kinds text[]; $2 free slots integer[], $3 lease_s float8[] and $4 the kind's max_tries
 --   integer[] (each may be one value for all kinds); $5 lowest priority integer[] (null: any). $6 jsonb has the
---   positions of each kind's first and last cursor, and then its cursor_queues if it has any.
+--   positions of each kind's first and last cursor, and then its queue_turns and their queues, if it has any.
 --   Per cursor, ascending within a kind: $7 priorities integer[], and
 --   either $8 run_afters timestamptz[] and $9 ids uuid[] of the last job claimed, or $10 ages float8[] (seconds since
 --   no job was due). Then $11 holder text, $12 now timestamptz or null for the database's clock.

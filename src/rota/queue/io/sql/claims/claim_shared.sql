@@ -43,11 +43,15 @@ WITH request AS (
          SELECT k.first AS priority, (k.marks -> 0)::integer - 1 + array_position(
              ($7::integer[])[(k.marks -> 0)::integer:(k.marks -> 1)::integer], k.first) AS mark OFFSET 0
      ) AS level CROSS JOIN LATERAL (
-         SELECT o.queue, o.run_after, o.id FROM :"schema".open_jobs AS o
-         WHERE :due_at_level ORDER BY o.run_after, o.id LIMIT least(k.free, $26)
+         SELECT o.turn, o.queue, o.run_after, o.id FROM :turns_at_level(jobs_in_turn, least(k.free, $26))
+         UNION ALL
+         (SELECT NULL, o.queue, o.run_after, o.id FROM :"schema".open_jobs AS o
+          WHERE :due_at_level ORDER BY o.run_after, o.id LIMIT least(k.free, $26))
+         LIMIT least(k.free, $26)
      ) AS job
      WHERE $27 AND k.priority = (SELECT priority FROM line WHERE free > 0 OR prefetch = 0 LIMIT 1)
-     ORDER BY row_number() OVER (PARTITION BY coalesce(job.queue, k.kind) COLLATE "C" ORDER BY job.run_after, job.id),
+     ORDER BY job.turn,
+              row_number() OVER (PARTITION BY coalesce(job.queue, k.kind) COLLATE "C" ORDER BY job.run_after, job.id),
               random()
      LIMIT $26)
 ), divided AS MATERIALIZED (

@@ -1,31 +1,41 @@
--- Finds where each queue's due jobs begin among those of a kind, at the kind's highest priority.
--- Parameters: $1 kinds text[], $2 the queue of each kind's jobs that name none text[], $3 whether to include the kinds
---   that have only such jobs boolean. The claim cursors, as in claim.sql: $4 positions jsonb, $5 priorities integer[],
---   $6 run_afters timestamptz[], $7 ids uuid[], $8 ages float8[].
---   Last, as in may_claim: $9 the worker's queues text[] and $10 its guest kinds text[] (both null: any job).
--- Rows: kind, queue, priority and run_after of each first job, oldest first.
+-- Finds where the due jobs of a kind begin in each of its next queues, at the kind's highest priority. It goes through
+-- the queues by name. Only a lookup from the first name has the kind's default queue, and has it whatever its name is.
+-- Parameters: $1 kinds text[], $2 their default queues text[], $3 whether to include the kinds whose jobs name no queue
+--   boolean. The claim cursors, as in claim.sql: $4 positions jsonb, $5 priorities integer[], $6 run_afters
+--   timestamptz[], $7 ids uuid[], $8 ages float8[]. As in may_claim: $9 the worker's queues, sorted, text[] and $10 its
+--   guest kinds text[] (both null: any job). $11 the name after which to begin text, $12 the most queues of a kind integer.
+-- Rows: kind, priority, queue, the run_after of its first job (null: none is due), and whether $12 ended the lookup there.
 -- Locks: none.
--- Index: open_jobs_queue and open_jobs_queue_next. The jobs that name no queue are only in open_jobs_next, so the search
---   for them steps over the kind's older jobs.
+-- Index: open_jobs_queue for the names, and those of jobs_in_turn. The search in a default queue steps over the kind's
+--   older jobs in other queues.
 WITH k AS MATERIALIZED (
-    SELECT k.*, :first_priority($4::jsonb -> k.kind, $5, $6, $7, $8, $9, $10, now()) AS priority
-    FROM unnest($1::text[], $2::text[]) AS k(kind, queue)
+    SELECT k.*, :first_priority($4::jsonb -> k.kind, $5, $6, $7, $8, $9, $10, now()) AS priority,
+           (k.kind = ANY ($10)) IS TRUE AS is_guest
+    FROM unnest($1::text[], $2::text[]) AS k(kind, default_queue)
     WHERE $3::boolean OR EXISTS (SELECT FROM :"schema".named_queues(k.kind) OFFSET 0)
 )
-SELECT k.kind, head.queue, k.priority, :clamped(head.run_after) AS run_after
+SELECT k.kind, k.priority, q.queue, (
+    SELECT :clamped(job.run_after)
+    FROM :"schema".jobs_in_turn(k.kind, k.priority, jsonb_build_array(q), 1, now(), $9, $10) AS job
+    WHERE q.run_after <= now()
+) AS run_after, q.number = $12 AS ends_lookup
 FROM k CROSS JOIN LATERAL (
-    (SELECT k.queue, o.run_after, o.id FROM :"schema".open_jobs AS o
-     WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.priority = k.priority
-       AND o.run_after <= now() AND coalesce(o.queue, k.queue) = k.queue AND :may_claim($9, $10, now())
-       AND (k.kind = ANY ($10)) IS NOT TRUE
-     ORDER BY o.run_after, o.id LIMIT 1)
+    WITH RECURSIVE named(number, queue, run_after) AS (
+        SELECT 0, $11::text COLLATE "C", NULL::timestamptz
+        UNION ALL
+        SELECT named.number + 1, next.* FROM named CROSS JOIN LATERAL (
+            SELECT o.queue COLLATE "C", o.run_after FROM :"schema".open_jobs AS o
+            WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind AND o.queue COLLATE "C" > named.queue
+              -- A worker that names its queues skips to the next of them.
+              AND o.queue COLLATE "C" >= CASE WHEN $9 IS NULL THEN '' ELSE $9[width_bucket(named.queue, $9) + 1] END
+            ORDER BY 1, 2 LIMIT 1
+        ) AS next
+        WHERE named.number < $12::integer
+    )
+    SELECT number, queue, false AS is_default,
+           CASE WHEN (queue <> k.default_queue OR k.is_guest) AND (queue = ANY ($9)) IS NOT FALSE THEN run_after END AS run_after
+    FROM named WHERE number > 0
     UNION ALL
-    SELECT q.queue, first.* FROM :"schema".named_queues(k.kind) AS q CROSS JOIN LATERAL (
-        SELECT o.run_after, o.id FROM :"schema".open_jobs AS o
-        WHERE :queued_in(q.queue) AND o.priority = k.priority AND o.run_after BETWEEN q.run_after AND now()
-          AND :unindexed(o.kind) = k.kind AND :may_claim($9, $10, now())
-        ORDER BY o.run_after, o.id LIMIT 1
-    ) AS first
-    WHERE (q.queue <> k.queue OR k.kind = ANY ($10)) AND (q.queue = ANY ($9)) IS NOT FALSE
-) AS head
-ORDER BY head.run_after, head.id
+    SELECT 0, k.default_queue, true, '-infinity' WHERE $11 = '' AND NOT k.is_guest
+) AS q
+WHERE k.priority IS NOT NULL
