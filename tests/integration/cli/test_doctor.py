@@ -49,6 +49,17 @@ async def test_a_session_with_an_open_snapshot_is_named(migrated_dsn: str) -> No
         await reader.close()
 
 
+async def test_a_writer_that_is_idle_at_read_committed_is_named(any_migrated_dsn: str) -> None:
+    writer = await asyncpg.connect(any_migrated_dsn)
+    try:
+        await writer.execute("BEGIN; SELECT rota.enqueue('mail')")
+        holds = (await health_of(any_migrated_dsn)).holds
+        (hold,) = [hold for hold in holds if hold.name == str(writer.get_server_pid())]
+        assert hold.what == "session" and hold.age >= 0 and "idle in transaction" in hold.detail
+    finally:
+        await writer.close()
+
+
 async def test_a_per_database_setting_is_read(migrated_dsn: str, psql: Psql) -> None:
     name = migrated_dsn.partition("?")[0].rpartition("/")[2]
     psql(migrated_dsn, f'ALTER DATABASE "{name}" SET synchronous_commit = on')

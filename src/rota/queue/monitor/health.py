@@ -298,6 +298,6 @@ def _hold(hold: VacuumHold) -> Check | None:
             words = f"a standby's query (session {hold.name}, {hold.detail}) has held a snapshot for {minutes}"
             advice = "End that query on the standby, or turn hot_standby_feedback off there."
         case _:
-            words = f"session {hold.name} ({hold.detail}) has held a snapshot for {minutes}"
+            words = f"session {hold.name} ({hold.detail}) has been in a transaction for {minutes}"
             advice = f"End it: SELECT pg_terminate_backend({hold.name})"
     return Check("vacuum", level, words, advice)

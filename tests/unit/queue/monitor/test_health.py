@@ -48,7 +48,7 @@ def test_a_healthy_database_passes_every_check() -> None:
         ({"tables": [TableHealth("open_jobs", 10, 20_000)]}, "vacuum", "warning",
          "open_jobs has 20,000 dead and 10 live rows; last vacuumed never", 'VACUUM "rota".open_jobs'),
         ({"holds": [VacuumHold("session", "77", "user app, idle in transaction", 5, 400.0)]}, "vacuum", "warning",
-         "session 77 (user app, idle in transaction) has held a snapshot for 7 min", "pg_terminate_backend(77)"),
+         "session 77 (user app, idle in transaction) has been in a transaction for 7 min", "pg_terminate_backend(77)"),
         ({"holds": [VacuumHold("session", "77", "user app", 5, 4000.0)]}, "vacuum", "problem", "for 67 min", "(77)"),
         ({"holds": [VacuumHold("standby", "77", "user rep", 5, 400.0)]}, "vacuum", "warning", "a standby's query",
          "hot_standby_feedback"),
