@@ -991,7 +991,8 @@ class App(Declarations):
 
         job_id = job_id_of(job)
         steps = await self._backend.steps(job_id)
-        if not steps and not await (await self._queue_with(job=job_id)).show(job_id):
+        # Retention may have deleted the job, and only some of its steps.
+        if not await (await self._queue_with(job=job_id)).show(job_id):
             raise not_found(job_id)
         return [step_status_of(step) for step in steps]
 

@@ -255,8 +255,10 @@ DECLARE
 BEGIN
     retried := ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
                      WHERE o.id = ANY (ARRAY(SELECT r.id FROM removed AS r WHERE r.state <> 'done')));
+    -- A job that was done starts over. job_rows.sql deletes the dependencies of a deleted job.
     DELETE FROM :"schema".dependencies AS d
-    WHERE d.job_id = ANY (ARRAY(SELECT r.id FROM removed AS r EXCEPT SELECT unnest(retried)));
+    WHERE d.job_id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
+                                WHERE o.id = ANY (ARRAY(SELECT r.id FROM removed AS r WHERE r.state = 'done'))));
 
     IF :"schema".has_dependency_changes() THEN
         -- The outcome of a deleted job may not have been copied yet.

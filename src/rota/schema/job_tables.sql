@@ -242,7 +242,8 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 --   job_failed, celery_job_ended                                     Count and report a job that has not succeeded.
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.
 --   jobs_deleted, steps_follow, messages_follow, streams_follow,     Delete or reopen what belongs to a job that is deleted
---   update_dependencies, blocking_job_removed, pass_run_removed      or retried.
+--   update_dependencies, blocking_job_removed, pass_run_removed,     or retried.
+--   job_rows_follow
 CREATE TABLE :"schema".ended_jobs (
     id              uuid        NOT NULL,
     run_after       timestamptz NOT NULL,

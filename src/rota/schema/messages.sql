@@ -41,7 +41,7 @@ CREATE UNLOGGED TABLE :"schema".pending_messages (
 -- The lock that decides between two messages with one key.
 CREATE UNIQUE INDEX pending_messages_key ON :"schema".pending_messages (job_id, name, key) WHERE key IS NOT NULL;
 
--- Deletes the messages of the jobs that have left ended_jobs, unless they are open again.
+-- Deletes the mailboxes of the jobs that have left ended_jobs, unless they are open again. job_rows.sql deletes the messages.
 CREATE FUNCTION :"schema".delete_messages()
 RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
@@ -55,7 +55,6 @@ BEGIN
         RETURNING b.job_id
     )
     SELECT array_agg(closed.job_id) INTO gone FROM closed;
-    DELETE FROM :"schema".messages AS m WHERE m.job_id = ANY (gone);
     DELETE FROM :"schema".standby_enqueues AS e WHERE e.job_id = ANY (ARRAY(SELECT d.id FROM deleted AS d))
       AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = e.job_id) IS NULL;
     DELETE FROM :"schema".crowded_jobs AS c WHERE c.job_id = ANY (ARRAY(SELECT d.id FROM deleted AS d));

@@ -275,8 +275,8 @@ BEGIN
 END
 $function$;
 
--- Deletes the steps of the jobs that have left ended_jobs, unless they are open again. If a program of an earlier release
--- has retried them, and not apply_retries, it continues their steps.
+-- Jobs have left ended_jobs. A job that was done and is open again loses its steps, and job_rows.sql deletes those of a
+-- deleted job. If a program of an earlier release has retried a job, and not apply_retries, this continues its steps.
 CREATE FUNCTION :"schema".follow_deleted_jobs() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
@@ -284,7 +284,8 @@ DECLARE
     gone uuid[] := ARRAY(SELECT d.id FROM deleted AS d
                          WHERE d.state = 'done' OR (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.id) IS NULL);
 BEGIN
-    DELETE FROM :"schema".steps AS s WHERE s.job_id = ANY (gone);
+    DELETE FROM :"schema".steps AS s
+    WHERE s.job_id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = ANY (gone)));
     DELETE FROM :"schema".step_generations AS g WHERE g.job_id = ANY (gone);
     IF current_setting('rota.retry_is_planned', true) IS DISTINCT FROM 'on' THEN
         PERFORM :"schema".continue_steps(d.id, d.last_error, o.run_after), :"schema".reopen_last_joins(d.id)

@@ -114,7 +114,7 @@ CREATE TRIGGER steps_cleared AFTER INSERT OR UPDATE ON :"schema".step_generation
 FOR EACH ROW EXECUTE FUNCTION :"schema".forget_stream_places();
 
 -- Deletes the streams of the jobs that have left ended_jobs, unless they are open again. As a trigger, it also covers
--- programs that know no streams.
+-- programs that know no streams. job_rows.sql deletes the items.
 CREATE FUNCTION :"schema".delete_streams()
 RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
@@ -127,7 +127,6 @@ BEGIN
         gone := ARRAY(SELECT given.id FROM unnest(with_stream) AS given(id)
                       WHERE (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = given.id) IS NULL);
         DELETE FROM :"schema".streams AS s WHERE s.job_id = ANY (gone);
-        DELETE FROM :"schema".stream_items AS i WHERE i.job_id = ANY (gone);
         UPDATE :"schema".streams AS s SET retried_at = s.items WHERE s.job_id = ANY (with_stream);
     END IF;
     RETURN NULL;

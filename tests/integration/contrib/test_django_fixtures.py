@@ -14,6 +14,7 @@ from tests.integration.contrib.django_project import run
 shop, shop_template = django_project.shop, django_project.shop_template
 
 NOT_DUMPED = (
+    "deleted_jobs",
     "celery_unreported",
     "celery_messages",
     "celery_subscriptions",

@@ -1,10 +1,13 @@
 """`rota worker --burst` runs what is due, including the tasks of a blueprint, and exits."""
 
+import asyncio
 import sys
 
 import pytest
 
+from rota.worker.claiming.burst import BACKOFFS_MAX
 from tests.integration.programs import run, run_rota
+from tests.integration.webhooks.receivers import make_app, receiving, sql
 
 TASKS = """
 import os
@@ -141,3 +144,39 @@ def test_a_recycled_worker_continues_the_burst(shop, migrated_dsn, psql, mode):
 def test_a_burst_does_not_wait_for_its_database(shop, mode):
     done = burst(shop, f"postgresql:///shop?host={shop}", mode, ROTA_HEALTH_PORT="0")
     assert done.status == 1, done.err
+
+
+def test_a_burst_applies_retention(shop, migrated_dsn, psql):
+    enqueue = "from shop import app\nfrom tasks import note\nnote.enqueue('old')"
+    assert burst(shop, migrated_dsn, "--alone", enqueue=enqueue).status == 0
+    psql(migrated_dsn, "UPDATE rota.ended_jobs SET finished_at = now() - interval '8 days' WHERE kind = 'note'")
+    assert burst(shop, migrated_dsn, "--alone").status == 0
+    assert psql(migrated_dsn, "SELECT kind FROM rota.ended_jobs") == "scheduled"
+
+
+@pytest.mark.ci
+async def test_a_burst_leaves_a_failing_target_to_the_next_one(shop, migrated_dsn):
+    async def run_burst():
+        done = await asyncio.to_thread(burst, shop, migrated_dsn, "--alone", ROTA_WEBHOOK_ALLOW_PRIVATE="127.0.0.1")
+        assert done.status == 0, done.err
+        return done.out + done.err
+
+    async with receiving() as receiver, make_app(migrated_dsn) as app:
+        await app.webhooks.add(receiver.url("down"))
+        receiver.answers["down"] = 500
+        for number in range(20):
+            await app.webhooks.emit("order.paid", {"number": number})
+        assert "burst leaves due jobs" in await run_burst()
+        assert await sql(app, "SELECT backoffs > $1 FROM rota.webhook_targets", BACKOFFS_MAX) == [(True,)]
+
+        receiver.answers["down"] = 204
+        await sql(app, "UPDATE rota.webhook_targets SET backoff_until = now()")
+        await sql(app, "UPDATE rota.open_jobs SET run_after = now() WHERE kind = 'rota.webhook'")
+        await run_burst()
+        states = "SELECT state, count(*) FROM rota.webhook_event_deliveries GROUP BY 1"
+        assert await sql(app, states) == [("delivered", 20)]
+
+        aged = "changed_at = '2000-01-01', id = overlay(id::text PLACING '00000001' FROM 1)::uuid"
+        await sql(app, f"UPDATE rota.webhook_event_deliveries SET {aged}")
+        await run_burst()
+        assert await sql(app, states) == []

@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from rota.contrib.celery import control, reports
 from rota.contrib.celery.address import old_broker
-from rota.contrib.celery.broker import broker_of_results, uses_django
+from rota.contrib.celery.broker import Broker, broker_of_results, uses_django
 from rota.contrib.celery.messages import queue_name
 from rota.contrib.celery.node import Node
 from rota.contrib.celery.settings import OWN_SCHEMA
 from rota.errors import DatabaseError
 from rota.io.logs.log import get_logger
+from rota.io.postgres.chunks import Chunks
 
 PRUNE_S: Final = 60.0
-PRUNE_ROWS: Final = 5000
 COMPARE_S: Final = 5.0
 """How often a worker that keeps an old broker's URL or key prefix looks for other deployments."""
 ERROR_WAIT_S: Final = 3.0
@@ -40,7 +40,7 @@ def start(
         deployments.compare()
         return reports.report_next(node, eventer())
 
-    loops = [(partial(prune, node), PRUNE_S), (report, 0.0), *loops]
+    loops = [(partial(prune, node, stopping.is_set), PRUNE_S), (report, 0.0), *loops]
     threads = [
         threading.Thread(target=_repeat, args=(*loop, stopping), name="rota-celery", daemon=True) for loop in loops
     ]
@@ -49,14 +49,20 @@ def start(
     return threads
 
 
-def prune(node: Node) -> float:
+def prune(node: Node, is_stopping: Callable[[], bool] = lambda: False) -> float:
     """Deletes expired rows, also in the result backend's database, and purges the broadcast queues of dead workers."""
     url = str(node.app.backend_cls or node.app.conf.result_backend)
     brokers = {node.broker, broker_of_results(url, node.app.connection_for_read())}
-    rows = [broker.fetch("prune.sql", PRUNE_ROWS)[0] for broker in brokers]
+    for broker in brokers:
+        Chunks(is_late=is_stopping).delete_sync(partial(_delete_expired, broker))
     for row in node.broker.fetch("prune_bindings.sql"):
         control.purge(node.broker, queue_name(row["queue"]))
-    return 0.0 if any(row["more"] for row in rows) else PRUNE_S
+    return PRUNE_S
+
+
+def _delete_expired(broker: Broker, limit: int) -> int:
+    (row,) = broker.fetch("prune.sql", limit)
+    return int(row["removed"])
 
 
 class _Deployments:

@@ -103,6 +103,7 @@ class _Loader:
     def insert_job(self, job_id: str) -> None:
         """Inserts a job with its related rows, except its dependencies."""
         job, dump = self.jobs[job_id], self._dumps[job_id]
+        self._run("SELECT {}.delete_leftovers_of(%s)", job_id)
         for table in RELATED:
             for row in dump.related.get(table, ()) if table != "dependencies" else ():
                 self._insert(table, row, "ON CONFLICT DO NOTHING")

@@ -52,7 +52,7 @@ _PRIVILEGES: Final = {
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs declared_kinds connected_runners session_callers {_SUMMARIES}",
         "INSERT ON": "pending_successes",
-        _CALL: f"apply_left_dependency_changes {_MONITORING}",
+        _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of {_MONITORING}",
     },
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys

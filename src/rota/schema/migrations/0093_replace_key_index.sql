@@ -1,5 +1,4 @@
 -- Finds the newer jobs with the replace key of a job that is retried.
 -- oldest program: 74
--- routines: 23fdd89a0a
 
 CREATE INDEX ended_jobs_replace_key ON :"schema".ended_jobs (replace_key, id) WHERE replace_key IS NOT NULL;

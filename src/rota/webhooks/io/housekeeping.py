@@ -1,8 +1,11 @@
 """Applies retention to webhook deliveries, and settles those whose jobs ended without a worker's report."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 from uuid import UUID
 
+from rota.io.postgres.chunks import Chunks
 from rota.io.postgres.statements import Statements
 from rota.webhooks.arguments import FIRST_ID
 from rota.webhooks.records import DeliveryState
@@ -29,21 +32,21 @@ class Housekeeping:
         self._checked_to = (FIRST_ID, FIRST_ID)
         """The target and the pending delivery after which the next round continues to check."""
 
-    async def run(self) -> None:
+    async def run(self, is_late: Callable[[], bool] = lambda: False) -> None:
         """Runs one round. It deletes all that has expired, and checks one chunk of the pending deliveries."""
         if not (await self._sql.fetch("may_prune.sql"))[0]["allowed"]:
             return
         after, checks = FIRST_ID, True
+        chunks = Chunks(size_max=CHUNK, is_late=is_late)
         while targets := await self._sql.fetch("delivery_targets.sql", after, TARGETS_MAX):
             after = targets[-1]["id"]
             checks = checks and await self._settle([target["id"] for target in targets])
-            await self._prune(
-                [
-                    (target["id"], state, keep_s)
-                    for target in targets
-                    for state, keep_s in expiring(enabled=target["enabled"], keep_s=self._keep_s).items()
-                ]
-            )
+            rules = [
+                (target["id"], state, keep_s)
+                for target in targets
+                for state, keep_s in expiring(enabled=target["enabled"], keep_s=self._keep_s).items()
+            ]
+            await chunks.delete(partial(self._prune, rules))
         if checks:
             self._checked_to = (FIRST_ID, FIRST_ID)
 
@@ -54,11 +57,9 @@ class Housekeeping:
             return False
         return True
 
-    async def _prune(self, rules: list[tuple[UUID, DeliveryState, float]]) -> None:
-        removed = CHUNK
-        while removed >= CHUNK:
-            async with self._sql.database.transaction() as conn:
-                if not (await self._sql.fetch("lock_pruning.sql", conn=conn))[0]["locked"]:
-                    return
-                rows = await self._sql.fetch("prune_deliveries.sql", *zip(*rules, strict=True), CHUNK, conn=conn)
-            removed = rows[0]["count"]
+    async def _prune(self, rules: list[tuple[UUID, DeliveryState, float]], limit: int) -> int:
+        async with self._sql.database.transaction() as conn:
+            if not (await self._sql.fetch("lock_pruning.sql", conn=conn))[0]["locked"]:
+                return 0
+            (row,) = await self._sql.fetch("prune_deliveries.sql", *zip(*rules, strict=True), limit, conn=conn)
+        return int(row["count"])

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import fields
 from typing import TYPE_CHECKING, Final
 
+from rota.errors import DatabaseAway, DatabaseError
 from rota.io.backoff import Backoff
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
@@ -69,7 +70,7 @@ class WebhookKind:
 
     async def maintain(self, database: Database, backoff: Backoff) -> None:
         """Runs the housekeeping until cancelled."""
-        housekeeping = Housekeeping(Statements(database, SQL), keep_s=self._settings.webhook_keep_days * 86_400)
+        housekeeping = self._housekeeping(database)
         while True:
             jitter = 0.5 + backoff.random.random()
             if self._started.is_set():
@@ -79,6 +80,26 @@ class WebhookKind:
                     await asyncio.wait_for(self._started.wait(), DORMANT_HOUSEKEEPING_S * jitter)
             await housekeeping.run()
             backoff.reset()
+
+    async def prune(self, database: Database, is_late: Callable[[], bool]) -> None:
+        """Runs one round of the housekeeping."""
+        await self._housekeeping(database).run(is_late)
+
+    def _housekeeping(self, database: Database) -> Housekeeping:
+        return Housekeeping(Statements(database, SQL), keep_s=self._settings.webhook_keep_days * 86_400)
+
+    async def failing_targets(self, database: Database, *, backoffs_max: int, wait_s_max: float) -> list[str]:
+        """Returns the targets that are backing off beyond one of these limits. A dormant kind knows none."""
+        if self._deliverer is None:
+            return []
+        try:
+            rows = await Statements(database, SQL).fetch("failing_targets.sql", backoffs_max, wait_s_max)
+        except DatabaseAway:
+            raise
+        except DatabaseError:
+            # The role lacks the grants, which the deliverer logs.
+            return []
+        return [row["target"] for row in rows]
 
     async def stop(self) -> None:
         """Closes the deliverer, if it was loaded."""

@@ -7,6 +7,8 @@ from msgspec import Struct
 
 RATE_WINDOW_S_MAX: Final = 60.0
 """The longest window of a rate limit that a burst waits for."""
+BACKOFFS_MAX: Final = 3
+"""How many backoffs of a webhook target a burst waits for, within the same time. By default they take seven seconds."""
 STALL_S: Final = 90.0
 """How long a burst waits for a due job that does not start, as without its exec server, or for its database."""
 
@@ -17,7 +19,7 @@ class Backlog(Struct, frozen=True):
     Attributes:
         running: The jobs that have a lease, on any worker. That includes a dead one, and an unwritten completion.
         due: The queued jobs whose time has come.
-        ready: Those of them that neither a key nor a paused tenant or queue holds back for long.
+        ready: Those of them that no key, paused tenant or queue, or failing webhook target holds back for long.
     """
 
     running: int = 0

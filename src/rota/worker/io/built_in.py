@@ -34,6 +34,14 @@ class BuiltIn(Protocol):
         """Does the kind's housekeeping until cancelled. It also runs while the kind is dormant."""
         ...
 
+    def prune(self, database: Database, is_late: Callable[[], bool]) -> Awaitable[None]:
+        """Runs one round of that housekeeping."""
+        ...
+
+    def failing_targets(self, database: Database, *, backoffs_max: int, wait_s_max: float) -> Awaitable[list[str]]:
+        """Returns the targets that are backing off beyond one of these limits."""
+        ...
+
     def stop(self) -> Awaitable[None]:
         """Writes what is left and releases the kind's resources, if it has started."""
         ...

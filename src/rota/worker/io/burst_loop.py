@@ -1,7 +1,7 @@
 """The loop of `rota worker --burst` that reads the queue until `rota.worker.claiming.burst` ends the burst."""
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 import msgspec
@@ -11,8 +11,11 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
-from rota.worker.claiming.burst import RATE_WINDOW_S_MAX, STALL_S, Backlog, Burst
+from rota.settings import WEBHOOK_KIND
+from rota.worker.claiming.burst import BACKOFFS_MAX, RATE_WINDOW_S_MAX, STALL_S, Backlog, Burst
 from rota.worker.claiming.capacity import Slots
+from rota.worker.io.built_in import BuiltIn
+from rota.worker.io.burst_retention import BurstRetention
 
 PAUSE_S: Final = 0.2
 """The shortest pause between two snapshots."""
@@ -29,7 +32,8 @@ class BurstLoop:
     Args:
         store: The queue.
         slots: The worker's slots.
-        built_in: The kinds that the worker adds to its slots when it finds their first job.
+        built_in: The webhook deliveries, which the worker adds to its slots when it finds their first job.
+        retention: The burst's rounds of retention, which the caller runs.
         is_busy: Returns whether the worker runs a job, or is shutting down.
         ready: Set when the worker knows the pauses, and has stored its schedules.
     """
@@ -39,7 +43,8 @@ class BurstLoop:
         store: Store,
         slots: Slots,
         *,
-        built_in: Collection[str],
+        built_in: BuiltIn | None,
+        retention: BurstRetention,
         is_busy: Callable[[], bool],
         ready: asyncio.Event,
     ) -> None:
@@ -47,6 +52,7 @@ class BurstLoop:
         self._sql = queue_statements(store.database)
         self._slots = slots
         self._built_in = built_in
+        self._retention = retention
         self._is_busy = is_busy
         self._ready = ready
 
@@ -70,7 +76,8 @@ class BurstLoop:
             pause_s = min(max(PAUSE_S, REST * (now - began)), PAUSE_S_MAX)
             if self._is_busy() or not was_ready:
                 continue
-            if burst.has_ended(kinds, blocked=blocked, has_housekeeping=has_housekeeping, now=now):
+            has_ended = burst.has_ended(kinds, blocked=blocked, has_housekeeping=has_housekeeping, now=now)
+            if has_ended and self._retention.lets_burst_end(now):
                 return _log_end(kinds)
             if not has_waited and (running := sum(backlog.running for backlog in kinds.values())):
                 has_waited = True
@@ -78,8 +85,14 @@ class BurstLoop:
 
     async def _snapshot(self) -> tuple[dict[str, Backlog], set[str], bool]:
         await self._store.close_batches()
-        served, names = self._store.served, [*self._slots.kinds, *self._built_in]
-        (row,) = await self._sql.fetch("backlog.sql", names, served.queues, served.guests, RATE_WINDOW_S_MAX)
+        served, names = self._store.served, list(self._slots.kinds)
+        failing: list[str] = []
+        if self._built_in is not None:
+            names.append(WEBHOOK_KIND)
+            failing = await self._built_in.failing_targets(
+                self._store.database, backoffs_max=BACKOFFS_MAX, wait_s_max=RATE_WINDOW_S_MAX
+            )
+        (row,) = await self._sql.fetch("backlog.sql", names, served.queues, served.guests, RATE_WINDOW_S_MAX, failing)
         kinds = msgspec.json.decode(row["kinds"], type=dict[str, Backlog])
         return kinds, {name for name in kinds if await self._is_blocked(name)}, row["has_housekeeping"]
 
@@ -96,6 +109,6 @@ class BurstLoop:
 def _log_end(kinds: Mapping[str, Backlog]) -> None:
     for name, backlog in sorted(kinds.items()):
         if backlog.due:
-            advice = "They are paused or held back by a limit or a key. `rota jobs why ID` shows the reason."
+            advice = "A pause, a limit, a key or a failing target holds them back. `rota jobs why ID` shows the reason."
             log.warning("burst leaves due jobs", kind=name, jobs=backlog.due, advice=advice)
     log.info("burst finished")

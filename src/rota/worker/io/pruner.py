@@ -1,13 +1,15 @@
-"""The loop that deletes ended jobs, with their tries and log records, when their retention has passed.
+"""The loop that deletes ended jobs, with their other rows, when their retention has passed.
 
 Every worker prunes all kinds. Each retention rule resumes where it last stopped, so that neither long-retained jobs nor
 the whole history are scanned every minute. A full scan runs after startup and about once an hour.
+
+A statement deletes a bounded number of those other rows. The round then deletes the rest: see schema/job_rows.sql.
 
 Each round also advances the rollup behind the job counts and charts, and counts a long queue.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from random import Random
 from typing import Final
@@ -15,15 +17,17 @@ from typing import Final
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.health.housekeeping import HousekeepingFailures
+from rota.io.postgres.chunks import SIZE_MAX, Chunks
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.history.retention import Keep, Rule, rules
+from rota.queue.history.retention import Keep, Pruned, Rule, rules
+from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.statistics import Statistics
 
 EVERY_S: Final = 60.0
 """The average interval between two rounds. Jitter spreads the workers out."""
-BATCH: Final = 5000
-"""The most jobs that one statement deletes, which takes some tens of milliseconds."""
+ROWS_PER_JOB: Final = 100
+"""How many steps, stream items and other rows a statement deletes for each job of its limit. Most have fewer."""
 LATE_S: Final = 120.0
 """How long after its timestamp a completion may become visible. A statement takes 30 seconds at most."""
 FULL_SCAN_S: Final = 3600.0
@@ -55,6 +59,7 @@ class Pruner:
         failures: HousekeepingFailures | None = None,
     ) -> None:
         self._store = store
+        self._sql = queue_statements(store.database)
         self._statistics = Statistics(store.database, failures=failures)
         self._keeps = [Keep(kind.name, kind.keep_s, kind.keep_failed_s) for kind in kinds]
         self._keep_s = keep_s
@@ -70,8 +75,8 @@ class Pruner:
             await self.prune()
             backoff.reset()
 
-    async def prune(self) -> int:
-        """Deletes the jobs whose retention has passed, and returns their number."""
+    async def prune(self, is_late: Callable[[], bool] = lambda: False) -> int:
+        """Deletes the jobs whose retention has passed, and returns their number. For `is_late`, see `Chunks`."""
         if lease_clock() >= self._full_scan_at:
             self._full_scan_at = lease_clock() + FULL_SCAN_S * (0.5 + self._random.random())
             self._pruned_before.clear()
@@ -80,20 +85,33 @@ class Pruner:
         keeps = await self._store.keep(self._keeps)
         all_removed = 0
         for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s):
-            all_removed += await self._apply_rule(rule)
-        while await self._store.prune_batches(keep_s=self._keep_s, limit=BATCH) >= BATCH:
-            pass
+            all_removed += await self._apply_rule(rule, Chunks(is_late=is_late))
+        await Chunks(is_late=is_late).delete(self._prune_batches)
+        await Chunks(size_max=SIZE_MAX * ROWS_PER_JOB, is_late=is_late).delete(self._prune_leftovers)
         if all_removed:
             await self._statistics.roll_up(for_s=ROLLUP_S)
         await self._statistics.keep_queue_counted()
         return all_removed
 
-    async def _apply_rule(self, rule: Rule) -> int:
-        removed, since, more = 0, self._pruned_before.get(rule), True
-        while more:
-            pruned = await self._store.prune(rule, since=since, limit=BATCH)
-            removed += pruned.removed
-            if pruned.removed < BATCH:
-                since, more = pruned.before, pruned.more
-                self._pruned_before[rule] = since - timedelta(seconds=LATE_S)
-        return removed
+    async def _apply_rule(self, rule: Rule, chunks: Chunks) -> int:
+        since = self._pruned_before.get(rule)
+        results: list[Pruned] = []
+
+        async def prune_jobs(limit: int) -> int:
+            results.append(await self._store.prune(rule, since=since, limit=limit, rows_max=limit * ROWS_PER_JOB))
+            return results[-1].removed
+
+        # Each turn clears one stretch of the history.
+        while await chunks.delete(prune_jobs):
+            since = results[-1].before
+            self._pruned_before[rule] = since - timedelta(seconds=LATE_S)
+            if not results[-1].more:
+                break
+        return sum(pruned.removed for pruned in results)
+
+    async def _prune_batches(self, limit: int) -> int:
+        return await self._store.prune_batches(keep_s=self._keep_s, limit=limit)
+
+    async def _prune_leftovers(self, limit: int) -> int:
+        (row,) = await self._sql.fetch("prune_leftovers.sql", limit)
+        return int(row["removed"])

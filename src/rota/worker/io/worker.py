@@ -72,6 +72,7 @@ from rota.worker.claiming.planner import Planner
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.built_in import BuiltIn
 from rota.worker.io.burst_loop import BurstLoop
+from rota.worker.io.burst_retention import BurstRetention, Round
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
 from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
@@ -440,13 +441,25 @@ class Worker:
         """Sets whether the worker stops when nothing that it could run is due or running. Call it before `run`."""
         self._registration.is_burst = is_burst
 
-    async def _end_burst(self) -> None:
+    async def _end_burst(self, pruner: Pruner) -> None:
         def is_busy() -> bool:
             return bool(len(self._executor)) or not self._slots.open
 
-        built_in, ready = [WEBHOOK_KIND] if self._built_in else [], self._poll_loop.registered
+        rounds: list[Round] = [pruner.prune]
+        if self._built_in is not None:
+            rounds.append(partial(self._built_in.prune, self._database))
+        retention = BurstRetention(rounds)
+        self._background.start(retention.run())
+        loop = BurstLoop(
+            self._store,
+            self._slots,
+            built_in=self._built_in,
+            retention=retention,
+            is_busy=is_busy,
+            ready=self._poll_loop.registered,
+        )
         try:
-            await BurstLoop(self._store, self._slots, built_in=built_in, is_busy=is_busy, ready=ready).run()
+            await loop.run()
         except Exception as error:
             self._burst_error = error
         if not self._stopping.is_set():
@@ -626,7 +639,7 @@ class Worker:
         if self._recorder is not None:
             loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
         if self._registration.is_burst:
-            loops.append(asyncio.create_task(self._end_burst()))
+            loops.append(asyncio.create_task(self._end_burst(pruner)))
         log_missing_features()
         self._background.start(self._check_connections())
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)

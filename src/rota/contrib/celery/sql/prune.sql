@@ -1,10 +1,13 @@
 -- Deletes what has expired or was abandoned. docs/operations/retention.md lists the times.
--- Parameters: $1 the most values integer.
--- Rows: one: more boolean.
--- Locks: the rows; values FOR UPDATE SKIP LOCKED.
--- Index: celery_values_expiry; the other tables are small.
+-- Parameters: $1 the most chords, messages and values, of each integer.
+-- Rows: one: removed bigint (the largest of those three numbers).
+-- Locks: the rows; those three FOR UPDATE SKIP LOCKED.
+-- Index: celery_values_expiry, celery_messages_expiry; the other tables are small.
 WITH chords AS (
-    DELETE FROM :"schema".celery_chords WHERE changed_at < now() - interval '30 days'
+    DELETE FROM :"schema".celery_chords WHERE id = ANY (ARRAY(
+        SELECT c.id FROM :"schema".celery_chords AS c WHERE c.changed_at < now() - interval '30 days'
+        LIMIT $1 FOR UPDATE SKIP LOCKED))
+    RETURNING id
 ), schedules AS (
     DELETE FROM :"schema".celery_schedules WHERE held_until < now() - interval '1 hour'
 ), reports AS (
@@ -12,10 +15,12 @@ WITH chords AS (
 ), subscriptions AS (
     DELETE FROM :"schema".celery_subscriptions WHERE expires_at < now()
 ), messages AS (
-    DELETE FROM :"schema".celery_messages WHERE expires_at < now()
+    DELETE FROM :"schema".celery_messages WHERE ctid = ANY (ARRAY(
+        SELECT m.ctid FROM :"schema".celery_messages AS m WHERE m.expires_at < now() LIMIT $1 FOR UPDATE SKIP LOCKED))
+    RETURNING id
 ), expired AS (
     DELETE FROM :"schema".celery_values WHERE key = ANY (ARRAY(
         SELECT v.key FROM :"schema".celery_values AS v WHERE v.expires_at < now() LIMIT $1 FOR UPDATE SKIP LOCKED))
     RETURNING key
 )
-SELECT count(*) = $1 AS more FROM expired
+SELECT greatest((SELECT count(*) FROM chords), (SELECT count(*) FROM messages), (SELECT count(*) FROM expired)) AS removed

@@ -47,6 +47,7 @@ class History(StorePart):
         since: datetime | None = None,
         limit: int = 1000,
         look_at: int = SCAN_ROWS,
+        rows_max: int | None = None,
         now: datetime | None = None,
     ) -> Pruned:
         """Deletes ended jobs whose retention period is over.
@@ -56,13 +57,14 @@ class History(StorePart):
             since: A time before which all such jobs are known to be deleted.
             limit: The most jobs to delete.
             look_at: Roughly the most ended jobs to scan, including those of other rules.
+            rows_max: The most of their steps, stream items and other rows to delete. Workers delete the rest.
             now: For tests.
 
         Returns:
             The number deleted, and a time `before`. If the number is below `limit`, all that ended earlier are gone.
         """
         (row,) = await self._sql.fetch(
-            "prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at
+            "prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at, rows_max
         )
         return Pruned(**row)
 

@@ -5,11 +5,11 @@ deployment without workers, nothing else would delete runner jobs. Usage records
 depends on them.
 """
 
-from collections.abc import Awaitable, Callable
 from datetime import datetime
 from typing import Final
 
 from rota.io.clock import lease_clock
+from rota.io.postgres.chunks import Chunks
 from rota.io.postgres.database import Database
 from rota.runners.gateway.io.tables import GatewayTables
 
@@ -39,15 +39,12 @@ class Retention(GatewayTables):
 
     async def remove(self, *, batch: int = BATCH) -> None:
         """Deletes everything that is due. Raises `DatabaseAway` if the database is unavailable."""
-        steps: list[Callable[[], Awaitable[int]]] = [
-            lambda: self.tidy(limit=batch), lambda: self.prune_jobs(limit=batch), lambda: self.prune_audit(limit=batch)
-        ]  # fmt: skip
+        await Chunks(size_max=batch).delete(lambda limit: self.tidy(limit=limit))
+        await Chunks(size_max=batch).delete(lambda limit: self.prune_jobs(limit=limit))
+        await Chunks(size_max=batch).delete(lambda limit: self.prune_audit(limit=limit))
         if lease_clock() >= self._facts_at:
             self._facts_at = lease_clock() + FACTS_EVERY_S
-            steps.append(lambda: self.prune_facts(limit=batch))
-        for step in steps:
-            while await step() >= batch:
-                pass
+            await Chunks(size_max=batch).delete(lambda limit: self.prune_facts(limit=limit))
 
     async def tidy(self, *, nonce_s: float = NONCE_S, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes up to `limit` old nonces and returns their number.

@@ -1,18 +1,20 @@
--- Deletes the ended jobs of one retention rule, with their tries and log records. It deletes one chunk, so locks are
+-- Deletes the ended jobs of one retention rule. Triggers delete their other rows. It deletes one chunk, so locks are
 -- short and two workers never contend for rows. The jobs of a batch are kept until it is closed, when they are counted,
 -- and then while its follow-up is open, which may read their results. A failed job is kept while it blocks other jobs
 -- of its order key.
 -- Parameters: $1 kind text (null: all kinds except $2), $2 kinds that have their own rule text[], $3 failed boolean
 --   (failed jobs, or all others), $4 keep_s float8 (retention after the job ended), $5 since timestamptz (jobs that
 --   ended earlier are already gone; null: from the beginning), $6 limit integer, $7 now timestamptz or null,
---   $8 approximate number of jobs to scan integer (including those of other rules).
+--   $8 approximate number of jobs to scan integer (including those of other rules), $9 the most other rows to delete
+--   integer (null: all). prune_leftovers.sql deletes the rest.
 -- Rows: one: removed bigint, before timestamptz (if fewer than $6 were removed, all that ended earlier are gone), more
 --   boolean (later jobs are also old enough, but were not scanned).
 -- Locks: the removed rows, FOR UPDATE SKIP LOCKED.
--- Index: batches_pkey, open_jobs_pkey; ended_jobs_age to find the jobs, then their ctids; tries_pkey, job_logs_pkey.
+-- Index: batches_pkey, open_jobs_pkey; ended_jobs_age to find the jobs, then their ctids.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($7::timestamptz, now()) - make_interval(secs => $4) AS before,
-           coalesce($5, '-infinity'::timestamptz) AS since
+           coalesce($5, '-infinity'::timestamptz) AS since,
+           set_config('rota.job_rows_max', coalesce($9::integer::text, ''), true) AS rows_max
 ), piece AS MATERIALIZED (
     -- The chunk ends strictly after its start, so pruning advances even if many jobs ended at the same instant.
     SELECT coalesce((SELECT e.finished_at FROM :"schema".ended_jobs AS e
@@ -34,9 +36,5 @@ WITH clock AS MATERIALIZED (
     FOR UPDATE SKIP LOCKED
 ), removed AS (
     DELETE FROM :"schema".ended_jobs AS e WHERE e.ctid = ANY (ARRAY(SELECT old.address FROM old)) RETURNING e.id
-), untried AS (
-    DELETE FROM :"schema".tries AS t USING removed WHERE t.job_id BETWEEN removed.id AND removed.id
-), unlogged AS (
-    DELETE FROM :"schema".job_logs AS l USING removed WHERE l.job_id BETWEEN removed.id AND removed.id
 )
 SELECT (SELECT count(*) FROM removed) AS removed, piece.before, piece.before < clock.before AS more FROM piece, clock

@@ -1,6 +1,7 @@
 -- Counts, in one snapshot, the open jobs that a burst worker serves. See worker/claiming/burst.py.
 -- Parameters: $1 kinds text[], as in may_claim: $2 the worker's queues text[] and $3 its guest kinds text[] (both
---   null: any job), $4 the longest window of a key's rate limit that the worker waits for float8.
+--   null: any job), $4 the longest window of a key's rate limit that the worker waits for float8, $5 the webhook
+--   targets that it does not wait for text[].
 -- Rows: one: kinds jsonb (the fields of `Backlog` by kind), has_housekeeping boolean (a sweep, an admission or a stored
 --   schedule may make jobs due).
 -- Locks: none.
@@ -14,6 +15,7 @@ WITH conditions AS MATERIALIZED (
                o.run_after <= now() OR o.key_stage IN ('order', 'limit') OR o.set_aside_due <= now())) AS due,
            count(*) FILTER (WHERE CASE
                WHEN o.state <> 'queued' THEN false
+               WHEN o.kind = 'rota.webhook' AND o.payload ->> 'target' = ANY ($5::text[]) THEN false
                WHEN o.run_after <= now() THEN :may_claim($2, $3, now())
                -- A start counts against a rate limit for a little longer than its window.
                ELSE o.key_stage = 'limit' AND o.key_rate_s <= $4::double precision

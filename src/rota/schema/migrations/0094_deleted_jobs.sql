@@ -1,0 +1,8 @@
+-- Lets retention delete the rows of a large job in parts.
+-- oldest program: 74
+-- routines: 5f4fb2cfd1
+
+CREATE TABLE :"schema".deleted_jobs (
+    job_id uuid NOT NULL,
+    CONSTRAINT deleted_jobs_pkey PRIMARY KEY (job_id)
+);
