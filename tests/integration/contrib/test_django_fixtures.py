@@ -8,6 +8,7 @@ import pytest
 import rota
 from rota import testing
 from rota.contrib.django.dumps import RELATED
+from rota.queue.history.retention import Rule
 from tests.integration.contrib import django_project
 from tests.integration.contrib.django_project import run
 
@@ -141,3 +142,25 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
         assert f"Left out the job {kind} {jobs[kind]['pk']}: {reason}" in output
     assert psql(shop, "SELECT kind, payload FROM rota.jobs ORDER BY kind").split() == ["edited|2", "holder|{}"]
     assert psql(shop, "SELECT bool_and(run_after <= now()) FROM rota.open_jobs") == "t", "no job stays set aside"
+
+
+@pytest.mark.ci
+async def test_a_job_is_restored_while_retention_deletes_its_rows(app, shop, psql, tmp_path):
+    @app.task
+    async def workflow():
+        for name in "abc":
+            await rota.current().step(name, lambda: 1)
+        await rota.current().join("children", [await rota.current().spawn("child", child.new())])
+
+    @app.task
+    async def child(): ...
+
+    job = await workflow.aenqueue()
+    await testing.drain(app)
+    steps, file = await app.steps(job), tmp_path / "jobs.json"
+    await manage(shop, f"dumpdata rota -o {file}")
+    await (await app.store()).prune(Rule(None, False, 0), rows_max=1)
+    assert psql(shop, "SELECT count(*) FROM rota.deleted_jobs") == "2"
+    await manage(shop, f"loaddata {file}")
+    psql(shop, "SELECT rota.delete_leftovers(100)")
+    assert await app.steps(job) == steps
