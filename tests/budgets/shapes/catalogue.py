@@ -47,6 +47,8 @@ def paused(scope: str, name: str) -> str:
 
 MAIL = {"queue": "'mail'"}
 BULK = {"queue": "'bulk'"}
+CUSTOMER = {"queue": "'customer' || i"}
+MAIL_AND_ALERTS = {"queue": "CASE WHEN mod(i, 2) = 0 THEN 'mail' ELSE 'alerts' END"}
 ENDED = {"state": "'done'", "place": "'worker'", "finished_at": "now()", "lease_epoch": "1", "tries": "1"}
 NOT_CELERY = ("own limit", "shared slots")
 
@@ -69,6 +71,21 @@ SHAPES = {
         own={"tenant": "'a' || i"},
         task_options={"fair": True},
         workers=NOT_CELERY,
+    ),
+    "queues of due jobs": Shape(CUSTOMER, own=MAIL, workers=NOT_CELERY),
+    "queues of a task with a fleet limit": Shape(
+        CUSTOMER, own=MAIL, task_options={"fleet_limit": 5}, workers=NOT_CELERY
+    ),
+    "queues of tenants that take turns": Shape(
+        CUSTOMER | {"tenant": "'tenant' || i"}, own=MAIL, task_options={"fair": True}, workers=NOT_CELERY
+    ),
+    "queues of future jobs": Shape(CUSTOMER | {"run_after": FUTURE}, own=MAIL_AND_ALERTS, workers=NOT_CELERY),
+    "queues of future jobs beside two of the worker": Shape(
+        CUSTOMER | {"run_after": FUTURE}, own=MAIL_AND_ALERTS, queues=("alerts", "mail")
+    ),
+    "queues of another task": Shape(CUSTOMER | {"kind": "'unknown'"}, own=MAIL_AND_ALERTS, workers=NOT_CELERY),
+    "another task in two queues": Shape(
+        MAIL_AND_ALERTS | {"kind": "'unknown'"}, own=MAIL_AND_ALERTS, queues=("alerts", "mail"), workers=NOT_CELERY
     ),
     "history": Shape(ENDED, table="ended_jobs"),
 }
