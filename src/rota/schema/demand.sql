@@ -453,6 +453,9 @@ BEGIN
             cpus = EXCLUDED.cpus, cpu_kinds = EXCLUDED.cpu_kinds
         WHERE c IS DISTINCT FROM EXCLUDED;
     RETURN NULL;
+EXCEPTION WHEN program_limit_exceeded THEN
+    -- The names of hundreds of queues do not fit into the primary key. Such a worker's capacity is known while it runs.
+    RETURN NULL;
 END
 $function$;
 -- Last, so that registrations wait only for the commit. A running worker can add kinds and change its queues.

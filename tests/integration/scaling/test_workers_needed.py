@@ -1,6 +1,7 @@
 """`rota.workers_needed` converts the demand to worker processes, also while no worker runs."""
 
 import json
+from uuid import uuid4
 
 import psycopg
 import pytest
@@ -48,6 +49,13 @@ def test_the_tightest_limit_decides(queue):
                 assert needed(queue, "cap => 2") == min(expected, 2)
                 assert queue.demand("'{task0}'") == jobs.get("task0", 0)
         queue.conn.execute("TRUNCATE rota.servers")
+
+
+def test_a_worker_can_name_a_thousand_queues(queue):
+    role = ", ".join(uuid4().hex for _ in range(1000))
+    register(queue, {"render": 4}, role=role)
+    queue.add("render", 24)
+    assert needed(queue, f"'{role}'") == 6
 
 
 def test_each_set_of_roles_has_the_capacity_of_its_newest_worker(queue):
