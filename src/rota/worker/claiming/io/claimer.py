@@ -1,6 +1,8 @@
-"""Runs a worker's claim and poll statements, and keeps their state: the claim cursors, and the last tenant served.
+"""Runs a worker's claim and poll statements, and remembers where each claim continues.
 
-The rules are in `rota.queue.claims.claim_cursor`, `rota.queue.claims.turn_cursor` and `rota.queue.limits`.
+The planner decides how many jobs of each kind to claim. This module adds the positions: the claim cursors
+(`rota.queue.claims.claim_cursor`), the next tenant (`rota.queue.claims.turn_cursor`) and the next queues
+(`rota.worker.claiming.queue_turns`).
 """
 
 import secrets
@@ -76,12 +78,18 @@ class Claimer:
         self._lost: dict[int, float] = {}
         """The refills that may have recorded starts although they failed, and the time of each failure."""
         self._last_tenant: dict[str, str | None] = {}
+        """For each kind whose tenants take turns, the tenant that was served last."""
         self._full_scans = FullScans()
+        """The schedule of the polls without cursors."""
         self._surveys = FullScans()
-        self._slow_scans = 0
+        """The schedule of the surveys without cursors."""
+        self._slow_surveys = 0
+        """How many of those in a row took longer than `SLOW_SCAN_S`."""
         self._none_expired_at: float | None = None
+        """When the last poll was sent, if it found no expired lease."""
         self._last_marks: Sequence[ClaimCursor] = ()
         self._last_took_s = 0.0
+        """The cursors and the duration of the last claim."""
         self._rewinds: dict[str, float] = {}
         """For each kind with newly admitted jobs, the time at which the first of them was due."""
         self._uncounted: set[str] = set()
@@ -93,19 +101,19 @@ class Claimer:
         self._queues = queues or ()
         self._queue_turns = QueueTurns(default_queues, queues, ordered=self.store.served.ordered)
         self._cursors = ClaimCursors(always=() if queues is None else (0,))
-        self._turns: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
+        self._tenant_cursors: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
 
     async def run(self, claim: Claim, successes: Sequence[Finish] = ()) -> SharedClaim | list[ClaimedJob]:
         """Runs a claim with the statement that its kinds need. The jobs are in the order in which they start."""
-        self._in_flight = claim, (now := lease_clock())
+        now = lease_clock()
+        self._in_flight = claim, now
         try:
             if not claim.requests and claim.refill:
                 return await self._refill(claim, claim.refill, successes)
             if self._built_in and claim.requests[0].kind == WEBHOOK_KIND:
                 return await self._built_in.claim(claim.requests[0].free)
             if self._uncounted:
-                kinds = set(self._uncounted)
-                self._uncounted -= kinds - await self.store.count_leases(kinds)
+                await self._count_leases()
             if claim.chosen:
                 return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
             if self._queue_turns.needs_lookup(claim.requests, now=now):
@@ -118,8 +126,14 @@ class Claimer:
         finally:
             self._in_flight = None
 
+    async def _count_leases(self) -> None:
+        kinds = set(self._uncounted)
+        to_repeat = await self.store.count_leases(kinds)
+        self._uncounted -= kinds - to_repeat
+
     async def _look_up_queues(self, *, of_all: bool) -> None:
-        turns, sent_at = self._queue_turns, lease_clock()
+        turns = self._queue_turns
+        sent_at = lease_clock()
         marks = self._cursors.all(turns.default_queues, now=sent_at) if self._queues else ()
         heads = await self.store._queue_heads(
             turns.default_queues, after=turns.lookup_after, most=LOOKUP_QUEUES, of_all=of_all, marks=marks
@@ -127,7 +141,8 @@ class Claimer:
         turns.looked_up(heads, sent_at=sent_at, took_s=lease_clock() - sent_at)
 
     async def _refill(self, claim: Claim, kinds: KindGroups, successes: Sequence[Finish]) -> SharedClaim:
-        queues, number = self._queue_turns.in_turn(self._queues), next(self._numbers)
+        queues = self._queue_turns.in_turn(self._queues)
+        number = next(self._numbers)
         try:
             reply = await self.store._refill(
                 claim.requests,
@@ -167,20 +182,18 @@ class Claimer:
         requests, marks = self._prepare(requests, marks, places=None, in_order=False, now=sent_at)
         claim = self.store.claim_turns if any(one.limits for one in requests) else self.store.claim
         jobs = await claim(requests, holder=self.holder, marks=marks)
-        shares = {one.kind: one.free for one in requests}
-        with_turns = self._record_queues(
-            requests, marks, SharedClaim(jobs, shares, dict.fromkeys(shares, PRIORITY_MAX))
-        )
-        self._advance([one for one in requests if one.kind not in with_turns], jobs, marks=marks, sent_at=sent_at)
+        if self._queue_turns.default_queues:
+            shares = {one.kind: one.free for one in requests}
+            reply = SharedClaim(jobs, shares, priorities=dict.fromkeys(shares, PRIORITY_MAX))
+            if with_turns := self._record_queues(requests, marks, reply):
+                requests = [one for one in requests if one.kind not in with_turns]
+        self._advance(requests, jobs, marks=marks, sent_at=sent_at)
         return jobs
 
     async def _share(self, claim: Claim, places: int, successes: Sequence[Finish]) -> SharedClaim:
-        sent_at, is_slow = lease_clock(), self._slow_scans >= SLOW_SCANS
-        kinds = (one.kind for one in claim.requests if not one.limits.by_turns)
-        if claim.is_survey:
-            marks = self._cursors.all(kinds, now=sent_at) if is_slow and not self._surveys.due(sent_at) else []
-        else:
-            marks = self._cursors.of(kinds, now=sent_at) if is_slow or len(claim.requests) <= FEW_KINDS else []
+        """Claims jobs for kinds that compete for `places` free slots."""
+        sent_at = lease_clock()
+        marks = self._shared_cursors(claim, now=sent_at)
         is_full_scan = claim.is_survey and not marks
         requests, marks = self._prepare(claim.requests, marks, places=places, in_order=claim.in_order, now=sent_at)
         reply = await self.store.claim_shared(
@@ -194,13 +207,25 @@ class Claimer:
         )
         if is_full_scan:
             self._surveys.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
-            self._slow_scans = self._slow_scans + 1 if self._surveys.took_s > SLOW_SCAN_S else 0
+            is_slow = self._surveys.took_s > SLOW_SCAN_S
+            self._slow_surveys = self._slow_surveys + 1 if is_slow else 0
         with_turns = self._record_queues(requests, marks, reply)
         # Another kind may have stopped the claim at any job, so each counts as full.
         served = {job.kind for job in reply.jobs}.difference(with_turns)
         requests = [structs.replace(one, free=0) for one in requests if one.kind in served]
         self._advance(requests, reply.jobs, marks=marks, sent_at=sent_at)
         return reply
+
+    def _shared_cursors(self, claim: Claim, *, now: float) -> list[ClaimCursor]:
+        """The cursors of many kinds are costly, so they are used only while surveys without them are slow."""
+        kinds = (one.kind for one in claim.requests if not one.limits.by_turns)
+        are_scans_slow = self._slow_surveys >= SLOW_SCANS
+        if claim.is_survey:
+            if are_scans_slow and not self._surveys.due(now):
+                return self._cursors.all(kinds, now=now)
+        elif are_scans_slow or len(claim.requests) <= FEW_KINDS:
+            return self._cursors.of(kinds, now=now)
+        return []
 
     def _prepare(
         self,
@@ -238,7 +263,9 @@ class Claimer:
         """Makes each round-robin continue after the tenant served last, and adds its tenants' cursors to `marks`."""
         if last := self._last_tenant:
             requests = [one.behind(last[one.kind]) if one.kind in last else one for one in requests]
-            marks += [mark for one in requests if one.kind in last for mark in self._turns[one.kind].of(one, now=now)]
+            marks += [
+                mark for one in requests if one.kind in last for mark in self._tenant_cursors[one.kind].of(one, now=now)
+            ]
         return requests
 
     def _rewound(self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float) -> list[ClaimCursor]:
@@ -248,18 +275,21 @@ class Claimer:
     def _advance(
         self, requests: Sequence[ClaimRequest], jobs: list[ClaimedJob], *, marks: list[ClaimCursor], sent_at: float
     ) -> None:
-        took_s, in_order = lease_clock() - sent_at, []
-        self._last_took_s = took_s
+        """Moves the cursors of these kinds and of their tenants past the claimed jobs."""
+        self._last_took_s = took_s = lease_clock() - sent_at
+        without_tenants = []
         for request in requests:
             if not request.limits.by_turns:
-                in_order.append(request)
+                without_tenants.append(request)
                 continue
             taken = [job for job in jobs if job.kind == request.kind]
             self._last_tenant[request.kind] = last_turn((job.tenant for job in taken), after=request.after)
             full_scan = all(mark.kind != request.kind for mark in marks)
-            self._turns[request.kind].claimed(request, taken, full_scan=full_scan, sent_at=sent_at, took_s=took_s)
+            self._tenant_cursors[request.kind].claimed(
+                request, taken, full_scan=full_scan, sent_at=sent_at, took_s=took_s
+            )
         if not may_be_cut_short(jobs):
-            self._cursors.claimed(in_order, jobs, marks=marks, sent_at=sent_at, took_s=took_s)
+            self._cursors.claimed(without_tenants, jobs, marks=marks, sent_at=sent_at, took_s=took_s)
 
     async def next_priorities(self, kinds: Sequence[str]) -> dict[str, int]:
         """Runs `Store.next_priorities`."""
@@ -301,7 +331,10 @@ class Claimer:
         return now < self._sweeps_at
 
     def _is_claim_late(self, now: float) -> bool:
-        claim, sent_at = self._in_flight or (Claim(()), now)
+        """Returns whether the claim in flight has taken as long as the lease of one of its kinds."""
+        if self._in_flight is None:
+            return False
+        claim, sent_at = self._in_flight
         kinds = claim.refill.by_name.values() if claim.refill and not claim.requests else claim.requests
         return any(now >= sent_at + kind.lease_s for kind in kinds)
 
@@ -317,9 +350,13 @@ class Claimer:
 
     def prefer_full_scans(self) -> dict[str, float]:
         """Prefers them for the kinds that had cursors in the last claim, and returns the wait for each next one."""
-        now, delays = lease_clock(), {}
+        now = lease_clock()
+        delays = {}
         for kind in {mark.kind for mark in self._last_marks}:
-            scans = self._turns[kind].full_scans if kind in self._turns else self._cursors.full_scans(kind)
+            if kind in self._tenant_cursors:
+                scans = self._tenant_cursors[kind].full_scans
+            else:
+                scans = self._cursors.full_scans(kind)
             scans.prefer(with_cursors_s=self._last_took_s)
             delays[kind] = 0.0 if scans.due(now) else scans.next_at - now
         self._last_marks = ()
@@ -331,4 +368,4 @@ class Claimer:
         self._cursors.forget(kinds)
         self._queue_turns.returned(kinds)
         for kind in kinds:
-            self._turns.pop(kind, None)
+            self._tenant_cursors.pop(kind, None)
