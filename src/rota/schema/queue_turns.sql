@@ -29,6 +29,7 @@ CREATE FUNCTION :"schema".claim_turns_within_limits(kind text, free integer, lea
 DECLARE
     sample CONSTANT integer := 100;  -- the jobs that are read to see whether a queue has only one tenant
     priority integer := cursor_priorities[1];
+    clock    timestamptz := coalesce(at, now());
     step     jsonb;                  -- the turns that are claimed together
     first    record;                 -- their first jobs
     leased   integer;
@@ -38,6 +39,12 @@ BEGIN
         IF coalesce(fleet_limit, tenant_limit, rate_jobs) IS NOT NULL THEN
             PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || kind, 0));
         END IF;
+        -- A job of a higher priority comes before any turn.
+        IF priority < 2147483647 AND :"schema".lock_in_order(
+            kind, 1, false, :"schema".paused_tenants(clock), NULL, priority + 1, clock, NULL, NULL, NULL, NULL, queues, guests
+        ) IS NOT NULL THEN
+            turns := '[]';
+        END IF;
         FOR step IN SELECT turns WHERE NOT by_turns
                     UNION ALL
                     SELECT jsonb_build_array(turn) FROM jsonb_array_elements(turns) AS turn WHERE by_turns
@@ -46,7 +53,7 @@ BEGIN
                    by_turns AND (count(*) = sample OR min(coalesce(job.tenant, '')) <> max(job.tenant)) AS has_tenants
             INTO first
             FROM :"schema".jobs_in_turn(kind, priority, step, CASE WHEN by_turns THEN sample ELSE free END,
-                                        coalesce(at, now()), queues, guests) AS job;
+                                        clock, queues, guests) AS job;
             CONTINUE WHEN first.ids IS NULL;
             IF first.has_tenants THEN
                 -- The tenants take turns within this queue. As a guest, the kind has only the jobs that name it.

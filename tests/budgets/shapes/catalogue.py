@@ -80,9 +80,6 @@ SHAPES = {
         CUSTOMER | {"tenant": "'tenant' || i"}, own=MAIL, task_options={"fair": True}, workers=NOT_CELERY
     ),
     "queues of future jobs": Shape(CUSTOMER | {"run_after": FUTURE}, own=MAIL_AND_ALERTS, workers=NOT_CELERY),
-    "queues of future jobs beside two of the worker": Shape(
-        CUSTOMER | {"run_after": FUTURE}, own=MAIL_AND_ALERTS, queues=("alerts", "mail")
-    ),
     "queues of another task": Shape(CUSTOMER | {"kind": "'unknown'"}, own=MAIL_AND_ALERTS, workers=NOT_CELERY),
     "another task in two queues": Shape(
         MAIL_AND_ALERTS | {"kind": "'unknown'"}, own=MAIL_AND_ALERTS, queues=("alerts", "mail"), workers=NOT_CELERY

@@ -1,6 +1,6 @@
 -- Lets retention delete the rows of a large job in parts.
 -- oldest program: 74
--- routines: 5f4fb2cfd1
+-- routines: a7c8b5a61e
 
 CREATE TABLE :"schema".deleted_jobs (
     job_id uuid NOT NULL,

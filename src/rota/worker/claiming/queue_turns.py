@@ -172,7 +172,8 @@ class QueueTurns:
         known = {one.kind: self._heads[one.kind] for one in requests if one.kind in self._heads}
         priority = max([heads.priority for heads in known.values()], default=0)
         known = {kind: heads for kind, heads in known.items() if heads.priority == priority}
-        after, most = self._last.get(_ALL, ""), max(_turns(one, places) for one in requests)
+        after = self._last.get(_ALL, "")
+        most = max([_turns(one, places) for one in requests], default=0)
         candidates = {queue for heads in known.values() for queue in self._next_queues(heads, after=after, most=most)}
         queues = self._in_turn(candidates, after=after)[:most]
         if len(queues) < 2:
