@@ -5,7 +5,7 @@ from math import inf
 
 from rota.errors import DatabaseAway
 from rota.worker.claiming import events
-from rota.worker.claiming.subscription import SUBSCRIPTION_S
+from rota.worker.claiming.wake_ups import SUBSCRIPTION_S
 
 CLAIMS = ("claim", "claim_turns", "claim_shared", "refill")
 
@@ -31,10 +31,10 @@ class ClaimDriver:
                 self._give_back(command.jobs)
             elif isinstance(command, events.Relay):
                 self._relay(command.kinds)
+            elif isinstance(command, events.Continue) and command.wait.reason == "awaits_runner":
+                self._end_wait(command.wait.job)
             elif isinstance(command, events.Continue):
-                self.idle_runs.resumed(command.job.lease)
-            elif isinstance(command, events.EndWait):
-                self._end_wait(command.job)
+                self.idle_runs.resumed(command.wait.job.lease)
         if self.statement is None:
             self.statement = self.planner.next(now)
             if self.statement is not None:

@@ -1,7 +1,8 @@
 """Simulates the claims of workers with random kinds, limits, budgets and loads. These invariants must hold:
 
 - limits: a worker exceeds no kind's limit, its CPU slots or its budget.
-- wake-ups: a worker with a free slot learns of each job. Only kinds with fleet-wide limits are polled for.
+- wake-ups: a worker with a free slot learns of each job, even if the loads have changed between its enqueue and its
+  commit. Only kinds with fleet-wide limits are polled for, and late commits that notify no live worker.
 - idle: no due job waits while a slot that could run it stays idle, also if a notification names a dead worker.
 - prefetch: no job goes into a prefetch window while another worker has an idle slot for it.
 - priority: the budget's last free place does not go to a job while a more urgent one could have it.
@@ -11,6 +12,7 @@
 The checks count from the simulated runs and the database's rows, not from the planner's own numbers.
 """
 
+import json
 from collections import Counter
 from functools import partial
 from random import Random
@@ -25,7 +27,9 @@ from rota.queue.limits import Limits, Rate
 from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.worker.claiming import events, prefetch
 from rota.worker.claiming.budget import Budget
+from rota.worker.claiming.by_queue import ByQueue
 from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.held import Wait
 from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.claiming.planner import Planner
@@ -35,6 +39,8 @@ from tests.simulation.history import Summary
 from tests.simulation.world import Network, World
 
 ARRIVALS_S = 2.0
+TRANSACTIONS_S = (0, 0, 0.02, 0.3, 1.0)
+"""The times between an enqueue and its commit."""
 URGENT = 2
 CPUS = 3
 """One of them is reserved if a kind has an urgent priority."""
@@ -69,7 +75,10 @@ class Worker(ClaimDriver):
         for name in (name for name, kind in self.kinds.items() if kind.exec):
             room = partial(lambda name, held: max(0, 2 - held.get(name, 0)), name)
             slots.allowances[name] = ExecShare(name, slots.running, room, tuple)
-        self.planner = Planner(slots, running_jobs=self.runs.values, has_queues=True)
+        policy = ByQueue(slots, fleet.celery_tasks, has_queues=True) if fleet.celery_tasks else None
+        if fleet.spare:
+            policy.resize(concurrency=self.budget.size, spare=fleet.spare, start_once=frozenset())
+        self.planner = Planner(slots, policy=policy, prefetch=not fleet.spare)
         self._on_loop = self.world.after
         self.pause(())
 
@@ -106,7 +115,7 @@ class Worker(ClaimDriver):
     def _start(self, start):
         for job in start.jobs:
             self.runs[job.id] = job
-            if self.budget.spare and self._places() < 0:
+            if self.fleet.spare and self._places() < 0:
                 self._check_prefetch(job)
             duration_s = self.fleet.duration_s[job.kind] * self.world.random.uniform(0.5, 1.5)
             self.world.after(duration_s, partial(self._end, job))
@@ -121,7 +130,7 @@ class Worker(ClaimDriver):
         if (
             any(count > self.kinds[name].limit for name, count in running.items())
             or self._cpus_used() > CPUS
-            or (self._places() < -self.budget.reserve - self.budget.spare and not self.fleet.lends)
+            or (self._places() < -self.budget.reserve - self.fleet.spare and not self.fleet.lends)
         ):
             raise InvariantViolation(f"limits: {self.holder} runs {running}")
         if self._places() <= 0:
@@ -129,17 +138,17 @@ class Worker(ClaimDriver):
 
     def _lend(self, job):
         self.lending.add(job.id)
-        self.handle(events.Lent(len(self.lending)))
+        self.handle(events.WaitBegan(Wait(job, "awaits_job")))
 
     def _end(self, job):
         if job.id in self.lending:
             self.lending.remove(job.id)
-            self.handle(events.Lent(len(self.lending)))
+            self.handle(events.WaitEnded(Wait(job, "awaits_job")))
         if self._places() <= 0:
             self.busy_at = self.clock()
         del self.runs[job.id]
         self._write("finish", [Finish(job.lease, Outcome.DONE)], events.Written([job.kind]))
-        self.handle(events.Ended({job.kind: 1}))
+        self.handle(events.Ended([job]))
 
     def _give_back(self, jobs):
         kinds = sorted({job.kind for job in jobs})
@@ -162,7 +171,7 @@ class Worker(ClaimDriver):
         return Counter(job.kind for job in self.runs.values())
 
     def _places(self):
-        slots = self.budget.size - self.budget.spare + len(self.lending)
+        slots = self.budget.size + len(self.lending)
         return slots - sum(job.kind in self.budget.kinds for job in self.runs.values())
 
     def _cpus_used(self):
@@ -218,7 +227,7 @@ class Worker(ClaimDriver):
                 continue
             if row.priority > lowest:
                 raise InvariantViolation(f"priority: {self.holder} claimed priority {lowest} before {row}")
-            if row.priority == lowest and not running[name] and not self.budget.in_order:
+            if row.priority == lowest and not running[name] and not self.fleet.celery_tasks:
                 self._passed_over[name] = passed_over[name] + 1
                 if passed_over[name] > len(self.kinds):
                     raise InvariantViolation(f"starvation: {self.holder} keeps passing over {name}")
@@ -227,7 +236,7 @@ class Worker(ClaimDriver):
 class Fleet:
     """Random kinds, up to five workers, and the notifications between them."""
 
-    def __init__(self, random, *, in_order=False, window=False):
+    def __init__(self, random, *, by_queue=False, window=False):
         loss = random.choice((0, 0, 0.03))
         self.world = World(random, Network(loss, loss, repeated=0, slow=0, fast_s=0.001, timeout_s=0.01))
         options = random.choice((OPTIONS, OPTIONS, [{}, *random.sample(OPTIONS[-6:], 2)]))
@@ -239,14 +248,15 @@ class Fleet:
         self.duration_s = {name: random.choice(durations_s) for name in self.kinds}
         sharing = frozenset(name for name in self.kinds if random.random() < 0.85)
         self.budget = Budget(random.randint(1, 8), sharing, random.choice((0, 2, 5)))
-        if in_order:
-            celery = frozenset(name for name in sharing if not self.kinds[name].exec)
-            self.budget = Budget(random.randint(1, 3), sharing, in_order=celery)
+        self.celery_tasks, self.spare = frozenset(), 0
+        if by_queue:
+            self.celery_tasks = frozenset(name for name in sharing if not self.kinds[name].exec)
+            self.budget = Budget(random.randint(1, 3), sharing)
         self.lends = random.random() < 0.2
         if window:
             self.kinds, self.lends = {name: KindSettings(name, limit=100) for name in self.kinds}, False
-            names, slots = frozenset(self.kinds), self.budget.size
-            self.budget = Budget(4 * slots, names, in_order=names, spare=3 * slots)
+            self.celery_tasks, self.spare = frozenset(self.kinds), 3 * self.budget.size
+            self.budget = Budget(self.budget.size, self.celery_tasks)
         self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2, 3, 5)))]
         if random.random() < 0.2:
             self.world.database._subscribe("dead", kinds=self.kinds, seconds=30, no_slot=(), has_jobs=False)
@@ -259,11 +269,22 @@ class Fleet:
         rows = sorted(self.world.database.rows.queued(), key=lambda row: (-row.priority, row.run_after))
         return {row.kind: row for row in reversed(rows)}
 
-    def enqueue(self, jobs):
+    def enqueue(self, jobs, commits_after_s=0):
+        """The notifications are written now, and arrive with the jobs."""
+        database, kind = self.world.database, jobs[0].kind
+        # With COPY, one worker is named for all jobs.
+        database.rows.wake([kind] * self.world.random.choice((1, len(jobs))), self.world.clock())
+        notices = database.notices.copy()
+        database.notices.clear()
+        if not commits_after_s:
+            self._commit(jobs, notices)
+            return
+        is_unannounced = not notices or any(json.dumps([kind, ["dead"], []]) == notice for notice in notices)
+        self.world.after(commits_after_s, partial(self._commit, jobs, [kind] if is_unannounced else notices))
+
+    def _commit(self, jobs, notices):
         self.world.database.enqueue_many(jobs)
-        if self.world.random.random() < 0.5:  # As with COPY, one worker is named for all jobs.
-            self.world.database.notices.clear()
-            self.notify([jobs[0].kind])
+        self.world.database.notices[:] = notices
         self._deliver()
 
     def notify(self, kinds):
@@ -273,7 +294,7 @@ class Fleet:
     def _deliver(self):
         notices = self.world.database.notices
         for worker in self.workers:
-            late_s = LATE_S if self.budget.spare and worker is self.workers[-1] else 0
+            late_s = LATE_S if self.spare and worker is self.workers[-1] else 0
             for payload in notices:
                 self.world.after(late_s + self.world.random.uniform(0, 0.001), partial(worker.receive, payload))
         notices.clear()
@@ -301,15 +322,15 @@ class Fleet:
 def run(seed):
     """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     random = Random(seed)
-    fleet = Fleet(random, in_order=seed % 4 == 3, window=seed % 8 == 7)
+    fleet = Fleet(random, by_queue=seed % 4 == 3, window=seed % 8 == 7)
     world, priorities, at = fleet.world, random.choice(((0,), (0, 0, 0, 1, URGENT))), 0.0
     for size in (random.choice((30, 150)), 30, 15, 5, 5, *[1] * 10):
         kind = random.choice(list(fleet.kinds))
         count = min(size, 30 if fleet.kinds[kind].limits else size, int(4 / fleet.duration_s[kind]))
         jobs = [NewJob(kind, priority=random.choice(priorities), tenant=random.choice("xy")) for _ in range(count)]
-        if kind in fleet.budget.in_order:
+        if kind in fleet.celery_tasks:
             jobs = [structs.replace(job, conditions=Conditions("default")) for job in jobs]
-        world.after(at, partial(fleet.enqueue, jobs))
+        world.after(at, partial(fleet.enqueue, jobs, random.choice(TRANSACTIONS_S)))
         if random.random() < 0.5:  # It arrives during the claim for these.
             world.after(at + random.uniform(0, 0.002), partial(fleet.enqueue, jobs[:1]))
         at = random.choice((at + random.uniform(0, 0.003), at + random.uniform(0, 0.1), random.uniform(0, ARRIVALS_S)))
@@ -318,7 +339,7 @@ def run(seed):
     fleet.poll()
     fleet.check()
     rows = world.database.rows
-    world.run(120, done=lambda: world.now_s > ARRIVALS_S + 1 and not rows.open)
+    world.run(120, done=lambda: world.now_s > ARRIVALS_S + 1 + max(TRANSACTIONS_S) and not rows.open)
     if rows.open:
         raise InvariantViolation(f"starvation: {len(rows.open)} jobs never ran")
     return Summary(seed, len(rows.ended), len(rows.ended), 0, world.now_s)

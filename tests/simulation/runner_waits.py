@@ -17,7 +17,7 @@ from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.pause import NOTHING_PAUSED
 from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots
-from rota.worker.claiming.look_ahead import Wait
+from rota.worker.claiming.held import Wait
 from rota.worker.claiming.planner import Planner
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.claim_driver import ClaimDriver
@@ -35,8 +35,8 @@ class Worker(ClaimDriver):
 
     def __init__(self, pool):
         self.pool, self.world, self.runs, self.working = pool, pool.world, {}, set()
-        self.planner = Planner(Slots({KIND.name: KIND}), running_jobs=self.runs.values, listens=False, prefetch=False)
-        self.waits, self._on_loop = self.planner.look_ahead.waits, self.world.after
+        self.planner = Planner(Slots({KIND.name: KIND}), listens=False, prefetch=False)
+        self.waits, self._on_loop = self.planner.slots.held.waits["awaits_runner"], self.world.after
         self.handle(events.Polled(NOTHING_PAUSED))
 
     def clock(self):
@@ -50,14 +50,13 @@ class Worker(ClaimDriver):
             ):
                 if job.id == self.pool.only_once or job.id not in self.pool.sessions:
                     raise InvariantViolation(f"repeats: {job.id} is requeued")
-                del self.waits[job.lease], self.pool.sessions[job.id]
+                del self.pool.sessions[job.id]
                 self.pool.queue[job.id] = job
                 self._leave(job)
-            self.handle(events.WaitsChanged())
+            self.handle(events.JobsChosen())
 
     def assigned(self, job):
-        self.waits[job.lease].is_over = True
-        self.handle(events.WaitsChanged())
+        self.handle(events.SlotWanted(self.waits[job.lease]))
 
     def _send(self, claim):
         queue = self.pool.queue
@@ -81,7 +80,7 @@ class Worker(ClaimDriver):
 
     def _ask(self, job):
         self.working.remove(job.id)
-        self.waits[job.lease] = Wait(job, may_requeue=job.id != self.pool.only_once)
+        self.handle(events.WaitBegan(Wait(job, "awaits_runner", may_requeue=job.id != self.pool.only_once)))
         self.pool.sessions[job.id] = self, job
         self.pool.known.add(job.id)
         self.pool.assign()
@@ -94,7 +93,7 @@ class Worker(ClaimDriver):
 
     def _leave(self, job):
         del self.runs[job.id]
-        self.handle(events.Ended({KIND.name: 1}))
+        self.handle(events.Ended([job]))
 
 
 class Pool:

@@ -87,7 +87,7 @@ class Server(ClaimDriver):
         self._program = program
         self._kinds = program.kinds
         self._slots = Slots(program.kinds)
-        self.planner = Planner(self._slots, running_jobs=tuple, listens=False)
+        self.planner = Planner(self._slots, listens=False)
         self._leases = LeaseTable()
         self._runs: dict[JobId, Run] = {}
         self._blocked_until = 0.0
@@ -316,7 +316,7 @@ class Server(ClaimDriver):
             write = transitions.with_follow_ups(write, run.script.follow_ups)
             self._pending.append(transitions.with_next_pass_run(write, self._kinds[run.job.kind]))
             self._write()
-        self.handle(events.Ended({run.job.kind: 1}))
+        self.handle(events.Ended([run.job]))
 
     # Writing completions
 

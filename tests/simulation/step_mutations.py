@@ -17,7 +17,7 @@ from rota.steps.io.scheduler import Scheduler
 from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
-from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.planner import Planner
 from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.try_timeout import TryTimeout
 from tests.simulation.mutations import Mutation, around, method
@@ -235,7 +235,7 @@ _OF_AGENTS: Final = (
     Mutation("timeouts", "a wait counts", method(TryTimeout, "pause", _nothing)),
     Mutation("timeouts", "the clock stays paused", method(TryTimeout, "resume", _nothing)),
     Mutation("slots", "an idle run keeps its slot", method(IdleRuns, "_check", _nothing)),
-    Mutation("slots", "a run resumes without a slot", method(Slots, "may_resume", lambda *_: True)),
+    Mutation("slots", "a run resumes without a slot", method(Planner, "_has_room_to_resume", lambda *_: True)),
     Mutation("stalls", "an idle run is not renewed", method(IdleRuns, "_keep_alive", _pauses_only)),
 )
 STEP_MUTATIONS: Final = {PARENT: _OF_ORDERS, CHANGING: _OF_DEPLOYMENTS, CHAT: _OF_CHATS, AGENT: _OF_AGENTS}

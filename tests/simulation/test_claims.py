@@ -2,12 +2,12 @@
 
 import pytest
 
-from rota.worker.claiming import allocation, offers, prefetch
-from rota.worker.claiming.allocation import Allocator
+from rota.worker.claiming import by_task, offers, prefetch
 from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.competition import Competition
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.planner import Planner
-from rota.worker.claiming.subscription import Subscription
+from rota.worker.claiming.wake_ups import WakeUps
 from tests.reference.rows import ReferenceRows
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation, method
@@ -18,18 +18,23 @@ def nothing(*_args, **_options):
     return None
 
 
+def ignores_full(wake_ups, kind, part, *, now, notified=WakeUps.notified):
+    return notified(wake_ups, kind, "bystander" if part == "full" else part, now=now)
+
+
 MUTATIONS = (
+    Mutation("wake-ups", "a late commit finds the full workers idle", method(WakeUps, "notified", ignores_full)),
     Mutation("wake-ups", "a reply erases a notification", method(DueJobs, "begin_claim", nothing)),
-    Mutation("wake-ups", "a busy worker never subscribes again", method(Subscription, "need", nothing)),
+    Mutation("wake-ups", "a busy worker never subscribes again", method(WakeUps, "need", nothing)),
     Mutation("wake-ups", "a full worker relays nothing", method(ReferenceRows, "relay", nothing)),
     Mutation("wake-ups", "the standby does not step in", method(offers, "STANDBY_S", 60)),
     Mutation("prefetch", "idle workers are ignored", method(ReferenceRows, "may_prefetch", lambda *_: True)),
-    Mutation("idle", "the reserve stays closed", method(Allocator, "reserve_claim", nothing)),
+    Mutation("idle", "the reserve stays closed", method(Competition, "reserve_claim", nothing)),
     Mutation("idle", "no timer is set", method(Planner, "_wake_by", nothing)),
-    Mutation("priority", "kinds do not compete", method(Allocator, "competes", nothing)),
-    Mutation("priority", "a short claim ignores other kinds", method(allocation, "at_least", lambda one, _: one)),
+    Mutation("priority", "kinds do not compete", method(Competition, "begin_round", lambda *_, **__: frozenset())),
+    Mutation("priority", "a short claim ignores other kinds", method(by_task, "at_least", lambda one, _: one)),
     Mutation("starvation", "the line does not move", method(Slots, "had_turn", nothing)),
-    Mutation("limits", "each kind gets all CPU slots", method(Allocator, "_within_cpus", lambda _, every, __: every)),
+    Mutation("limits", "each kind gets all CPU slots", method(Competition, "_within_cpus", lambda _, every, __: every)),
     Mutation("spinning", "an empty claim changes nothing", method(DueJobs, "record", nothing)),
 )
 RARE = {
@@ -57,7 +62,7 @@ def test_invariants_hold_if_prefetching_starts_early(monkeypatch):
 
 
 def test_invariants_hold_if_surveys_are_rare(monkeypatch):
-    monkeypatch.setattr(allocation, "FRESH_S_PER_KIND", 0.1)
+    monkeypatch.setattr(by_task, "FRESH_S_PER_KIND", 0.1)
     CLAIMS.holds(range(190, 205))
 
 
@@ -65,7 +70,7 @@ def test_invariants_hold_if_surveys_are_rare(monkeypatch):
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_each_mutation_violates_its_invariant(mutation, monkeypatch):
     mutation.patch(monkeypatch)
-    monkeypatch.setattr(allocation, "SPARE_KINDS", 0)  # Or a claim would include nearly all of the few kinds.
+    monkeypatch.setattr(by_task, "EXTRA_KINDS", 0)  # Or a claim would include nearly all of the few kinds.
 
     def violates(seed):
         try:

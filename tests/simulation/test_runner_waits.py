@@ -3,6 +3,7 @@
 import pytest
 
 from rota.worker.claiming.look_ahead import LookAhead
+from rota.worker.claiming.planner import Planner
 from tests.levels import sized
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.plays import WAITS
@@ -14,9 +15,15 @@ def test_invariants_hold(count, seed):
 
 
 @pytest.mark.parametrize(
-    ("method", "value", "invariant"), [("applies_to", False, "idle"), ("_free", 4, "limits"), ("_room", 4, "limits")]
+    ("owner", "method", "value", "invariant"),
+    [
+        (LookAhead, "applies_to", False, "idle"),
+        (Planner, "_has_room_to_resume", True, "limits"),
+        (LookAhead, "wanted", 4, "limits"),
+        (LookAhead, "_may_hold", 4, "limits"),
+    ],
 )
-def test_a_deliberate_bug_is_caught(method, value, invariant, monkeypatch):
-    monkeypatch.setattr(LookAhead, method, lambda *_: value)
+def test_a_deliberate_bug_is_caught(owner, method, value, invariant, monkeypatch):
+    monkeypatch.setattr(owner, method, lambda *_: value)
     with pytest.raises(InvariantViolation, match=invariant):
         list(map(WAITS.run, range(30)))

@@ -12,10 +12,10 @@ from tests.integration.programs import until
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 SUBSCRIBED = "SELECT 1 FROM rota.waiting, pg_stat_activity WHERE datname = current_database() AND query ~ '^LISTEN'"
 CODE = """
-from rota.worker.claiming import queue_turns, refill
+from rota.worker.claiming import by_queue, competition, queue_turns
 
 # The machine's load must not decide which statement claims.
-refill.SLOW_S = refill.SURVEY_EVERY_S = 3600
+competition.SLOW_REFILL_S = by_queue.SURVEY_EVERY_S = 3600
 queue_turns.LOOKUP_S = 0
 queue_turns.FullScans.record = lambda *_, **__: None
 
@@ -70,7 +70,7 @@ def started(shop, count):
 def test_a_task_whose_refill_loses_its_reply_runs_once(tmp_path, migrated_dsn):
     with (
         Proxy(migrated_dsn) as proxy,
-        Shop(tmp_path, migrated_dsn, CODE + "refill.SURVEY_PAUSE_S = 3600") as shop,
+        Shop(tmp_path, migrated_dsn, CODE + "by_queue.SURVEY_PAUSE_S = 3600") as shop,
         shop.worker("-c", "1", ROTA_DSN=proxy.dsn, ROTA_POLL_S="0.1", ROTA_PREFETCH="false"),
     ):
         with slot_taken(shop) as previous:

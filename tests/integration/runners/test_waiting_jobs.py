@@ -79,7 +79,7 @@ async def site_of(dsn, folder, environ=None, **options):
         database, worker = await app.database(), app.worker()
         site.add, site.scaling, site.devices = add, scaling, Devices(database)
         site.has = lambda condition, expected: until(lambda: count(condition, expected))
-        site.waits, site.runs = worker._claim_loop.planner.look_ahead.waits, worker._executor._running
+        site.waits, site.runs = worker._slots.held.waits["awaits_runner"], worker._executor._running
         running = asyncio.create_task(worker.run())
         try:
             yield site

@@ -4,14 +4,14 @@ See docs/adr/0024-concurrency-budget.md.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from rota.errors import SettingsError
 from rota.queue.declarations.kind_settings import LIMIT, KindSettings
 from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_QUEUE, roles_of
 from rota.settings import Settings
-from rota.worker.handlers.handler import PREFORK, Handler
+from rota.worker.handlers.handler import Handler
 
 DEFAULT_CONCURRENCY: Final = 20
 """Each thread and child process may hold a database connection, and PostgreSQL allows 100 by default."""
@@ -26,12 +26,6 @@ class Budget:
     size: int = 0
     kinds: frozenset[str] = frozenset()
     reserve: int = 0
-    in_order: frozenset[str] = frozenset()
-    """The tasks of a Celery app. If there are any, the oldest job of a queue gets the next place, whatever its kind."""
-    spare: int = 0
-    """How many of the places have no slot: Celery's prefetch window beyond its pool."""
-    start_once: frozenset[str] = frozenset()
-    """The kinds that a claim by queue starts as at-most-once jobs, unless it may fill spare places."""
 
 
 NO_BUDGET: Final = Budget()
@@ -51,8 +45,7 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, child
     else:
         kinds = frozenset(name for name, one in enabled.items() if one.kind.limit <= LIMIT and _has_thread(one))
         budget = Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
-    celery = frozenset(name for name, one in enabled.items() if hasattr(one.function, PREFORK))
-    return replace(budget, in_order=celery) if budget.kinds else NO_BUDGET
+    return budget if budget.kinds else NO_BUDGET
 
 
 def _has_thread(handler: Handler) -> bool:

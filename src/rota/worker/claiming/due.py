@@ -49,12 +49,18 @@ class DueJobs:
         """Keeps the hints from now on for `end_claim`, so that the claim's reply cannot erase them."""
         self._during_claim = set()
 
-    def record(self, kind: str, highest: float | None) -> None:
-        """Records the highest priority that a claim may have left of a kind, if any."""
+    def record(self, request: ClaimRequest, *, got: int, highest: float | None, now: float) -> None:
+        """Records how many jobs a request got, and the highest priority that it may have left, if any."""
+        kind = request.kind
         if highest is None:
             self.highest.pop(kind, None)
         else:
             self.highest[kind] = highest
+        if got and (rate := request.limits.rate) is not None:
+            # The next poll could come a whole window after these starts have left it.
+            self.mark_at(now + rate.counted_s, kind, rate)
+            if got < request.free:
+                self.mark_at(now + rate.slice_s, kind, (rate, "slice"))
 
     def record_priorities(self, priorities: Mapping[str, float]) -> None:
         """Records the priorities of the first jobs that a claim has seen."""

@@ -1,6 +1,6 @@
 """The events that the claim planner handles, and the commands that it returns. Each covers a batch of jobs."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 
 from msgspec import Struct
 
@@ -9,6 +9,7 @@ from rota.queue.claims.kind_groups import KindGroups
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.pause import Paused
+from rota.worker.claiming.held import Wait
 from rota.worker.claiming.offers import Part
 
 
@@ -76,15 +77,9 @@ class Admit(Struct, frozen=True):
 
 
 class Continue(Struct, frozen=True):
-    """Let this idle run continue, which has a slot again."""
+    """Let the job of this wait continue, which has its slot back."""
 
-    job: ClaimedJob
-
-
-class EndWait(Struct, frozen=True):
-    """Let this run continue, which has waited for a runner and has its slot back."""
-
-    job: ClaimedJob
+    wait: Wait
 
 
 class Replied(Struct, frozen=True):
@@ -111,9 +106,9 @@ class Notified(Struct, frozen=True):
 
 
 class Ended(Struct, frozen=True):
-    """This many runs of each kind have ended, or have become idle."""
+    """The runs of these jobs have ended."""
 
-    counts: Mapping[str, int]
+    jobs: Sequence[ClaimedJob]
 
 
 class Written(Struct, frozen=True):
@@ -142,27 +137,32 @@ class IntakeChanged(Struct, frozen=True):
     open: bool
 
 
-class Lent(Struct, frozen=True):
-    """This many handlers wait for other jobs, and lend their places."""
+class WaitBegan(Struct, frozen=True):
+    """A running job waits, and gives up what `held.COUNTS_AGAINST` says. This also withdraws a `SlotWanted`."""
 
-    places: int
+    wait: Wait
 
 
 class SlotWanted(Struct, frozen=True):
-    """An idle run needs a slot, ahead of the jobs in the queue. With `at_once`, it may exceed the limits."""
+    """A wait is over. Its job gets `Continue` as soon as there is room, ahead of the jobs in the queue."""
 
-    job: ClaimedJob
-    at_once: bool = False
-
-
-class SlotDeclined(Struct, frozen=True):
-    """That run has withdrawn its request."""
-
-    job: ClaimedJob
+    wait: Wait
 
 
-class WaitsChanged(Struct, frozen=True):
-    """`Planner.look_ahead` has jobs to claim, or one of its waits is over."""
+class WaitEnded(Struct, frozen=True):
+    """The job of a wait has continued without asking, even if that exceeds a limit."""
+
+    wait: Wait
+
+
+class UnknownWaitsChanged(Struct, frozen=True):
+    """This many handlers wait for other jobs, in threads that do not show which job they belong to."""
+
+    count: int
+
+
+class JobsChosen(Struct, frozen=True):
+    """`Planner.look_ahead` may have jobs to claim."""
 
 
 class TimerFired(Struct, frozen=True):
@@ -170,8 +170,8 @@ class TimerFired(Struct, frozen=True):
 
 
 Statement = Claim | Subscribe | CheckPrefetch | Disown
-Command = Start | GiveBack | Relay | Admit | Continue | EndWait
-Event = (
-    Replied | Failed | BecameDue | Notified | Ended | Written | Polled | KindChanged | IntakeChanged | Lent | TimerFired
-    | SlotWanted | SlotDeclined | WaitsChanged
-)  # fmt: skip
+Command = Start | GiveBack | Relay | Admit | Continue
+_Reply = Replied | Failed
+_Hint = BecameDue | Notified | Written | Polled | JobsChosen | TimerFired
+_HeldChange = Ended | WaitBegan | SlotWanted | WaitEnded | UnknownWaitsChanged
+Event = _Reply | _Hint | _HeldChange | KindChanged | IntakeChanged

@@ -4,47 +4,25 @@ Such a job still counts against its task's limit for ordinary claims, whose jobs
 to a job further back in the queue for which a runner may be free. See docs/adr/0032-waiting-for-runners.md.
 """
 
-from collections.abc import Callable, Container, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Sequence
 from typing import Final
 
 from rota.model.ids import JobId
-from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, ClaimRequest
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import Claim
+from rota.worker.claiming.held import Wait
 
 HELD_FACTOR: Final = 2
 """A worker holds at most this many times a task's limit in jobs, because each may have a database connection."""
 
 
-@dataclass(slots=True, eq=False)
-class Wait:
-    """A job that has lent its slot.
-
-    Attributes:
-        may_requeue: Whether the job may return to the queue and start again.
-        runner_only: Whether the policy of its tenant sends all of the tenant's jobs to the same runners.
-        is_over: Whether it needs its slot back.
-    """
-
-    job: ClaimedJob
-    may_requeue: bool
-    runner_only: bool = False
-    is_over: bool = False
-
-
 class LookAhead:
-    """The lent slots of one worker. `running_jobs` returns the jobs that count in `slots`.
+    """The look-ahead of one worker."""
 
-    Attributes:
-        waits: The waiting jobs, oldest wait first.
-    """
-
-    def __init__(self, slots: Slots, running_jobs: Callable[[], Iterable[ClaimedJob]]) -> None:
-        self.waits: dict[Lease, Wait] = {}
+    def __init__(self, slots: Slots) -> None:
         self._slots = slots
-        self._running_jobs = running_jobs
+        self._held = slots.held
         self._chosen: dict[str, Sequence[JobId]] = {}
 
     def applies_to(self, kind: str) -> bool:
@@ -53,10 +31,11 @@ class LookAhead:
 
     def wanted(self, kind: str) -> int:
         """Returns how many jobs of a kind could start in lent slots, once ordinary claims have no room."""
-        slots, waits = self._slots, self._waits_of(kind)
+        slots = self._slots
         if slots.request(kind) or not slots.accepts(kind) or not self.applies_to(kind):
             return 0
-        return max(0, self._free(kind) - sum(wait.is_over for wait in waits))
+        resuming = sum(map(self._is_over, self._waits_of(kind)))
+        return max(0, slots.room(kind, ["look_ahead"]) - resuming)
 
     def runner_only_tenants(self, kind: str) -> list[str]:
         """Returns the tenants whose further jobs would wait like the ones here."""
@@ -69,36 +48,28 @@ class LookAhead:
         among the `unassigned`, because a job can learn seconds late that it has a runner.
         """
         self._chosen[kind] = job_ids
-        lacking = max(0, min(len(job_ids), self.wanted(kind)) - self._room(kind))
+        lacking = max(0, min(len(job_ids), self.wanted(kind)) - self._may_hold(kind))
         later = self._waits_of(kind)[self._slots.kinds[kind].limit :]
-        jobs = [wait.job for wait in reversed(later) if wait.may_requeue and not wait.is_over]
+        jobs = [wait.job for wait in reversed(later) if wait.may_requeue and not self._is_over(wait)]
         return [job for job in jobs if job.id in unassigned][:lacking]
 
     def claim(self) -> Claim | None:
         """Returns a claim for the chosen jobs of one kind, if there is room for any."""
         while self._chosen:
             name, job_ids = self._chosen.popitem()
-            if (free := min(len(job_ids), self.wanted(name), self._room(name))) > 0:
+            if (free := min(len(job_ids), self.wanted(name), self._may_hold(name))) > 0:
                 kind = self._slots.kinds[name]
                 request = ClaimRequest(name, free, kind.lease_s, kind.max_tries, None, kind.limits)
                 return Claim([request], chosen=job_ids)
         return None
 
-    def take_resumed(self) -> list[ClaimedJob]:
-        """Ends the waits that can have their slots back. No claim of chosen jobs may be in flight."""
-        resumed = []
-        for lease, wait in list(self.waits.items()):
-            if wait.is_over and (self._free(wait.job.kind) > 0 or wait not in self._waits_of(wait.job.kind)):
-                resumed.append(self.waits.pop(lease).job)
-        return resumed
-
     def _waits_of(self, kind: str) -> list[Wait]:
-        # A run that also waits at a step has given up its slot already.
-        in_slots = {job.lease for job in self._running_jobs() if job.kind == kind}
-        return [wait for lease, wait in self.waits.items() if lease in in_slots]
+        # A run that is also idle at a step has no slot to lend.
+        waits = [wait for wait in self._held.waits["awaits_runner"].values() if wait.job.kind == kind]
+        return [wait for wait in waits if self._held.counts_against(wait.job.lease, "task")]
 
-    def _free(self, kind: str) -> int:
-        return self._slots.kinds[kind].limit - self._slots.running.get(kind, 0) + len(self._waits_of(kind))
+    def _is_over(self, wait: Wait) -> bool:
+        return (wait.job.lease, wait.reason) in self._held.resuming
 
-    def _room(self, kind: str) -> int:
+    def _may_hold(self, kind: str) -> int:
         return HELD_FACTOR * self._slots.kinds[kind].limit - self._slots.running.get(kind, 0)

@@ -41,16 +41,17 @@ class Muting:
         workers: The number of idle workers, including this one.
         muted: The muted kinds.
         pause_s: The pause between polls for them.
+        claimed: How many jobs of each kind the worker has claimed in this window. The planner adds to it.
     """
 
     workers: int = 1
     muted: frozenset[str] = frozenset()
     pause_s: float = PAUSE_MAX_S
+    claimed: Counter[str] = field(default_factory=Counter)
     _expires_at: dict[str, float] = field(default_factory=dict)
     """For each kind that is polled for, when the last enqueue can skip its notification."""
     _since: float = -inf
     _notified: Counter[str] = field(default_factory=Counter)
-    _claimed: Counter[str] = field(default_factory=Counter)
     _lingered_at: float = -inf
 
     @property
@@ -65,10 +66,6 @@ class Muting:
         if kind not in self.muted:
             self._notified[kind] += 1
 
-    def claimed(self, kind: str, count: int) -> None:
-        """Counts the jobs of a claim."""
-        self._claimed[kind] += count
-
     def is_review_due(self, now: float) -> bool:
         """Returns whether the window is over, or has enough notifications to mute more kinds."""
         if self.polled and now - self._since >= WINDOW_S:
@@ -78,8 +75,8 @@ class Muting:
     def review(self, *, now: float) -> frozenset[str] | None:
         """Starts a new window. Returns the kinds to mute from now on, or None if the stored muting can stay."""
         elapsed_s, new = now - self._since, self._frequent()
-        kept = {kind for kind in self.muted if self._claimed[kind] or elapsed_s < WINDOW_S}
-        jobs = sum(self._claimed[kind] for kind in kept) + sum(self._notified[kind] for kind in new)
+        kept = {kind for kind in self.muted if self.claimed[kind] or elapsed_s < WINDOW_S}
+        jobs = sum(self.claimed[kind] for kind in kept) + sum(self._notified[kind] for kind in new)
         is_stream = self._notified.total() >= self._threshold or (
             bool(kept) and jobs >= KEEP_SHARE * self._threshold * elapsed_s
         )
@@ -117,9 +114,9 @@ class Muting:
 
     def _frequent(self) -> set[str]:
         all_full = self._notified.total() >= BYSTANDER_FACTOR * self._threshold
-        return {kind for kind, n in self._notified.items() if n >= KIND_MIN and (all_full or self._claimed[kind])}
+        return {kind for kind, n in self._notified.items() if n >= KIND_MIN and (all_full or self.claimed[kind])}
 
     def _start_window(self, now: float) -> None:
         self._since = now
         self._notified.clear()
-        self._claimed.clear()
+        self.claimed.clear()

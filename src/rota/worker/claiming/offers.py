@@ -16,7 +16,7 @@ Part = Literal["anyone", "named", "standby", "bystander", "full", "muting"]
 
 - `anyone`: every worker claims.
 - `named`, `standby`, `bystander`: the job is offered to this worker, to this one next, or to others.
-- `full`: no worker has a free slot for it.
+- `full`: no worker had a free slot when the job was enqueued.
 - `muting`: this worker polls for all.
 """
 
@@ -44,7 +44,9 @@ def read_notification(payload: str, *, holder: str, kinds: Collection[str]) -> t
         return None
     if holder in named:
         return kind, "named"
-    return kind, "standby" if holder in standbys else "bystander" if named else "full"
+    if holder in standbys:
+        return kind, "standby"
+    return kind, "bystander" if named else "full"
 
 
 @dataclass(slots=True)

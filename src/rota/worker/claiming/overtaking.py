@@ -15,8 +15,9 @@ from msgspec import structs
 
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.job import ClaimedJob, ClaimRequest
-from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.capacity import ALL_LIMITS, Slots
 from rota.worker.claiming.events import Claim
+from rota.worker.claiming.held import HeldJobs, Wait
 
 SHARES_MAX: Final = 4
 """No job overtakes once a worker holds this many shares. Ever higher priorities would give it the whole queue."""
@@ -45,31 +46,35 @@ class ExecShare:
 
 def full_shares(slots: Slots) -> list[ExecShare]:
     """Returns the shares of the kinds that have exec servers, and lack only room in the share or the budget."""
-    return [
-        share
-        for name, share in slots.allowances.items()
-        if name in slots.kinds  # not those of other roles
-        if isinstance(share, ExecShare) and not slots.free(name) and slots.free_in_limit(name) and share.room({})
-    ]
+    shares = []
+    for name, share in slots.allowances.items():
+        # The allowances include those of other queues' kinds.
+        if not (isinstance(share, ExecShare) and name in slots.kinds and slots.accepts(name)):
+            continue
+        if slots.room(name, ["task"]) and not slots.room(name, ALL_LIMITS) and share.room({}):
+            shares.append(share)
+    return shares
 
 
-def claim(
-    share: ExecShare, *, slots: Slots, due: Mapping[str, float], running_jobs: Callable[[], Iterable[ClaimedJob]]
-) -> Claim | None:
+def claim(share: ExecShare, *, slots: Slots, due: Mapping[str, float]) -> Claim | None:
     """Returns a claim for the jobs that may overtake, if `due`, the highest priority of each kind, allows for any."""
     name = share.kind
     if name not in due or not share.room({kind: count // SHARES_MAX for kind, count in slots.running.items()}):
         return None
-    held = [job for job in running_jobs() if slots.kinds[job.kind].exec]
-    waiting = share.waiting() if name in slots.sharing else ()
+    held = [job for job in slots.held.jobs("allowance") if slots.kinds[job.kind].exec]
+    lenders = []
+    if name in slots.sharing:
+        _record_waits(slots.held, held, share.waiting())
+        in_budget = [job for job in slots.held.jobs("budget") if job.kind in slots.sharing]
+        lenders = [job for job in in_budget if not slots.held.counts_against(job.lease, "overtaking")]
 
     def free_from(lowest: int) -> int:
-        overtaken = [job for job in held if job.priority < lowest]
-        free = share.room(Counter(slots.running) - Counter(job.kind for job in overtaken))
+        overtaken = Counter(job.kind for job in held if job.priority < lowest)
+        free = share.room(Counter(slots.running) - overtaken)
         if name in slots.sharing:
-            lent = sum(job.kind in slots.sharing and str(job.id) in waiting for job in overtaken)
-            free = min(free, slots.places_with(lent))
-        return min(free, slots.free_in_limit(name))
+            lent = sum(job.priority < lowest for job in lenders)
+            free = min(free, slots.free_places(lent=lent))
+        return min(free, slots.room(name, ["task"]))
 
     levels = sorted({job.priority + 1 for job in held if job.priority < min(due[name], PRIORITY_MAX)})
     if (first := bisect_left(levels, 1, key=free_from)) == len(levels):
@@ -83,3 +88,12 @@ def claim(
     if any(due[name] < due.get(one.kind, inf) < inf for one in rivals):
         return None
     return Claim([request, *(structs.replace(one, free=0) for one in rivals)], request.free)
+
+
+def _record_waits(held: HeldJobs, jobs: Iterable[ClaimedJob], waiting: Collection[str]) -> None:
+    """Brings the table up to date. The exec client reports no events, because only this module needs them."""
+    for wait in list(held.waits["awaits_exec_slot"].values()):
+        held.end_wait(wait)
+    for job in jobs:
+        if str(job.id) in waiting:
+            held.begin_wait(Wait(job, "awaits_exec_slot"))

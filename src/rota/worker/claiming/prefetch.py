@@ -1,4 +1,4 @@
-"""Decides how many jobs a worker claims beyond its free slots, and holds these jobs until slots become free.
+"""Decides how many jobs a worker claims beyond its free slots, and when these jobs start or go back.
 
 A claim takes a round trip and a commit, during which a freed slot would be idle. That matters only for short jobs, so
 the number to prefetch follows the rate at which a kind's runs end. See docs/adr/0021-prefetching.md.
@@ -8,15 +8,17 @@ This module is pure: the caller passes `now`, in seconds of a monotonic clock.
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from math import inf
+from operator import attrgetter
 from typing import Final
 
-from msgspec import Struct, structs
+from msgspec import structs
 
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Release
 from rota.settings import WEBHOOK_KIND
-from rota.worker.claiming.capacity import Slots, at_least
+from rota.worker.claiming.capacity import ALL_LIMITS, Slots, at_least
 from rota.worker.claiming.events import Start
 
 HORIZON_S: Final = 0.025
@@ -37,14 +39,6 @@ _COMPETING: Final = ""
 """In place of a kind: all that are held back."""
 
 
-class Prefetched(Struct, frozen=True, gc=False):
-    """Jobs of one kind that a claim has prefetched, in queue order, with the times of the claim and of its reply."""
-
-    jobs: list[ClaimedJob]
-    sent_at: float
-    received_at: float
-
-
 @dataclass(slots=True)
 class _Pace:
     """How fast the runs of one kind end, and the number of jobs to keep prefetched as a result."""
@@ -59,18 +53,16 @@ class _Pace:
 
 @dataclass(slots=True)
 class Prefetcher:
-    """The prefetched jobs of one worker.
+    """The prefetching of one worker.
 
     Attributes:
-        slots: The worker's slots. A prefetched job occupies one only from its start.
+        slots: The worker's limits and held jobs.
         enabled: The `prefetch` setting.
-        waiting: The prefetched jobs, by kind and oldest claim first. A kind without any has no entry.
         held_back: The kinds that only `spread` may prefetch, because other jobs need the places of the budget.
     """
 
     slots: Slots
     enabled: bool = True
-    waiting: dict[str, list[Prefetched]] = field(default_factory=dict)
     held_back: frozenset[str] = frozenset()
     _paces: dict[str, _Pace] = field(default_factory=dict)
     _returning_until: dict[str, float] = field(default_factory=dict)
@@ -113,10 +105,6 @@ class Prefetcher:
             return 0
         return min(int(per_s * HORIZON_S), PREFETCH_MAX)
 
-    def hold_back(self, kinds: frozenset[str]) -> None:
-        """Replaces the kinds that are `held_back`."""
-        self.held_back = kinds
-
     def measure_anew(self, kind: str) -> None:
         """Stops prefetching a kind until its pace has been measured again."""
         self._paces.pop(kind, None)
@@ -130,7 +118,7 @@ class Prefetcher:
     def is_active(self, kind: str) -> bool:
         """Returns whether the last claim of a kind prefetched all that it asked for, so that more runs end soon."""
         if kind in self.held_back:
-            return kind in self._quick and bool(self.waiting)
+            return kind in self._quick and bool(self.slots.held.prefetched)
         pace = self._paces.get(kind)
         return pace is not None and pace.target > 0 and not pace.needs_slot
 
@@ -138,7 +126,7 @@ class Prefetcher:
         pace = None if kind in self.held_back or self._is_returning(kind, now) else self._paces.get(kind)
         if pace is None or not pace.target or now - pace.last_end_at > WAIT_MAX_S or not self.slots.accepts(kind):
             return 0
-        return max(0, pace.target - sum(len(batch.jobs) for batch in self.waiting.get(kind, ())))
+        return max(0, pace.target - len(self.slots.held.prefetched.get(kind, ())))
 
     def runs_low(self, kind: str, *, now: float) -> bool:
         """Returns whether a claim is worthwhile even without a free slot: half of the jobs to prefetch are missing."""
@@ -190,17 +178,23 @@ class Prefetcher:
         return [at_least(one, int(top)) for one in requests]
 
     def receive(
-        self, requests: Sequence[ClaimRequest], jobs: list[ClaimedJob], *, sent_at: float, now: float
+        self,
+        requests: Sequence[ClaimRequest],
+        jobs: list[ClaimedJob],
+        by_kind: Mapping[str, list[ClaimedJob]],
+        *,
+        sent_at: float,
+        now: float,
     ) -> list[ClaimedJob]:
-        """Keeps the prefetched jobs of a claim's reply, and returns those that were claimed for free slots."""
+        """Holds the prefetched jobs of a claim's reply, and returns those that were claimed for free slots."""
         for request in requests:
             if not request.prefetch:
                 continue
-            own = [job for job in jobs if job.kind == request.kind]
-            prefetched = own[request.free :]
+            own = by_kind.get(request.kind, [])
+            for_slots, prefetched = own[: request.free], own[request.free :]
             if prefetched:
-                self.waiting.setdefault(request.kind, []).append(Prefetched(prefetched, sent_at, now))
-                jobs = [*(job for job in jobs if job.kind != request.kind), *own[: request.free]]
+                self.slots.held.add_prefetched(request.kind, prefetched, sent_at=sent_at, now=now)
+                jobs = [job for job in jobs if job.kind != request.kind] + for_slots
             if (pace := self._paces.get(request.kind)) is not None:
                 pace.needs_slot = len(prefetched) < request.prefetch
                 if request.free and len(own) == request.free:
@@ -209,25 +203,18 @@ class Prefetcher:
         return jobs
 
     def take(self, kind: str) -> list[Start]:
-        """Removes and returns the jobs of a kind that have a free slot, in the order of their claims."""
-        batches, free, taken = self.waiting[kind], self.slots.free(kind), []
-        while batches and free > 0:
-            first = batches[0]
-            taken.append(Start(first.jobs[:free], first.sent_at, prefetched=True))
-            del first.jobs[:free]
-            free -= len(taken[-1].jobs)
-            if not first.jobs:
-                del batches[0]
-        if taken:
-            # The other kinds come first for the next free place of the budget.
-            del self.waiting[kind]
-            if batches:
-                self.waiting[kind] = batches
-        return taken
+        """Starts the prefetched jobs of a kind that have a free slot, in the order of their claims."""
+        if not (free := self.slots.room(kind, ALL_LIMITS)):
+            return []
+        started = self.slots.held.start_prefetched(kind, free)
+        return [
+            Start([record.job for record in records], sent_at, prefetched=True)
+            for sent_at, records in groupby(started, attrgetter("sent_at"))
+        ]
 
     def next_expiry(self) -> float:
         """Returns when the oldest prefetched job must be given back, or `inf` if there is none."""
-        return min((batches[0].received_at + WAIT_MAX_S for batches in self.waiting.values()), default=inf)
+        return min([line[0].received_at for line in self.slots.held.prefetched.values()], default=inf) + WAIT_MAX_S
 
     def expire(self, *, now: float) -> list[ClaimedJob]:
         """Removes and returns the jobs of each kind that has turned out slow, or that may not start any more jobs.
@@ -235,28 +222,25 @@ class Prefetcher:
         Such a kind is measured anew before anything is prefetched again. The jobs of a claim that was in flight follow.
         """
         expired = []
-        for kind, batches in list(self.waiting.items()):
-            too_late = now >= batches[0].received_at + WAIT_MAX_S
+        for kind, line in self.slots.held.prefetched.items():
+            too_late = now >= line[0].received_at + WAIT_MAX_S
             if too_late or self._is_returning(kind, now) or not self.slots.accepts(kind):
-                expired += [job for batch in self.waiting.pop(kind) for job in batch.jobs]
+                expired += [record.job for record in line]
                 self.measure_anew(kind)
                 self._returning_until[kind] = now + RETURN_MAX_S
+        if expired:
+            self.slots.held.remove(expired)
         return expired
 
     def remove(self, ids: Collection[JobId]) -> list[ClaimedJob]:
         """Removes and returns those of these jobs that are prefetched."""
         removed = [job for job in self.jobs() if job.id in ids]
-        for kind in {job.kind for job in removed}:
-            for batch in self.waiting[kind]:
-                batch.jobs[:] = [job for job in batch.jobs if job.id not in ids]
-            self.waiting[kind] = [batch for batch in self.waiting[kind] if batch.jobs]
-            if not self.waiting[kind]:
-                del self.waiting[kind]
+        self.slots.held.remove(removed)
         return removed
 
     def jobs(self) -> list[ClaimedJob]:
         """Returns all prefetched jobs."""
-        return [job for batches in self.waiting.values() for batch in batches for job in batch.jobs]
+        return [record.job for line in self.slots.held.prefetched.values() for record in line]
 
 
 def give_back(job: ClaimedJob) -> Release:

@@ -9,6 +9,7 @@ from rota.io.postgres.database import Database
 from rota.queue.conditions import Served
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.settings import WEBHOOK_KIND
+from rota.worker.claiming.by_queue import ByQueue
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged
 from rota.worker.claiming.io.driver import ClaimLoop
@@ -29,7 +30,7 @@ class Consumer(Protocol):
     database: Database
     """The pool that both use."""
     concurrency: int
-    """How many jobs can run at once. The worker's budget also covers those that wait in the consumer."""
+    """How many jobs can run at once. Further jobs may wait in the consumer, in the spare places of its window."""
     threads: int
     """How many of its threads and processes may each open a connection."""
 
@@ -76,6 +77,7 @@ class WorkerHandle:
     """What a consumer may use of its worker."""
 
     slots: Slots
+    policy: ByQueue
     claim_loop: ClaimLoop
     completer: Completer
     change_readiness: Callable[[Literal["drain", "resume"]], None]
@@ -92,8 +94,8 @@ class WorkerHandle:
         added = [handler for name, handler in handlers.items() if name not in slots.kinds and handler.kind.limit]
         for handler in added:
             self._overrides.add(handler)
-            kinds = slots.budget.kinds | {handler.kind.name}
-            slots.budget = replace(slots.budget, kinds=kinds, in_order=kinds)
+            slots.budget = replace(slots.budget, kinds=slots.budget.kinds | {handler.kind.name})
+            self.policy.celery_tasks = slots.budget.kinds
             self.claim_loop.handle(KindChanged(handler.kind))
         self._registration.change(", ".join(served.queues or ()), [handler.kind for handler in added], declared)
         self.claim_loop.handle(IntakeChanged(open=slots.open))

@@ -73,36 +73,37 @@ class PendingCompletions:
 
         The key is the lease, because a requeued job can run and end again before its first completion is confirmed.
         """
-        self._new: list[tuple[str, Write | None]] = []
+        self._new: list[tuple[ClaimedJob, Write | None]] = []
         """The runs that ended in this iteration of the event loop. Also read by the heartbeat thread."""
         claim_loop.on_give_back = self._give_back_prefetched
 
-    def add(self, kind: str, write: Write | None) -> None:
+    def add(self, job: ClaimedJob, write: Write | None) -> None:
         """Records that a run has ended. `write` is None if there is nothing to write, as when the lease is lost."""
         if not self._new:
             asyncio.get_running_loop().call_soon(self.flush)
-        self._new.append((kind, write))
+        self._new.append((job, write))
 
     def flush(self) -> None:
         """Processes all runs that ended in this loop iteration together. No claim or write could start any sooner."""
-        ends: dict[str, int] = {}
-        writes, returned, prefetcher = [], [], self._claim_loop.planner.prefetcher
-        for kind, write in self._new:
-            ends[kind] = ends.get(kind, 0) + 1
+        ended = [job for job, _ in self._new]
+        writes, returned, planner = [], [], self._claim_loop.planner
+        for job, write in self._new:
             if write is not None:
-                self._in_flight[write.lease] = kind, write
+                self._in_flight[write.lease] = job.kind, write
                 writes.append(write)
                 if type(write) is Release and write.wait_s is None:
-                    returned.append(kind)
+                    returned.append(job.kind)
         # Only now, so that the heartbeat thread always finds a completion in at least one of the two.
         self._new = []
-        more_soon = all(prefetcher.is_active(kind) and not self._handlers[kind].kind.ends_alone for kind in ends)
-        self._completer.add(writes, more_soon=more_soon or self._claim_loop.planner.completes_soon(ends))
+        kinds = {job.kind for job in ended}
+        is_prefetching = planner.prefetcher.is_active
+        more_soon = all(is_prefetching(kind) and not self._handlers[kind].kind.ends_alone for kind in kinds)
+        self._completer.add(writes, more_soon=more_soon or planner.completes_soon(kinds))
         if returned:
             self._claim_loop.claimer.returned(returned)
         if self._claim_loop.waiting_handlers.polled:
             self._claim_loop.waiting_handlers.forget_ended()
-        self._claim_loop.handle(Ended(ends))
+        self._claim_loop.handle(Ended(ended))
 
     def _give_back_prefetched(self, jobs: list[ClaimedJob]) -> None:
         batch = {job.lease: (job.kind, prefetch.give_back(job)) for job in jobs}
@@ -185,5 +186,5 @@ class PendingCompletions:
         return next((kind for lease, (kind, _) in self._all().items() if lease.job_id == job_id), "")
 
     def _all(self) -> dict[Lease, tuple[str, Write]]:
-        new = {write.lease: (kind, write) for kind, write in list(self._new) if write is not None}
+        new = {write.lease: (job.kind, write) for job, write in list(self._new) if write is not None}
         return new | dict(list(self._in_flight.items()))

@@ -132,9 +132,8 @@ class PollLoop:
         """Runs the poll, which is the only frequent query of an idle worker, and acts on the result."""
         self.polled_at = lease_clock()
         free = self._slots.free_kinds()
-        # Skip paused kinds: a job should not yield to one that cannot be claimed.
-        full = self._executor.full([*free, *self._slots.paused_kinds()])
-        no_place = self._slots.short_of_places(self._executor.jobs_in_slots())
+        full = self._slots.full_kinds(free)
+        no_place = self._slots.short_of_places()
         poll = await self._claimer.poll(
             free, full=[*full, *no_place], grace_s=self._cancel_timeout_s, takes=self._kinds
         )
@@ -170,7 +169,7 @@ class PollLoop:
 
     def _yielding(self, urgent: Mapping[str, Sequence[int]], *, needing_places: Collection[str]) -> set[JobId]:
         """Returns the jobs that should yield: to their own kind if its slots are full, or to any kind of the budget."""
-        running, asked = self._executor.jobs_in_slots() if urgent else [], set[JobId]()
+        running, asked = self._slots.held.jobs("task") if urgent else [], set[JobId]()
         for kind in urgent.keys() - needing_places:
             asked |= transitions.yielding(urgent[kind], [job for job in running if job.kind == kind])
         waiting = sorted((priority for kind in needing_places for priority in urgent.get(kind, ())), reverse=True)

@@ -4,22 +4,23 @@ from collections.abc import Callable
 
 import psutil
 
+from rota.queue.job import ClaimedJob
 from rota.worker.completions.transitions import Write
 from rota.worker.recycling import RecycleLimits
 
-OnEnded = Callable[[str, Write | None], None]
+OnEnded = Callable[[ClaimedJob, Write | None], None]
 
 
 def counting_runs(on_ended: OnEnded, limits: RecycleLimits, *, reached: Callable[[str], None]) -> OnEnded:
     """Wraps the executor's callback for ended runs, so that `reached` is called once, with the reason."""
     process, jobs, reason = psutil.Process(), 0, None
 
-    def count(kind: str, write: Write | None) -> None:
+    def count(job: ClaimedJob, write: Write | None) -> None:
         nonlocal jobs, reason
         jobs += 1
         if reason is None and (reason := limits.reached(jobs=jobs, memory_bytes=lambda: resident_bytes(process))):
             reached(reason)
-        on_ended(kind, write)
+        on_ended(job, write)
 
     return count
 

@@ -62,6 +62,8 @@ from rota.version import __version__
 from rota.worker import lifecycle, shutdown
 from rota.worker.children.import_paths import CHILD_MAIN
 from rota.worker.claiming.budget import budget_of, threads_max
+from rota.worker.claiming.by_queue import ByQueue
+from rota.worker.claiming.by_task import ByTask
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged, Notified
 from rota.worker.claiming.io.claimer import Claimer
@@ -69,7 +71,7 @@ from rota.worker.claiming.io.driver import ClaimLoop
 from rota.worker.claiming.io.muting_loop import MutingLoop
 from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.planner import Planner
-from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.handler import PREFORK, Handler
 from rota.worker.io.built_in import BuiltIn
 from rota.worker.io.burst_loop import BurstLoop
 from rota.worker.io.burst_retention import BurstRetention, Round
@@ -288,10 +290,8 @@ class Worker:
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
         self._burst_error: Exception | None = None
         self._stopped_at: float | None = None
-        planner = Planner(
-            self._slots, running_jobs=self._executor.jobs_in_slots, listens=target.listens,
-            prefetch=options.prefetch, has_queues=options.served.queues is not None,
-        )  # fmt: skip
+        self._policy = self._claim_policy()
+        planner = Planner(self._slots, policy=self._policy, listens=target.listens, prefetch=options.prefetch)
         self._claim_loop = ClaimLoop(
             planner,
             claimer=self._claimer,
@@ -340,10 +340,11 @@ class Worker:
         self._claim_loop.conditions.on_expired = self._registration.jobs_expired
         self._completer.on_written = self._pending.confirm
         self.ends: Counter[TryEnd] = self._pending.counts
-        if consumer and isinstance(self._executor, ConsumerExecutor):
+        if consumer and isinstance(self._executor, ConsumerExecutor) and isinstance(self._policy, ByQueue):
             self._registration.started = lambda _: consumer.started()
             consumer.worker = WorkerHandle(
                 self._slots,
+                self._policy,
                 self._claim_loop,
                 self._completer,
                 self._change_readiness,
@@ -646,7 +647,7 @@ class Worker:
         try:
             await self._stopping.wait()
             if not self._consumer:
-                self._background.start(self._claimer.mark_shutdown(self._slots.budget.in_order))
+                self._background.start(self._claimer.mark_shutdown(self._policy.celery_tasks))
             self._background.start(
                 self._registration.refresh(self._slots.running, facts=self._facts(), draining=True, now=True)
             )
@@ -725,6 +726,14 @@ class Worker:
         """
         self._exec_capacity = standing
 
+    def _claim_policy(self) -> ByTask | ByQueue:
+        enabled = {name: handler for name, handler in self._handlers.items() if handler.kind.limit}
+        celery_tasks = frozenset(name for name, handler in enabled.items() if hasattr(handler.function, PREFORK))
+        if self._consumer or (celery_tasks and self._slots.budget.kinds):
+            has_queues = self._options.served.queues is not None
+            return ByQueue(self._slots, celery_tasks, has_queues=has_queues, listens=self._target.listens)
+        return ByTask(self._slots)
+
     def _facts(self) -> ServerFacts:
         cpu_bound_kinds = {
             name: handler.kind.urgent_priority for name, handler in self._handlers.items() if handler.kind.cpu_bound
@@ -733,7 +742,7 @@ class Worker:
         return ServerFacts(
             self._slots.cpus if cpu_bound_kinds else 0, self._slots.cpus_reserved, cpu_bound_kinds,
             None if self._exec_capacity is None else self._exec_capacity(),
-            concurrency, tuple(sorted(self._slots.budget.kinds)), self._slots.lent, follows_overrides=True,
+            concurrency, tuple(sorted(self._slots.budget.kinds)), self._slots.lent_places, follows_overrides=True,
             guest_kinds=self._store.served.guests or (), connections=self._connections_max(),
         )  # fmt: skip
 
@@ -787,7 +796,7 @@ class Worker:
         elif announced := read_notification(message, holder=self.holder, kinds=self._handlers):
             kind, part = announced
             # A job that names its queue, as all of Celery's do, sends a notification even if its kind is muted.
-            if kind not in (self._store.served.guests or ()) and kind not in self._slots.budget.in_order:
+            if kind not in (self._store.served.guests or ()) and kind not in self._policy.celery_tasks:
                 self._muting_loop.notified(kind)
             self._claim_loop.handle(Notified([kind], part))
         elif message.startswith("?"):

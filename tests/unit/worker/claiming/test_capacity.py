@@ -1,39 +1,19 @@
 """Shared CPU slots, their reserve for urgent jobs, and dynamic limits."""
 
-from datetime import UTC, datetime
-from uuid import UUID
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.model.ids import JobId
-from rota.model.lease import Lease
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, ClaimRequest, Release
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
 from rota.worker.claiming.capacity import CLAIM_MAX, Slots
+from rota.worker.claiming.due import DueJobs
+from rota.worker.claiming.plain import PlainClaims, divide
+from rota.worker.claiming.prefetch import Prefetcher
 from rota.worker.completions.transitions import give_back_unstarted, starts_too_late
-
-START = datetime(2026, 1, 1, tzinfo=UTC)
-
-
-def job(kind: str, priority: int = 0) -> ClaimedJob:
-    return ClaimedJob(
-        lease=Lease(JobId(UUID(int=1)), 1),
-        kind=kind,
-        tenant=None,
-        payload="{}",
-        priority=priority,
-        tries=1,
-        max_tries=3,
-        run_after_unix=START.timestamp(),
-        created_at_unix=START.timestamp(),
-        dedupe_scope=None,
-        progress=None,
-        trace=None,
-    )
+from tests.unit.worker.claiming.held_jobs import job
 
 
 def cpu_bound_kind(name: str, *, cpus: int, urgent: int | None = None) -> KindSettings:
@@ -41,7 +21,11 @@ def cpu_bound_kind(name: str, *, cpus: int, urgent: int | None = None) -> KindSe
 
 
 def claim_requests(slots, among=None):
-    return slots.divide(slots.requests(slots.in_line(among or slots.kinds)))
+    return divide(slots.requests(name for name in slots.line if name in (among or slots.kinds)), slots)
+
+
+def end(slots, kind):
+    slots.held.remove([job for job in slots.held.jobs("task") if job.kind == kind][:1])
 
 
 def by_kind(claim_requests: list[ClaimRequest]) -> dict[str, tuple[int, int | None]]:
@@ -60,13 +44,15 @@ def test_a_kind_has_room_for_a_batch_while_half_of_a_full_claim_is_free(
 ) -> None:
     kind = KindSettings("a", limit=limit, cpu_bound=by_cpu, urgent_priority=5 if by_cpu else None)
     running = min(max(0, limit - min(limit, CLAIM_MAX) // 2 + beyond), limit)
-    slots = Slots({"a": kind}, cpus=1500, running={"a": running}, open=how != "closed")
+    slots = Slots({"a": kind}, cpus=5000, open=how != "closed")
+    slots.held.add_running(job("a") for _ in range(running))
     slots.paused = Paused(kinds=frozenset({"a"} if how == "paused" else ()))
     if allowance is not None:
         slots.allowances["a"] = lambda: allowance
     free = sum(request.free for request in claim_requests(slots))
     # A request is capped at a full claim, so it still shows whether half of one is free.
-    assert slots.has_room_for_batch("a") == (2 * free >= min(limit, CLAIM_MAX))
+    plain = PlainClaims(slots, DueJobs("a"), Prefetcher(slots))
+    assert plain.has_batch("a", now=0) == (2 * free >= min(limit, CLAIM_MAX))
 
 
 def test_cpu_bound_kinds_share_the_cpu_slots() -> None:
@@ -74,11 +60,11 @@ def test_cpu_bound_kinds_share_the_cpu_slots() -> None:
         {name: cpu_bound_kind(name, cpus=4) for name in "ab"} | {"mail": KindSettings("mail", limit=10)}, cpus=4
     )
     assert by_kind(claim_requests(slots)) == {"a": (2, None), "b": (2, None), "mail": (10, None)}
-    slots.occupy([job("a"), job("a"), job("b")])
+    slots.held.add_running([job("a"), job("a"), job("b")])
     assert sum(free for name, (free, _) in by_kind(claim_requests(slots)).items() if name != "mail") == 1
-    slots.occupy([job("b")])
+    slots.held.add_running([job("b")])
     assert by_kind(claim_requests(slots)) == {"mail": (10, None)}
-    slots.left("a")
+    end(slots, "a")
     assert sum(free for name, (free, _) in by_kind(claim_requests(slots)).items() if name != "mail") == 1
 
 
@@ -97,13 +83,13 @@ def test_a_cpu_bound_kind_that_is_not_requested_takes_no_share() -> None:
 def test_a_quarter_of_the_cpu_slots_is_reserved_for_urgent_jobs() -> None:
     slots = Slots({"a": cpu_bound_kind("a", cpus=8, urgent=50), "b": cpu_bound_kind("b", cpus=8)}, cpus=8)
     assert by_kind(claim_requests(slots, {"a"})) == {"a": (6, None)}
-    slots.occupy([job("b")] * 6)
+    slots.held.add_running([job("b") for _ in range(6)])
     assert by_kind(claim_requests(slots)) == {"a": (2, 50)}
-    slots.occupy([job("a", 50)])
+    slots.held.add_running([job("a", 50)])
     assert by_kind(claim_requests(slots)) == {"a": (1, 50)}
-    slots.occupy([job("a", 50)])
+    slots.held.add_running([job("a", 50)])
     assert claim_requests(slots) == []
-    slots.left("b")
+    end(slots, "b")
     # Seven jobs run, and six slots are for any job. The free slot stays reserved.
     assert by_kind(claim_requests(slots)) == {"a": (1, 50)}
 
@@ -132,13 +118,13 @@ def test_cpu_slots_are_never_exceeded_and_the_reserve_is_only_for_urgent_jobs(
     for kind, claims, priority in steps:
         if claims:
             for request in claim_requests(slots):
-                jobs = [job(request.kind, priority)] * request.free
+                jobs = [job(request.kind, priority) for _ in range(request.free)]
                 jobs = [one for one in jobs if request.lowest is None or one.priority >= request.lowest]
-                slots.occupy(jobs)
+                slots.held.add_running(jobs)
                 running += jobs
         elif ended := [one for one in running if one.kind == kind]:
             running.remove(ended[0])
-            slots.left(kind)
+            end(slots, kind)
         assert len(running) == sum(slots.running.values()) <= cpus
         assert sum(one.priority < 50 for one in running) <= cpus - kept
 
@@ -150,7 +136,7 @@ def test_an_allowance_bounds_a_kind_and_may_change() -> None:
     assert by_kind(claim_requests(slots)) == {"mail": (10, None)}
     assert slots.free_kinds() == ["mail"]
     allowed = 3
-    slots.occupy([job("cut")])
+    slots.held.add_running([job("cut")])
     assert by_kind(claim_requests(slots, {"cut"})) == {"cut": (2, None)}
     allowed = 50
     assert by_kind(claim_requests(slots, {"cut"})) == {"cut": (9, None)}
@@ -175,7 +161,8 @@ def test_a_job_does_not_start_with_less_than_half_of_its_lease() -> None:
 
 
 def test_an_unstarted_job_is_removed_from_its_rate_limit() -> None:
-    lease = job("a").lease
-    assert give_back_unstarted(job("a"), kind=KindSettings("a")) == Release(lease)
+    claimed = job("a")
+    lease = claimed.lease
+    assert give_back_unstarted(claimed, kind=KindSettings("a")) == Release(lease)
     limited = KindSettings("a", limits=Limits(rate=Rate(5, per_s=60.0)))
-    assert give_back_unstarted(job("a"), kind=limited) == Release(lease, unstart_s=60.0)
+    assert give_back_unstarted(claimed, kind=limited) == Release(lease, unstart_s=60.0)

@@ -8,7 +8,7 @@ from rota.worker.claiming.muting import LINGER_PAUSE_S, MUTE_S, PAUSE_MAX_S, PAU
 def notify(muting, count, *, kind="a", now=0.0, gets=1):
     for _ in range(count):
         muting.notified(kind, now=now)
-        muting.claimed(kind, gets)
+        muting.claimed[kind] += gets
 
 
 def review(muting, now):
@@ -53,20 +53,20 @@ def test_relayed_notifications_do_not_count(muting):
 def test_a_stream_renews_the_muting_before_it_expires(muting):
     writes = []
     for second in range(1, 5):
-        muting.claimed("a", 60)
+        muting.claimed["a"] += 60
         writes.append(review(muting, second))
     assert writes == [None, {"a"}, None, {"a"}]
 
 
 @pytest.mark.parametrize(("jobs", "pause_s"), [(30, PAUSE_MAX_S), (100, 0.005), (10_000, PAUSE_MIN_S)])
 def test_the_pause_follows_the_rate(muting, jobs, pause_s):
-    muting.claimed("a", jobs)
+    muting.claimed["a"] += jobs
     review(muting, 1)
     assert muting.pause_s == pause_s
 
 
 def test_a_kind_is_polled_for_until_its_muting_has_expired_and_it_is_forgotten(muting):
-    muting.claimed("a", 59)
+    muting.claimed["a"] += 59
     assert review(muting, 1) == set()
     assert muting.expired(now=MUTE_S - 0.1) == []
     assert muting.expired(now=MUTE_S) == muting.next_poll(now=MUTE_S) == ["a"]

@@ -15,17 +15,16 @@ from rota.worker.claiming.overtaking import ExecShare, claim, full_shares
 def holding(priorities, *, limit=100, places=None, waiting=""):
     kinds = {"film": KindSettings("film", limit=limit, exec=("ffmpeg",)), "mail": KindSettings("mail")}
     slots = Slots(kinds, budget=Budget(places, frozenset(kinds)) if places else NO_BUDGET)
-    jobs = [SimpleNamespace(id=n, kind="film", priority=priority, payload="") for n, priority in enumerate(priorities)]
-    slots.occupy(jobs)
+    jobs = [SimpleNamespace(id=n, lease=n, kind="film", priority=priority) for n, priority in enumerate(priorities)]
+    slots.held.add_running(jobs)
     slots.allowances["film"] = ExecShare(
         "film", slots.running, lambda held: max(0, 3 - sum(held.values())), waiting.split
     )
-    return slots, jobs
+    return slots
 
 
-def claims(held, *, of="film", **due):
-    slots, jobs = held
-    made = [claim(one, slots=slots, due={"film": inf, **due}, running_jobs=lambda: jobs) for one in full_shares(slots)]
+def claims(slots, *, of="film", **due):
+    made = [claim(one, slots=slots, due={"film": inf, **due}) for one in full_shares(slots)]
     return [(request.free, request.lowest) for one in made if one for request in one.requests if request.kind == of]
 
 

@@ -13,7 +13,7 @@ from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import BecameDue, Claim, Disown, Ended, Failed, Replied, Subscribe, TimerFired
 from rota.worker.claiming.offers import STANDBY_S
 from rota.worker.claiming.planner import Planner
-from rota.worker.claiming.subscription import SUBSCRIPTION_S
+from rota.worker.claiming.wake_ups import SUBSCRIPTION_S, UNNAMED_PAUSE_S
 from tests.reference.store import ReferenceStore
 
 
@@ -24,11 +24,15 @@ class Worker:
         kinds = {kind.name: kind for kind in kinds}
         self.store = ReferenceStore(clock=lambda: datetime(2030, 1, 1, tzinfo=UTC), random=Random(0))
         self.slots = Slots(kinds, cpus=cpus, budget=Budget(places, frozenset(kinds if places else ())))
-        self.planner = Planner(self.slots, running_jobs=tuple, listens=listens)
+        self.planner = Planner(self.slots, listens=listens)
         self.started = []
 
     def add(self, kinds, priorities):
         self.store.enqueue_many([NewJob(kind, priority=priority) for kind in kinds for priority in priorities])
+
+    def ended(self, kind):
+        """Returns the end of one running job of a kind."""
+        return Ended([job for job in self.slots.held.jobs("task") if job.kind == kind][:1])
 
     def after(self, *events, now=0.0):
         """Returns the statements that follow these events."""
@@ -59,14 +63,28 @@ def test_an_idle_worker_claims_again_only_after_a_gap_in_its_subscription():
 
 
 @pytest.mark.parametrize(
-    ("part", "claims", "steps_in"), [("named", 1, False), ("standby", 0, True), ("bystander", 0, False)]
+    ("part", "claims", "steps_in"),
+    [("named", 1, False), ("standby", 0, True), ("bystander", 0, False), ("full", 1, False)],
 )
-def test_only_the_named_worker_claims(part, claims, steps_in):
+def test_an_idle_worker_claims_unless_another_one_is_named(part, claims, steps_in):
     worker = Worker([KindSettings("a")])
     worker.after()
     worker.add("a", [0])
     assert types(worker.after(events.Notified("a", part))) == [Claim] * claims
     assert worker.planner.handle(TimerFired(), STANDBY_S) == [events.Relay(["a"])] * steps_in
+
+
+def test_a_stream_of_jobs_for_full_workers_of_another_queue_causes_few_claims():
+    worker, claims = Worker([KindSettings("a")]), 0
+    worker.after()
+    for step in range(100):
+        claims += len(worker.after(events.Notified("a", "full"), now=(step + 0.5) * UNNAMED_PAUSE_S / 10))
+    assert 10 <= claims <= 11
+    worker.add("a", [0])
+    worker.after(events.Notified("a", "full"), now=10 * UNNAMED_PAUSE_S)
+    assert worker.planner.wake_at <= 11.1 * UNNAMED_PAUSE_S
+    worker.after(now=11.1 * UNNAMED_PAUSE_S)
+    assert len(worker.started) == 1
 
 
 def test_a_full_worker_relays_an_offer_at_once_and_stores_its_load():
@@ -107,13 +125,13 @@ def test_a_short_claim_includes_a_kind_that_was_full_during_the_survey():
     worker.add("a", [0] * 9)
     worker.add("b", [0])
     worker.after()
-    assert worker.after(Ended({"a": 1}), now=1)[-1] == Subscribe(frozenset(), has_jobs=True)
+    assert worker.after(worker.ended("a"), now=1)[-1] == Subscribe(frozenset(), has_jobs=True)
     worker.add("b", [0, 0])
-    worker.after(Ended({"b": 1}), now=2)
+    worker.after(worker.ended("b"), now=2)
     worker.add("a", [1, 1])
     worker.add("b", [2])
-    worker.after(Ended({"a": 1}), now=3)
-    worker.after(Ended({"b": 1}), now=3)
+    worker.after(worker.ended("a"), now=3)
+    worker.after(worker.ended("b"), now=3)
     assert [(job.kind, job.priority) for job in worker.started[-2:]] == [("a", 1), ("b", 2)]
 
 
@@ -124,7 +142,7 @@ def test_a_slow_kind_gets_no_second_place_while_other_kinds_wait(short_kinds):
     worker.add(names, [0] * 20)
     worker.after()
     for second in range(1, 15):
-        worker.after(Ended({name: count for name, count in worker.slots.running.items() if name != "slow"}), now=second)
+        worker.after(Ended([job for job in worker.slots.held.jobs("task") if job.kind != "slow"]), now=second)
     assert worker.slots.running["slow"] == 1
 
 
@@ -134,7 +152,7 @@ def test_many_kinds_are_prefetched_only_if_all_are_short_and_may_be(run_s, tries
     worker, prefetched = Worker(kinds, places=6), False
     worker.add([kind.name for kind in kinds], [1] * 15 + [0] * 15)
     for step in range(45):
-        worker.after(Ended({name: count for name, count in worker.slots.running.items() if count}), now=step * run_s)
+        worker.after(Ended(worker.slots.held.jobs("task")), now=step * run_s)
         assert sum(worker.slots.running.values()) == 6
         prefetched |= bool(worker.planner.prefetcher.jobs())
     assert prefetched == prefetches

@@ -41,14 +41,18 @@ def asked(prefetcher, *, now=NOW):
 
 
 def claim(prefetcher, reply):
-    prefetcher.slots.occupy(prefetcher.receive(requests(prefetcher), reply, sent_at=NOW, now=NOW))
+    for_slots = prefetcher.receive(requests(prefetcher), reply, {"work": reply}, sent_at=NOW, now=NOW)
+    prefetcher.slots.held.add_running(for_slots)
+
+
+def end(prefetcher, count):
+    held = prefetcher.slots.held
+    held.remove(held.jobs("task")[:count])
 
 
 def end_and_start(prefetcher, count):
-    prefetcher.slots.left("work", count)
-    started = [job for batch in prefetcher.take("work") for job in batch.jobs]
-    prefetcher.slots.occupy(started)
-    return started
+    end(prefetcher, count)
+    return [job for start in prefetcher.take("work") for job in start.jobs]
 
 
 @pytest.mark.parametrize(
@@ -104,7 +108,7 @@ def test_after_a_short_reply_the_next_claim_waits_for_a_free_slot():
     end_and_start(prefetcher, 3)
     assert asked(prefetcher) == [(2, 40)]
     claim(prefetcher, jobs(2, first=11))
-    prefetcher.slots.left("work", 1)
+    end(prefetcher, 1)
     assert asked(prefetcher) == [(1, 0)]
 
 
@@ -124,7 +128,8 @@ def test_no_later_job_overtakes_those_that_are_given_back():
         end_and_start(prefetcher, 10)
     in_flight = requests(prefetcher)
     prefetcher.expire(now=later)
-    prefetcher.receive(in_flight, jobs(20, first=50), sent_at=NOW, now=later)
+    reply = jobs(20, first=50)
+    prefetcher.receive(in_flight, reply, {"work": reply}, sent_at=NOW, now=later)
     assert prefetcher.expire(now=later) == jobs(20, first=50)
     assert prefetcher.returning(now=later) == ["work"]
     assert prefetcher.returning(now=later + RETURN_MAX_S) == []

@@ -10,8 +10,6 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from rota.errors import ExecRefused, NoSlot, PayloadError
 from rota.model.ids import JobId
@@ -19,12 +17,10 @@ from rota.model.lease import Lease, Loss
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
 from rota.queue.history.tries import TryEnd
-from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope
+from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
-from rota.queue.pause import Paused
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, encode
 from rota.queue.retry import Exponential, Fixed
-from rota.worker.claiming.capacity import CLAIM_MAX, Slots
 from rota.worker.completions.tracebacks import failure_of
 from rota.worker.completions.transitions import (
     NOT_COMMITTED,
@@ -78,80 +74,6 @@ def claimed(
 
 def settled(returned: Any, *, kind: KindSettings = KIND, **job: Any) -> Finish | Release:
     return settle(claimed(**job), kind=kind, returned=returned, random=Random(1))
-
-
-# Slots
-
-
-def kinds(**limits: int) -> dict[str, KindSettings]:
-    return {name: KindSettings(name, limit=limit, max_tries=2, lease_s=60.0) for name, limit in limits.items()}
-
-
-def free(slots: Slots) -> dict[str, int]:
-    return {request.kind: request.free for request in slots.divide(slots.requests(slots.kinds))}
-
-
-def test_claim_requests_match_the_free_slots() -> None:
-    slots = Slots(kinds(a=2, b=5, off=0))
-    assert slots.divide(slots.requests(slots.kinds)) == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
-    assert slots.free_kinds() == ["a", "b"]
-    slots.occupy([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
-    assert (free(slots), slots.free_kinds(), sum(slots.running.values())) == ({"b": 4}, ["b"], 3)
-    slots.left("a")
-    assert (free(slots), sum(slots.running.values())) == ({"a": 1, "b": 4}, 2)
-
-
-def test_paused_kinds_are_not_claimed() -> None:
-    slots = Slots(kinds(a=2, b=5), paused=Paused(kinds=frozenset({"a", "z"})))
-    assert (free(slots), slots.free_kinds(), slots.paused_kinds()) == ({"b": 5}, ["b"], ["a"])
-    assert not slots.has_room_for_batch("a") and slots.has_room_for_batch("b")
-    slots.paused = Paused(all=True)
-    assert (slots.divide(slots.requests(slots.kinds)), slots.paused_kinds()) == ([], ["a", "b"])
-    slots.paused = Paused(tenants=frozenset({"a"}))
-    assert free(slots) == {"a": 2, "b": 5}
-
-
-def test_nothing_is_claimed_while_pauses_are_unknown() -> None:
-    slots = Slots(kinds(a=2), paused=None)
-    assert (slots.divide(slots.requests(slots.kinds)), slots.free_kinds(), slots.paused_kinds()) == ([], [], [])
-
-
-def test_a_stopping_worker_claims_nothing() -> None:
-    slots = Slots(kinds(a=2))
-    slots.open = False
-    assert (slots.divide(slots.requests(slots.kinds)), slots.free_kinds()) == ([], [])
-
-
-def test_a_slot_is_freed_once() -> None:
-    slots = Slots(kinds(a=2))
-    slots.occupy([claimed(kind="a")])
-    slots.left("a")
-    with pytest.raises(AssertionError, match="freeing a slot of a that was not taken"):
-        slots.left("a")
-
-
-def test_a_kind_with_many_slots_does_not_crowd_out_others() -> None:
-    asked = free(Slots(kinds(huge=100_000, big=5000, small=10, one=1)))
-    assert (asked["one"], asked["small"]) == (1, 10)
-    assert asked["huge"] >= 400
-    assert asked["big"] >= 400
-    assert sum(asked.values()) <= CLAIM_MAX
-
-
-@given(st.lists(st.integers(0, 3000), max_size=40))
-def test_every_kind_with_free_slots_gets_a_fair_share(limits: list[int]) -> None:
-    slots = Slots(kinds(**{f"k{number}": limit for number, limit in enumerate(limits)}))
-    asked = free(slots)
-    assert set(asked) == set(slots.free_kinds()) == {f"k{number}" for number, limit in enumerate(limits) if limit}
-    assert all(0 < count <= slots.kinds[name].limit for name, count in asked.items())
-    assert sum(asked.values()) == min(CLAIM_MAX, sum(limits))
-    shares = sorted(asked.values())
-    cut = [count for name, count in asked.items() if count < slots.kinds[name].limit]
-    assert all(count >= shares[-1] - 1 for count in cut), "one that wants more has less than another"
-
-
-def test_each_kind_gets_one_job_if_there_are_more_kinds_than_a_claim_holds() -> None:
-    assert set(free(Slots(kinds(**{f"k{number}": 5 for number in range(1500)}))).values()) == {1}
 
 
 # Handlers that returned

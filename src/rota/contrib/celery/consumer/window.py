@@ -1,8 +1,7 @@
-"""Celery's prefetch window. It is the budget of the sidecar's worker, so a prefetched job's start is stored later."""
+"""Celery's prefetch window. The sidecar's worker counts its jobs as running, so their starts are stored later."""
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -38,7 +37,7 @@ class Window:
     def resize(self, window: int, concurrency: int, start_once: frozenset[str]) -> None:
         """Applies the size of Celery's prefetch window and of its pool."""
         size = max(concurrency, min(window or WINDOW_MAX, WINDOW_MAX))
-        self._slots.budget = replace(self._slots.budget, size=size, spare=size - concurrency, start_once=start_once)
+        self._worker.policy.resize(concurrency=concurrency, spare=size - concurrency, start_once=start_once)
         self._forwarder.concurrency = concurrency
         self._worker.claim_loop.notify_due()
 

@@ -1,7 +1,6 @@
 """The driver of the claim planner: runs its statements, commands and timer, and decides nothing."""
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable, Collection
 from functools import partial
 from math import inf
@@ -17,7 +16,7 @@ from rota.worker.claiming.io.condition_loop import ConditionLoop
 from rota.worker.claiming.io.relay_loop import RelayLoop
 from rota.worker.claiming.io.waiting_handlers import WaitingHandlers
 from rota.worker.claiming.planner import COALESCE_S, Planner
-from rota.worker.claiming.subscription import SUBSCRIPTION_S
+from rota.worker.claiming.wake_ups import SUBSCRIPTION_S
 from rota.worker.io.completer import PENDING_MAX, Completer
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.leases.table import LockedLeaseTable
@@ -64,7 +63,7 @@ class ClaimLoop:
         self._recorder = recorder
         self.conditions = ConditionLoop(claimer.store, on_admitted=self._admitted)
         self.relays = RelayLoop(claimer, on_due=self.notify_due)
-        self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
+        self.waiting_handlers = WaitingHandlers(planner.slots, job_of=executor.job_of, to_planner=self.handle)
         executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
         executor.runner_waits.planner, executor.runner_waits.to_planner = planner, self.handle
         claimer.on_due = self.notify_due
@@ -107,10 +106,10 @@ class ClaimLoop:
                     self.on_give_back(command.jobs)
                 case events.Relay():
                     self.relays.add(command.kinds)
-                case events.Continue():
-                    self._executor.idle_runs.resumed(command.job.lease)
-                case events.EndWait():
-                    self._executor.runner_waits.resumed(command.job.lease)
+                case events.Continue(wait) if wait.reason == "awaits_runner":
+                    self._executor.runner_waits.resumed(wait.job.lease)
+                case events.Continue(wait):
+                    self._executor.idle_runs.resumed(wait.job.lease)
                 case events.Admit():
                     self.conditions.wake(urgent=command.urgent)
                     if command.urgent:
@@ -179,7 +178,7 @@ class ClaimLoop:
     def _start(self, start: events.Start) -> None:
         duplicates = self._executor.start(start.jobs, sent_at=start.sent_at, prefetched=start.prefetched)
         if duplicates:
-            self.handle(events.Ended(Counter(job.kind for job in duplicates)))
+            self.handle(events.Ended(duplicates))
         if self._stopping.is_set():
             # Give back only the new jobs. Those that were already running may still finish.
             self._executor.give_back(job for job in start.jobs if job not in duplicates)

@@ -1,4 +1,4 @@
-"""Lends the places of handlers that wait for other jobs, so that these jobs can run."""
+"""Reports the handlers that wait for other jobs. They lend their places, so that these jobs can run."""
 
 import asyncio
 import contextlib
@@ -7,27 +7,29 @@ from uuid import UUID
 
 from rota.io import waiting
 from rota.model.ids import JobId
+from rota.queue.job import ClaimedJob
+from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots
-from rota.worker.claiming.events import Lent
+from rota.worker.claiming.held import Wait
 
 
 class WaitingHandlers:
-    """Counts the waiting handlers.
+    """Follows the waits of one worker's handlers.
 
     A handler waits while it blocks in `result`, and from its second lookup of an unfinished job until it sees the end.
 
     Args:
         slots: The worker's slots.
-        kind_of: Returns the kind of a running job, or None.
-        on_change: Receives the count.
+        job_of: Returns a running job, or None.
+        to_planner: Passes an event to the claim planner.
     """
 
     def __init__(
-        self, slots: Slots, *, kind_of: Callable[[JobId], str | None], on_change: Callable[[Lent], None]
+        self, slots: Slots, *, job_of: Callable[[JobId], ClaimedJob | None], to_planner: Callable[[events.Event], None]
     ) -> None:
         self._slots = slots
-        self._kind_of = kind_of
-        self._on_change = on_change
+        self._job_of = job_of
+        self._to_planner = to_planner
         self.polled: dict[JobId, set[UUID]] = {}
         """For each run that has waited, the jobs and batches whose state it polls."""
         self._waits: dict[JobId, set[UUID]] = {}
@@ -48,27 +50,33 @@ class WaitingHandlers:
             yield
 
     def forget_ended(self) -> None:
-        """Takes back the places that were lent by runs which have ended."""
-        for job_id in [job_id for job_id in self.polled if self._kind_of(job_id) is None]:
+        """Forgets the waits of the runs that have ended."""
+        for job_id in [job_id for job_id in self.polled if self._job_of(job_id) is None]:
             del self.polled[job_id], self._waits[job_id]
-        self._count()
 
     def _record(self, job_id: JobId | None, wait_id: UUID, event: waiting.Event) -> None:
         if job_id is None:
-            waits, polled = self._unattributed, set[UUID]()
-        elif self._kind_of(job_id) in self._slots.sharing:
-            waits, polled = self._waits.setdefault(job_id, set()), self.polled.setdefault(job_id, set())
-        else:
+            _follow(wait_id, event, waits=self._unattributed, polled=set())
+            if len(self._unattributed) != self._slots.unknown_waits:
+                self._to_planner(events.UnknownWaitsChanged(len(self._unattributed)))
             return
-        if event == "over":
-            waits.discard(wait_id)
-            polled.discard(wait_id)
-        elif event == "blocked" or wait_id in polled:
-            waits.add(wait_id)
-        else:
-            polled.add(wait_id)
-        self._count()
+        job = self._job_of(job_id)
+        if job is None or job.kind not in self._slots.sharing:
+            return
+        waits = self._waits.setdefault(job_id, set())
+        _follow(wait_id, event, waits=waits, polled=self.polled.setdefault(job_id, set()))
+        was_waiting = job.lease in self._slots.held.waits["awaits_job"]
+        if waits and not was_waiting:
+            self._to_planner(events.WaitBegan(Wait(job, "awaits_job")))
+        elif was_waiting and not waits:
+            self._to_planner(events.WaitEnded(Wait(job, "awaits_job")))
 
-    def _count(self) -> None:
-        if (count := sum(map(bool, self._waits.values())) + len(self._unattributed)) != self._slots.lent:
-            self._on_change(Lent(count))
+
+def _follow(wait_id: UUID, event: waiting.Event, *, waits: set[UUID], polled: set[UUID]) -> None:
+    if event == "over":
+        waits.discard(wait_id)
+        polled.discard(wait_id)
+    elif event == "blocked" or wait_id in polled:
+        waits.add(wait_id)
+    else:
+        polled.add(wait_id)

@@ -10,7 +10,7 @@ import asyncio
 import sys
 import threading
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import Context as Variables
 from contextvars import copy_context
 from math import inf
@@ -35,7 +35,7 @@ from rota.model.lease import Lease, Loss
 from rota.queue.failures import Failure
 from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
-from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, Release, State
+from rota.queue.job import ClaimedJob, Finish, Outcome, Release, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.outcomes import Fail, HandlerOutcome, Retry, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
@@ -123,11 +123,11 @@ class Executor:
         runner_waits: The runs that wait for a runner.
         movable_kinds: The kinds whose suspects move to child processes.
         reports: What Sentry gets for each failed run, until its completion is confirmed.
-        on_ended: Receives the kind and the completion of each run that ends. The completion is None if there is
+        on_ended: Receives the job and the completion of each run that ends. The completion is None if there is
             nothing to write, as when the lease is lost. Set it before calling `start`.
     """
 
-    on_ended: Callable[[str, Write | None], None]
+    on_ended: Callable[[ClaimedJob, Write | None], None]
 
     def __init__(
         self,
@@ -239,7 +239,7 @@ class Executor:
                 known = runs.get(lease.job_id)
                 if known is not None and known.held.in_thread and known.job.lease.epoch < lease.epoch:
                     # The database ended the previous lease early, and its thread has yet to be stopped.
-                    self.on_ended(job.kind, transitions.give_back(job, wait_s=FENCE_WAIT_S))
+                    self.on_ended(job, transitions.give_back(job, wait_s=FENCE_WAIT_S))
                     continue
                 held = table.grant(lease, terms)
                 if held is None:
@@ -258,7 +258,7 @@ class Executor:
                     backlog.append(run)
             self._leases.granted(check_by=sent_at + first_s)
         for job in late:
-            self.on_ended(job.kind, self._give_back_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
+            self.on_ended(job, self._give_back_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
         if backlog:
             self._idle.clear()
             self._add_task()
@@ -294,10 +294,6 @@ class Executor:
         """Returns the running jobs. After `give_back_all`, these are the ones whose threads did not stop."""
         return [run.job for run in self._running.values()]
 
-    def jobs_in_slots(self) -> list[ClaimedJob]:
-        """Returns the running jobs that occupy a slot."""
-        return [run.job for run in self._running.values() if self.idle_runs.has_slot(run.job.lease)]
-
     def _lacks_connections(self) -> bool:
         return any(not one.is_held for run in self._running.values() for one in list(run.borrowed or ()))
 
@@ -319,14 +315,6 @@ class Executor:
         run = self._running.get(job_id)
         if run is not None and run.stop_handled_at is None:
             run.stop()
-
-    def full(self, free: Collection[str]) -> list[FullKind]:
-        """Returns the running kinds that are not in `free`, each with its job count and lowest priority."""
-        by_kind: dict[str, list[int]] = {}
-        for job in self.jobs_in_slots():
-            if job.kind not in free:
-                by_kind.setdefault(job.kind, []).append(job.priority)
-        return [FullKind(kind, len(priorities), min(priorities)) for kind, priorities in by_kind.items()]
 
     def request_yields(self, asked: set[JobId]) -> None:
         """Asks these jobs to yield to more urgent ones, and withdraws the requests to all others."""
@@ -433,6 +421,11 @@ class Executor:
         """Returns the kind of a running job, or None if it is not running here."""
         run = self._running.get(job_id)
         return None if run is None else run.job.kind
+
+    def job_of(self, job_id: JobId) -> ClaimedJob | None:
+        """Returns a running job, or None if it is not running here."""
+        run = self._running.get(job_id)
+        return None if run is None else run.job
 
     # Running jobs
 
@@ -544,7 +537,7 @@ class Executor:
                 self.reports[lease] = run.report
             if write is None:
                 self._leases.drop([lease])
-            self.on_ended(run.job.kind, write)
+            self.on_ended(run.job, write)
             if not self._running:
                 self._idle.set()
         return now

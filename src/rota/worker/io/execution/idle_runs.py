@@ -1,7 +1,6 @@
 """Keeps a worker's idle runs alive without their slots, and passes their events on. See `rota.steps.idle`."""
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable, Container
 from contextlib import suppress
 from contextvars import copy_context
@@ -20,7 +19,8 @@ from rota.queue.io.store import Store
 from rota.steps.idle import Evict, Idle, Reply, Resume
 from rota.worker import eviction
 from rota.worker.claiming import events
-from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.capacity import ALL_LIMITS, Slots
+from rota.worker.claiming.held import Wait
 from rota.worker.io.leases.table import LockedLeaseTable
 
 if TYPE_CHECKING:
@@ -38,9 +38,9 @@ class _Entry:
     since: float
     progressed_at: float
     has_thread: bool
+    wait: Wait
     reply: Reply | None = None
     resume: Resume | None = None
-    has_slot: bool = True
     blocks_a_job: bool = False
     """Whether a job may be waiting for its share of a global limit or a key limit."""
 
@@ -81,17 +81,11 @@ class IdleRuns:
         self._entries: dict[Lease, _Entry] = {}
         self._latest: dict[str, _Entry] = {}
         """The same by the job's id, as a notification has it."""
-        self._without_slot = Counter[bool]()
-        """How many runs have given up their slots, by `has_thread`."""
         self._staying: dict[bool, set[Lease]] = {False: set(), True: set()}
-        """The runs that are not evicted, likewise."""
+        """The runs that are not evicted, by `has_thread`."""
         self._unwatched: set[Lease] = set()
         self._changed = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
-
-    def has_slot(self, lease: Lease) -> bool:
-        """Returns whether a running job occupies a slot."""
-        return lease not in self._entries or self._entries[lease].has_slot
 
     def request(self, run: "JobRun", request: Idle | Resume, reply: Reply) -> None:
         """Takes a run's request, which replaces its previous one."""
@@ -105,16 +99,18 @@ class IdleRuns:
             if isinstance(request, Resume) or run.task is None:
                 return reply(None)
             has_thread = run.in_thread or run.child is not None or request.has_threads
-            entry = self._entries[lease] = self._latest[str(lease.job_id)] = _Entry(run, request, now, now, has_thread)
+            wait = Wait(run.job, "idle_thread" if has_thread else "idle_coroutine")
+            entry = _Entry(run, request, now, now, has_thread, wait)
+            self._entries[lease] = self._latest[str(lease.job_id)] = entry
         self._answer(entry, None)
         entry.reply = reply
         self._staying[entry.has_thread].add(lease)
         self._keep_alive(entry)
         if isinstance(request, Resume):
             entry.resume, entry.since = request, now
-            return self.resumed(lease) if entry.has_slot else self.to_planner(events.SlotWanted(run.job))
+            return self.resumed(lease) if self._has_slot(entry) else self.to_planner(events.SlotWanted(entry.wait))
         if entry.resume is not None:
-            self.to_planner(events.SlotDeclined(run.job))
+            self.to_planner(events.WaitBegan(entry.wait))
         entry.report, entry.resume = request, None
         self._unwatched.add(lease)
         self._changed.set()
@@ -122,22 +118,19 @@ class IdleRuns:
         self._check_later()
 
     def resumed(self, lease: Lease) -> None:
-        """Lets a run continue, which has a slot again."""
-        entry = self._entries.pop(lease)
+        """Lets a run continue, which has a slot again or has ended."""
+        if (entry := self._entries.pop(lease, None)) is None:
+            return
         if self._latest.get(key := str(lease.job_id)) is entry:
             del self._latest[key]
-        self._without_slot[entry.has_thread] -= not entry.has_slot
         self._staying[entry.has_thread].discard(lease)
         if entry.run.timeout is not None:
             entry.run.timeout.resume(restart=entry.resume is not None and entry.resume.after_event)
         self._answer(entry, None)
 
     def ended(self, run: "JobRun") -> None:
-        """Forgets a run. It gets a slot for a moment, because its completion frees one."""
-        if (entry := self._entries.get(run.job.lease)) is not None and entry.has_slot:
-            self.resumed(run.job.lease)
-        elif entry is not None:
-            self.to_planner(events.SlotWanted(run.job, at_once=True))
+        """Forgets a run. The planner forgets its wait with its completion."""
+        self.resumed(run.job.lease)
 
     def notified(self, job_id: str) -> None:
         """Tells a run that one of its steps may be able to continue."""
@@ -187,41 +180,55 @@ class IdleRuns:
         if entry.run.timeout is not None:
             entry.run.timeout.pause()
 
+    def _has_slot(self, entry: _Entry) -> bool:
+        return entry.run.job.lease not in self.slots.held.waits[entry.wait.reason]
+
+    def _may_give_up_slot(self, entry: _Entry) -> bool:
+        return len(self.slots.held.waits[entry.wait.reason]) < entry.most
+
     def _check(self, entry: _Entry, now: float) -> None:
-        job = entry.run.job
         if entry.resume is not None:
             if now - entry.since < eviction.slot_wait_s(entry.report):
                 return
             if entry.report.must_stay:
-                self.to_planner(events.SlotWanted(job, at_once=True))
+                self.to_planner(events.WaitEnded(entry.wait))
+                self.resumed(entry.run.job.lease)
             else:
-                self.to_planner(events.SlotDeclined(job))
+                self.to_planner(events.WaitBegan(entry.wait))
                 self._evict(entry, Evict(0.0))
         elif entry.reply and (evict := eviction.eviction_of(entry.report, self._situation(entry, now), self._random)):
             self._evict(entry, evict)
-        elif entry.has_slot and self._without_slot[entry.has_thread] < entry.most:
-            entry.has_slot = False
-            self._without_slot[entry.has_thread] += 1
-            self.to_planner(events.Ended({job.kind: 1}))
+        elif self._has_slot(entry) and self._may_give_up_slot(entry):
+            self.to_planner(events.WaitBegan(entry.wait))
 
     def _situation(self, entry: _Entry, now: float) -> eviction.Situation:
-        run, slots, kind = entry.run, self.slots, entry.run.job.kind
+        run = entry.run
         if run.worker_steps is not None and run.worker_steps.has_progressed:
             run.worker_steps.has_progressed, entry.progressed_at = False, now
-        lingers = not entry.report.patience_s
+        has_slot = self._has_slot(entry)
         return eviction.Situation(
             idle_s=now - entry.since,
             is_overdue=now - entry.progressed_at >= max(run.held.quiet_s, run.held.lease_s)
             or (run.timeout is not None and now - entry.since >= run.timeout.limit.timeout_s),
-            is_in_the_way=entry.blocks_a_job
-            or (lingers and bool(slots.kinds[kind].limits or run.job._key_stage or not slots.accepts(kind)))
-            or (len(self._staying[entry.has_thread]) > entry.most and not (entry.has_slot and slots.free(kind)))
-            or (any(one.is_held for one in list(run.borrowed or ())) and self._lacks_connections()),
-            lacks_room=entry.has_slot and self._without_slot[entry.has_thread] >= entry.most,
-            is_stopping=not slots.open,
+            is_in_the_way=self._is_in_the_way(entry, has_slot=has_slot),
+            lacks_room=has_slot and not self._may_give_up_slot(entry),
+            is_stopping=not self.slots.open,
             is_suspect=run in self._suspects and bool(run.job.crashes),
             in_test=self.in_test,
         )
+
+    def _is_in_the_way(self, entry: _Entry, *, has_slot: bool) -> bool:
+        run, slots, kind = entry.run, self.slots, entry.run.job.kind
+        if entry.blocks_a_job:
+            return True
+        lingers = not entry.report.patience_s
+        if lingers and (slots.kinds[kind].limits or run.job._key_stage or not slots.accepts(kind)):
+            return True
+        if len(self._staying[entry.has_thread]) > entry.most:
+            leaves_a_slot = has_slot and slots.accepts(kind) and slots.room(kind, ALL_LIMITS, is_urgent=True)
+            if not leaves_a_slot:
+                return True
+        return any(one.is_held for one in list(run.borrowed or ())) and self._lacks_connections()
 
     def _evict(self, entry: _Entry, evict: Evict) -> None:
         """The timeout and the lease then bound a handler that does not end."""

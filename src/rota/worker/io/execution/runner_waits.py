@@ -14,7 +14,7 @@ from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.worker.claiming import events
-from rota.worker.claiming.look_ahead import Wait
+from rota.worker.claiming.held import Wait
 from rota.worker.claiming.planner import Planner
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class RunnerWaits:
         if run.borrowed or run.task is None or run.task.get_loop() is not loop:
             yield
             return
-        wait = Wait(job, may_requeue, session.runner_only_tenant == job.tenant)
+        wait = Wait(job, "awaits_runner", may_requeue, session.runner_only_tenant == job.tenant)
         timer = loop.call_later(LEND_AFTER_S, self._lend, run, wait)
         try:
             yield
@@ -78,9 +78,10 @@ class RunnerWaits:
                 await self._take_back(run, wait, session.hold_s)
         finally:
             timer.cancel()
-            self.planner.look_ahead.waits.pop(job.lease, None)
-            if self._resumed.pop(job.lease, None) and run.timeout is not None:
-                run.timeout.resume()
+            if self._resumed.pop(job.lease, None):
+                self._report(events.WaitEnded(wait))
+                if run.timeout is not None:
+                    run.timeout.resume()
 
     def resumed(self, lease: Lease) -> None:
         """Lets a run continue, which has its slot back."""
@@ -89,22 +90,27 @@ class RunnerWaits:
     async def search(self, backoff: Backoff) -> None:
         """Keeps searching the queue for jobs that could use the lent slots."""
         look_ahead, self._variables = self.planner.look_ahead, copy_context()
+        waits = self.planner.slots.held.waits["awaits_runner"]
         while True:
-            if not look_ahead.waits:
+            if not waits:
                 self._changed.clear()
                 await self._changed.wait()
             began = lease_clock()
-            for kind in {wait.job.kind for wait in look_ahead.waits.values()}:
+            for kind in {wait.job.kind for wait in waits.values()}:
                 if wanted := look_ahead.wanted(kind):
                     skip = look_ahead.runner_only_tenants(kind)
                     found, unassigned = await self._store._look_ahead(kind, wanted, skip=skip)
                     self._requeue(look_ahead.choose(kind, found, unassigned=unassigned))
-            self.to_planner(events.WaitsChanged())
+            self.to_planner(events.JobsChosen())
             backoff.reset()
             await asyncio.sleep(max(SEARCH_EVERY_S, SEARCH_REST * (lease_clock() - began)))
 
+    def _report(self, event: events.Event) -> None:
+        # The planner may start other jobs, which must not inherit the context variables of this one.
+        self._variables.copy().run(self.to_planner, event)
+
     def _lend(self, run: "JobRun", wait: Wait) -> None:
-        self.planner.look_ahead.waits[run.job.lease] = wait
+        self._report(events.WaitBegan(wait))
         self._resumed[run.job.lease] = asyncio.Event()
         self._changed.set()
         if run.timeout is not None and self.planner.slots.running[run.job.kind] > run.handler.kind.limit:
@@ -113,9 +119,8 @@ class RunnerWaits:
 
     async def _take_back(self, run: "JobRun", wait: Wait, hold_s: float) -> None:
         """Waits for a slot. After `hold_s`, the job is requeued, or exceeds the limit if it must not start again."""
-        wait.is_over, resumed = True, self._resumed[run.job.lease]
-        # The planner may start other jobs, which must not inherit the context variables of this one.
-        asyncio.get_running_loop().call_soon(self.to_planner, events.WaitsChanged(), context=self._variables)
+        resumed = self._resumed[run.job.lease]
+        self._report(events.SlotWanted(wait))
         if run.timeout is not None:
             run.timeout.pause()
         with suppress(TimeoutError):

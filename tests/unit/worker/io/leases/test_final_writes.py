@@ -60,7 +60,7 @@ async def test_a_completion_in_flight_is_written_again(monkeypatch: pytest.Monke
     worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     ended, stuck, innocent = (claimed(number) for number in (1, 2, 3))
     completing = asyncio.create_task(worker._completer.run())
-    worker._slots.occupy([ended, stuck, innocent])
+    worker._slots.held.add_running([ended, stuck, innocent])
     worker._executor.start([ended, stuck, innocent], sent_at=lease_clock())
     async with asyncio.timeout(30):
         await in_flight.wait()
@@ -94,7 +94,7 @@ async def test_a_job_that_notices_its_abandoned_lease_early_is_still_given_back(
     monkeypatch.setattr(LockedLeaseTable, "abandon", abandon_and_wait)
     worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     stuck, innocent = claimed(1), claimed(2)
-    worker._slots.occupy([stuck, innocent])
+    worker._slots.held.add_running([stuck, innocent])
     worker._executor.start([stuck, innocent], sent_at=lease_clock())
     collecting = asyncio.create_task(asyncio.to_thread(worker._final_writes, stuck.lease))
     async with asyncio.timeout(30):
@@ -113,7 +113,7 @@ async def test_a_start_that_the_claim_recorded_is_withdrawn_only_if_the_job_has_
         {"film": make_handler(film, kind=KindSettings("film", at_most_once=True))}, target=Target("postgresql:///")
     )
     stuck, running, waiting = (structs.replace(claimed(number), _start_recorded=True) for number in (1, 2, 3))
-    worker._slots.occupy([stuck, running, waiting])
+    worker._slots.held.add_running([stuck, running, waiting])
     worker._executor.start([running, stuck], sent_at=lease_clock())
     await asyncio.sleep(0)
     worker._executor.start([waiting], sent_at=lease_clock())
@@ -130,11 +130,11 @@ async def test_a_second_completion_of_a_job_is_kept_when_the_first_is_confirmed(
 
     worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
     first, second = claimed(1), claimed(1, epoch=2)
-    worker._slots.occupy([first, second])
+    worker._slots.held.add_running([first, second])
     released, done = transitions.give_back(first), Finish(second.lease, Outcome.DONE)
-    worker._pending.add("film", released)
+    worker._pending.add(first, released)
     worker._pending.flush()
-    worker._pending.add("film", done)
+    worker._pending.add(second, done)
     worker._pending.confirm([(released, State.QUEUED)])
     assert worker._pending.add_to_final_writes(FinalWrites([], [], threading.Thread())).finishes == [done]
     assert worker._pending.kind_of(second.lease.job_id) == "film"
