@@ -81,6 +81,30 @@ async def test_the_standby_steps_in_for_a_dead_worker_and_a_stopping_one_is_not_
         release.set()
 
 
+async def test_a_job_for_full_workers_starts_when_its_transaction_commits_after_they_are_idle(sleepy):
+    @sleepy.app.job(limit=1)
+    async def kind(ctx, payload: dict) -> None:
+        if payload:
+            await release.wait()
+
+    def row_is(condition):
+        return until(
+            lambda: sleepy.value(f"SELECT {condition} FROM rota.waiting WHERE holder <> 'full'"), what=condition
+        )
+
+    release = asyncio.Event()
+    async with working(sleepy.app), sleepy.store.database.acquire() as conn:
+        await until(lambda: is_subscribed(sleepy), what="the worker sleeps")
+        await subscribe(sleepy, "full", no_slot=["kind"])
+        await sleepy.app.enqueue(kind, {"blocks": True})
+        await row_is("no_slot = '{kind}'")
+        async with conn.transaction():
+            job_id = await conn.fetchval("SELECT id FROM rota.enqueue_with('kind', '{}')")
+            release.set()
+            await row_is("no_slot = '{}'")
+        await sleepy.ends(job_id, within_s=SOON_S)
+
+
 async def test_the_named_worker_admits_a_job_with_a_key(sleepy):
     @sleepy.app.job
     async def kind() -> None: ...
