@@ -146,12 +146,15 @@ def test_a_burst_does_not_wait_for_its_database(shop, mode):
     assert done.status == 1, done.err
 
 
-def test_a_burst_applies_retention(shop, migrated_dsn, psql):
-    enqueue = "from shop import app\nfrom tasks import note\nnote.enqueue('old')"
+def test_a_burst_applies_retention_except_to_the_tasks_of_other_workers(shop, migrated_dsn, psql):
+    enqueue = "from shop import app\nfrom tasks import note\nfor name in 'note', 'other', 'unknown': note.enqueue(name)"
     assert burst(shop, migrated_dsn, "--alone", enqueue=enqueue).status == 0
-    psql(migrated_dsn, "UPDATE rota.ended_jobs SET finished_at = now() - interval '8 days' WHERE kind = 'note'")
+    psql(migrated_dsn, "INSERT INTO rota.declared_kinds VALUES ('other', '{default}', '{}')")
+    for kind in ("other", "unknown"):
+        psql(migrated_dsn, f"UPDATE rota.ended_jobs SET kind = '{kind}' WHERE payload::text LIKE '%{kind}%'")
+    psql(migrated_dsn, "UPDATE rota.ended_jobs SET finished_at = now() - interval '8 days' WHERE kind <> 'scheduled'")
     assert burst(shop, migrated_dsn, "--alone").status == 0
-    assert psql(migrated_dsn, "SELECT kind FROM rota.ended_jobs") == "scheduled"
+    assert psql(migrated_dsn, "SELECT kind FROM rota.ended_jobs ORDER BY 1").split() == ["other", "scheduled"]
 
 
 @pytest.mark.ci

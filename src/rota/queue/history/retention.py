@@ -46,16 +46,17 @@ class Pruned(Struct, frozen=True):
     more: bool
 
 
-def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float) -> list[Rule]:
+def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float, spared: Iterable[str] = ()) -> list[Rule]:
     """Returns the pruning rules. The result is deterministic, and no job matches more than one rule.
 
     Args:
         keeps: The kinds that have their own retention, each listed once.
         keep_s: The default retention.
         keep_failed_s: The default retention of failed jobs. They are kept at least as long as other jobs.
+        spared: The kinds to which those defaults do not apply.
     """
     own = sorted(keeps, key=lambda keep: keep.kind)
-    kinds = tuple(keep.kind for keep in own)
+    kinds = tuple(sorted({*spared, *(keep.kind for keep in own)}))
     found = [
         Rule(None, False, keep_s, kinds),
         Rule(None, True, max(keep_s, keep_failed_s), kinds),

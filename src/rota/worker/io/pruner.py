@@ -75,7 +75,15 @@ class Pruner:
             await self.prune()
             backoff.reset()
 
-    async def prune(self, is_late: Callable[[], bool] = lambda: False) -> int:
+    async def prune_in_burst(self, is_late: Callable[[], bool]) -> int:
+        """Like `prune`, but leaves the kinds of other workers to them.
+
+        Those may run only in bursts too, and not have stored a longer retention yet.
+        """
+        rows = await self._sql.fetch("other_kinds.sql", [keep.kind for keep in self._keeps])
+        return await self.prune(is_late, spared=[row["kind"] for row in rows])
+
+    async def prune(self, is_late: Callable[[], bool] = lambda: False, *, spared: Sequence[str] = ()) -> int:
         """Deletes the jobs whose retention has passed, and returns their number. For `is_late`, see `Chunks`."""
         if lease_clock() >= self._full_scan_at:
             self._full_scan_at = lease_clock() + FULL_SCAN_S * (0.5 + self._random.random())
@@ -84,7 +92,7 @@ class Pruner:
         await self._statistics.roll_up(for_s=ROLLUP_S)
         keeps = await self._store.keep(self._keeps)
         all_removed = 0
-        for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s):
+        for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s, spared=spared):
             all_removed += await self._apply_rule(rule, Chunks(is_late=is_late))
         await Chunks(is_late=is_late).delete(self._prune_batches)
         await Chunks(size_max=SIZE_MAX * ROWS_PER_JOB, is_late=is_late).delete(self._prune_leftovers)

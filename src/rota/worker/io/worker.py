@@ -446,7 +446,7 @@ class Worker:
         def is_busy() -> bool:
             return bool(len(self._executor)) or not self._slots.open
 
-        rounds: list[Round] = [pruner.prune]
+        rounds: list[Round] = [pruner.prune_in_burst]
         if self._built_in is not None:
             rounds.append(partial(self._built_in.prune, self._database))
         retention = BurstRetention(rounds)
