@@ -2,14 +2,15 @@
 
 A scrape queries the database, and the result is cached for 15 seconds or for twenty times the query's duration,
 whichever is longer. If a long history makes the full count that slow, open jobs are counted separately in between,
-because alerts depend on them. While the database is unavailable its metrics are omitted, because stale values would
-look current.
+because alerts depend on them. A scrape that has the last count waits only briefly for the next one. Once a query
+fails, the database's metrics are omitted, because stale values would look current.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Any, Final
 
@@ -31,6 +32,10 @@ CACHE_FACTOR: Final = 20
 """A result is also cached for this multiple of the query's duration, which bounds the load on the database."""
 WAIT_S: Final = 8.0
 """The longest that a scrape waits for the database. Prometheus times out after 10 seconds."""
+BRIEF_WAIT_S: Final = 1.0
+"""The same if it can serve the last count instead. A short queue is counted in this time."""
+OVERDUE_S: Final = 120.0
+"""How long a count is still served after its cache has expired. It covers a scrape interval and a slow query."""
 
 log = get_logger("rota.metrics")
 
@@ -231,8 +236,8 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
 
 DATABASE_UP: Final[Metric[QueueSnapshot | None]] = Metric(
     "database_up", "gauge", (),
-    "1 if the database answered the last query in time, otherwise 0. While it is 0, the gauges that come from the "
-    "database are omitted.",
+    "0 if the last query failed or there is no recent count, otherwise 1. While it is 0, the gauges that come from "
+    "the database are omitted.",
     lambda queue: int(queue is not None),
 )  # fmt: skip
 
@@ -278,50 +283,46 @@ class StatsFolder:
         return add_up([self._ended, *running])
 
 
+@dataclass(frozen=True, slots=True)
+class _Outcome:
+    """The outcome of a query. `snapshot` is `None` if it failed. The times are those of a monotonic clock."""
+
+    snapshot: QueueSnapshot | None = None
+    started_at: float = -inf
+    expires_at: float = -inf
+    current_until: float = -inf
+    """It is before `expires_at` if the query was slow."""
+
+
 class _CachedQuery:
     """A cached database query that all scrapes share. It keeps running when a scrape stops waiting for it.
 
     Args:
         query: Runs the query.
         scope: Which jobs the query counts, for the log.
-        wait_s: How long a scrape waits for the result.
         retry_soon: After a failure, retry after `CACHE_S` however long the failed query took.
         clock: A monotonic clock, in seconds.
 
     Attributes:
-        result: The latest result; `None` after a failure.
+        last: The outcome of the last query that has ended.
     """
 
     def __init__(
-        self,
-        query: Callable[[], Awaitable[QueueSnapshot]],
-        *,
-        scope: str,
-        wait_s: float,
-        retry_soon: bool,
-        clock: Callable[[], float],
+        self, query: Callable[[], Awaitable[QueueSnapshot]], *, scope: str, retry_soon: bool, clock: Callable[[], float]
     ) -> None:
-        self.result: QueueSnapshot | None = None
+        self.last = _Outcome()
         self._query = query
         self._scope = scope
-        self._wait_s = wait_s
         self._retry_soon = retry_soon
         self._clock = clock
         self._task: asyncio.Task[None] | None = None
-        self._due = self._fresh_until = -float("inf")
 
-    @property
-    def fresh(self) -> bool:
-        """Whether the result is no older than the cached result of a query that finished in time can be."""
-        return self._clock() < self._fresh_until
-
-    async def get(self) -> QueueSnapshot | None:
-        """Runs the query if the cache has expired. Returns `None` if it failed or is still running."""
-        if self._task is None and self._clock() >= self._due:
+    async def refresh(self, wait_s: float) -> None:
+        """Starts the query if the cache has expired, and waits up to `wait_s` seconds for a query that is running."""
+        if self._task is None and self._clock() >= self.last.expires_at:
             self._task = asyncio.create_task(self._run())
         if self._task is not None:
-            await asyncio.wait([self._task], timeout=self._wait_s)
-        return self.result if self._task is None else None
+            await asyncio.wait([self._task], timeout=wait_s)
 
     async def stop(self) -> None:
         """Cancels the query if it is running."""
@@ -329,18 +330,22 @@ class _CachedQuery:
             await cancel_and_wait([self._task])
 
     async def _run(self) -> None:
-        started = self._clock()
+        started_at = self._clock()
         try:
-            self.result = await self._query()
+            snapshot = await self._query()
         except Exception as error:
             # Catch everything: there may be no scrape waiting to receive the error, and the workers' own statistics are
             # still valid.
             log.warning("the database cannot be counted", jobs=self._scope, error=str(error))
-            self.result = None
-        took_s = self._clock() - started
-        cache_s = CACHE_S if self.result is None and self._retry_soon else max(CACHE_S, CACHE_FACTOR * took_s)
-        self._due = started + took_s + cache_s
-        self._fresh_until = started + min(took_s, self._wait_s) + CACHE_S
+            snapshot = None
+        took_s = self._clock() - started_at
+        cache_s = CACHE_S if snapshot is None and self._retry_soon else max(CACHE_S, CACHE_FACTOR * took_s)
+        self.last = _Outcome(
+            snapshot,
+            started_at,
+            expires_at=started_at + took_s + cache_s,
+            current_until=started_at + min(took_s, BRIEF_WAIT_S) + CACHE_S,
+        )
         self._task = None
 
 
@@ -350,8 +355,7 @@ class QueueMetrics:
     Args:
         read_stats: Returns the statistics of the worker processes.
         query_snapshot: Queries the database. Its argument is whether to count ended jobs too.
-        wait_s: The longest that a scrape waits for the database. A quarter of it goes to the count that includes ended
-            jobs.
+        wait_s: The longest that a scrape waits for the database. Half of it goes to the count that includes ended jobs.
         clock: A monotonic clock, in seconds.
     """
 
@@ -364,16 +368,15 @@ class QueueMetrics:
         clock: Callable[[], float] = lease_clock,
     ) -> None:
         self._read_stats = read_stats
-        self._all = _CachedQuery(
-            partial(query_snapshot, True), scope="all", wait_s=wait_s / 4, retry_soon=False, clock=clock
-        )
-        self._open = _CachedQuery(
-            partial(query_snapshot, False), scope="open", wait_s=wait_s * 3 / 4, retry_soon=True, clock=clock
-        )
+        self._wait_s = wait_s
+        self._clock = clock
+        self._all = _CachedQuery(partial(query_snapshot, True), scope="all", retry_soon=False, clock=clock)
+        self._open = _CachedQuery(partial(query_snapshot, False), scope="open", retry_soon=True, clock=clock)
 
     async def families(self) -> list[Family]:
         """Returns the current values of all metrics."""
-        snapshot = await self._snapshot()
+        await self._refresh()
+        snapshot = _to_serve(self._all.last, self._open.last, now=self._clock())
         stats = self._read_stats()
         families = collect(WORKER_METRICS, stats)
         if stats.exec is not None:
@@ -387,14 +390,24 @@ class QueueMetrics:
         await self._all.stop()
         await self._open.stop()
 
-    async def _snapshot(self) -> QueueSnapshot | None:
-        """Returns the full count if it is fresh, otherwise current open jobs plus the last count of ended jobs."""
-        full = await self._all.get()
-        if full is not None and self._all.fresh:
-            return full
-        current = await self._open.get()
-        previous = self._all.result
-        if current is None or previous is None:
-            return current
-        ended = [row for row in previous.counts if row.state in ENDED]
-        return replace(current, counts=[*current.counts, *ended])
+    async def _refresh(self) -> None:
+        """Renews the full count, and also counts the open jobs alone if that has failed, is slow or is cached long."""
+        wait_s = self._wait_s
+        if _to_serve(self._all.last, self._open.last, now=self._clock()) is not None:
+            wait_s = min(wait_s, BRIEF_WAIT_S)
+        await self._all.refresh(wait_s / 2)
+        full = self._all.last
+        if full.snapshot is None or self._clock() >= full.current_until:
+            await self._open.refresh(wait_s / 2)
+
+
+def _to_serve(full: _Outcome, of_open: _Outcome, *, now: float) -> QueueSnapshot | None:
+    """Returns the newest count of open jobs with the last one of ended jobs, or `None` if it failed or is too old."""
+    is_full_newer = full.snapshot is not None and full.started_at > of_open.started_at
+    newest = full if is_full_newer else of_open
+    if newest.snapshot is None or now > newest.expires_at + OVERDUE_S:
+        return None
+    if is_full_newer or full.snapshot is None:
+        return newest.snapshot
+    ended = [row for row in full.snapshot.counts if row.state in ENDED]
+    return replace(newest.snapshot, counts=[*newest.snapshot.counts, *ended])

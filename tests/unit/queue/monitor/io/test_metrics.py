@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from rota.errors import DatabaseAway
 from rota.model.metrics import ExecStats, Family, Value, collect
@@ -12,6 +13,7 @@ from rota.queue.monitor.io.metrics import (
     CACHE_S,
     DATABASE_METRICS,
     METRICS,
+    OVERDUE_S,
     WAIT_S,
     QueueMetrics,
     QueueSnapshot,
@@ -133,6 +135,43 @@ async def test_a_hanging_database_blocks_neither_scrapes_nor_shutdown() -> None:
     assert [values(families, name) for name in ("database_up", "jobs", "fenced_total")] == [{(): 0}, {}, {(): 1}]
     await metrics.stop()
     assert asyncio.all_tasks() == before
+
+
+@pytest.fixture
+def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rota.queue.monitor.io.metrics.BRIEF_WAIT_S", 0.02)
+
+
+async def test_the_last_count_is_served_while_the_next_one_runs(impatient) -> None:
+    database = FakeDatabase(history_s=0.1)
+    metrics = database.metrics(wait_s=3600)
+    first = await metrics.families()
+    database.responsive.clear()
+    for _ in range(3):
+        database.now += 20
+        assert await metrics.families() == first
+    assert database.queries == 3, "the scrapes share one count of all jobs and one of the open jobs"
+    database.responsive.set()
+    jobs = values(await metrics.families(), "jobs")
+    assert (jobs["film", "queued"], jobs["film", "done"]) == (3, 2000)
+
+
+@pytest.mark.parametrize("fails", [True, False])
+async def test_the_last_count_does_not_hide_an_outage(impatient, fails: bool) -> None:
+    database = FakeDatabase()
+    metrics = database.metrics(wait_s=0.05)
+    await metrics.families()
+    database.responsive.clear()
+    database.now += CACHE_S
+    assert values(await metrics.families(), "database_up") == {(): 1}
+    if fails:
+        database.unavailable = True
+        database.responsive.set()
+    else:
+        database.now += OVERDUE_S + 1
+    families = await metrics.families()
+    assert (values(families, "database_up"), values(families, "jobs")) == ({(): 0}, {})
+    await metrics.stop()
 
 
 async def test_recovery_is_noticed_soon_even_after_a_slow_failure() -> None:
