@@ -31,7 +31,7 @@ _ERRORS: Final = {
     409: "Its current state does not allow this.",
     413: "The body is too large.",
     429: "There were too many attempts. Try again later.",
-    503: "The database is unavailable.",
+    503: "The database is unavailable, or has not finished a query in time.",
 }
 
 

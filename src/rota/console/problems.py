@@ -44,6 +44,12 @@ def unavailable(name: str, error: Exception) -> Problem:
     return Problem(503, f"The database {name} {reason}")
 
 
+def timed_out(name: str | None = None) -> Problem:
+    """Returns the error for a query that the database has cancelled. `name` is that of one of several databases."""
+    database = "The database" if name is None else f"The database {name}"
+    return Problem(503, f"{database} did not finish a query in time. Try again in a moment.")
+
+
 def problem_of(error: Exception) -> Problem | None:
     """Returns the response for an error, or None if the error is a bug.
 

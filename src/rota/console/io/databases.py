@@ -8,13 +8,14 @@ from rota.app import App
 from rota.console.accounts.io.known_logins import KnownLogins
 from rota.console.database_names import accounts_name, replica_dsn, shown_names
 from rota.console.io.state import LoopState
-from rota.console.problems import Problem, unavailable
+from rota.console.problems import Problem, timed_out, unavailable
 from rota.console.replica.io.reader import Replica
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
 from rota.io.postgres import framework
 from rota.io.postgres.database import Database
+from rota.io.postgres.error_classes import is_timeout
 
 CHECK_S: Final = 1.0
 """The interval at which the availability of each of several databases is checked."""
@@ -92,6 +93,8 @@ class DatabaseState(LoopState):
             raise
         except Exception as error:
             log.warning("database is left out", database=self.name, error=_reason(error), exc_info=_is_bug(error))
+            if is_timeout(error):
+                raise timed_out(self.name) from None
             raise unavailable(str(self.name), error) from None
 
     async def stop(self) -> None:

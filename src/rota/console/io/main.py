@@ -25,10 +25,11 @@ from rota.console.io.databases import Databases
 from rota.console.io.routes import Route, Routes, routes_of
 from rota.console.io.section import Reply, Section
 from rota.console.io.templates import static_response
-from rota.console.problems import Problem, problem_of
+from rota.console.problems import Problem, problem_of, timed_out
 from rota.console.views import Page, Redirect
 from rota.io.logs.log import get_logger
 from rota.io.loop_local import LoopLocal
+from rota.io.postgres.error_classes import is_timeout
 
 log = get_logger("rota.console")
 
@@ -201,7 +202,7 @@ class Console:
         return responses.page_response(visit, reply, menu=menu, can=can)
 
     def _error_response(self, visit: Visit, error: Exception) -> Response:
-        problem = problem_of(error)
+        problem = timed_out() if is_timeout(error) else problem_of(error)
         if problem is None:
             log.error("console request failed", path=visit.path, exc_info=error)
             problem = Problem(500, "The console has a bug. Its log has the details.")

@@ -344,6 +344,8 @@ def _other_error(error: Exception, target: Target) -> RotaError | None:
             )
         case asyncpg.ReadOnlySQLTransactionError():
             return DatabaseAway(READ_ONLY.format(place=target.shown))
+        case asyncpg.QueryCanceledError() | asyncpg.LockNotAvailableError():
+            return DatabaseAway(f"The database at {target.shown} did not finish a statement in time: {error}.")
         case _ if is_unavailable(error):
             reason = str(error).strip() or type(error).__name__
             return DatabaseAway(f"The database at {target.shown} does not answer: {reason}.")

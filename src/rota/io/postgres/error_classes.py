@@ -70,6 +70,11 @@ def is_at_limit(error: BaseException) -> bool:
     return isinstance(error, asyncpg.TooManyConnectionsError) or _AT_LIMIT.search(str(error)) is not None
 
 
+def is_timeout(error: BaseException) -> bool:
+    """Whether one of Rota's errors means that the server is up, but has cancelled a slow or blocked statement."""
+    return isinstance(error.__cause__, asyncpg.QueryCanceledError | asyncpg.LockNotAvailableError)
+
+
 def is_outage(error: BaseException) -> bool:
     """Whether the error of a batch would be the same for any part of it, because the database is unavailable or busy.
 
