@@ -13,6 +13,10 @@ CREATE TABLE :"schema".rollup (
     goal                timestamptz NOT NULL DEFAULT '-infinity',  -- the watermark, as roll_up last set it
     writers             text[]      NOT NULL DEFAULT '{}',         -- transactions that may not have seen that watermark
     rolled_at           timestamptz NOT NULL DEFAULT '-infinity',
+    -- Among the jobs that ended before measured_before, the time in an id is at most id_skew_s from created_at. A listing
+    -- by age can therefore use the primary key and miss no job. An index on created_at would slow each completion.
+    measured_before     timestamptz NOT NULL DEFAULT '-infinity',
+    id_skew_s           double precision NOT NULL DEFAULT 0,
     CONSTRAINT rollup_pkey PRIMARY KEY (only_row)
 );
 
@@ -165,6 +169,10 @@ BEGIN
         RETURNING c.*
     ), verdict AS MATERIALIZED (
         SELECT count(*) < rows_max AS complete FROM taken
+    ), to_measure_again AS (
+        UPDATE :"schema".rollup AS r
+        SET measured_before = least(r.measured_before, (SELECT min(t.finished_at) FROM taken AS t WHERE t.jobs > 0))
+        WHERE r.only_row
     ), by_tenant AS MATERIALIZED (
         SELECT CASE WHEN NOT c.charted OR c.finished_at < week_from THEN NULL
                     WHEN c.finished_at >= hour_from THEN date_bin('1 minute', c.finished_at, 'epoch')
@@ -230,6 +238,26 @@ BEGIN
 END
 $$;
 
+-- Extends id_skew_s to about `rows_max` more of the counted jobs. Returns whether any are left.
+CREATE FUNCTION :"schema".measure_id_skew(rows_max integer) RETURNS boolean
+    LANGUAGE plpgsql SET plan_cache_mode = force_custom_plan SET jit = off AS $$
+DECLARE
+    r      :"schema".rollup;
+    upto   timestamptz;
+    skew_s double precision;
+BEGIN
+    SELECT * FROM :"schema".rollup WHERE only_row INTO r;
+    upto := coalesce((
+        SELECT e.finished_at FROM :"schema".ended_jobs AS e
+        WHERE e.finished_at > r.measured_before AND e.finished_at < r.counted_before
+        ORDER BY e.finished_at OFFSET rows_max LIMIT 1), r.counted_before);
+    SELECT max(:id_skew_s(e)) FROM :"schema".ended_jobs AS e
+    WHERE e.finished_at >= r.measured_before AND e.finished_at < upto INTO skew_s;
+    UPDATE :"schema".rollup SET measured_before = upto, id_skew_s = greatest(id_skew_s, skew_s) WHERE only_row;
+    RETURN upto < r.counted_before;
+END
+$$;
+
 -- Advances the rollup by about `rows_max` jobs or changes, unless another session is doing so. Returns whether there
 -- is more to do at once. Call it in a transaction of its own.
 CREATE FUNCTION :"schema".roll_up(rows_max integer DEFAULT 200000) RETURNS boolean
@@ -286,6 +314,7 @@ BEGIN
     SET counted_before = r.counted_before, goal = r.goal, writers = r.writers,
         rolled_at = CASE WHEN more THEN '-infinity' ELSE clock_timestamp() END
     WHERE only_row;
+    more := :"schema".measure_id_skew(rows_max) OR more;
     -- Updating a row of error_counts costs about ten times as much as counting a job.
     RETURN :"schema".total_errors(rows_max / 10 + 1) OR more;
 END

@@ -245,3 +245,60 @@ async def test_the_commands_age_filter_finds_a_job_from_a_long_transaction(migra
     finally:
         await database.stop()
     assert [job.kind for job in page.jobs] == ["late"]
+
+
+ENDED_JOBS = """
+    INSERT INTO rota.ended_jobs (id, created_at, run_after, finished_at, kind, payload, state, place, lease_epoch,
+                                 priority, tries)
+    SELECT (rota.uuid_v7_head(at, 0) || rota.uuid_v7_tail())::uuid, at + interval '{shift}', at, at, '{kind}', '1',
+           'done', 'worker', 1, 0, 1
+    FROM generate_series({hours}) AS n, LATERAL (SELECT now() - n * interval '1 hour') AS t (at)"""
+HISTORY = ENDED_JOBS.format(kind="plain", hours="10, 200", shift="0")
+ROLL_UP = "SELECT rota.roll_up()"
+ODD_JOBS = {
+    "inserted": "{odd}",
+    "measured": f"{{odd}}; {ROLL_UP}",
+    "partly measured": "{odd}; SELECT rota.roll_up(20)",
+    "inserted behind the rollup": f"{ROLL_UP}; {{odd}}",
+    "measured again": f"{ROLL_UP}; {{odd}}; {ROLL_UP}",
+    "partly measured again": f"{ROLL_UP}; {{odd}}; SELECT rota.roll_up(20)",
+    "counted before an upgrade": f"{{odd}}; {ROLL_UP}; UPDATE rota.rollup SET measured_before = DEFAULT, id_skew_s = 0",
+}
+
+
+@pytest.mark.parametrize("steps", ODD_JOBS.values(), ids=ODD_JOBS)
+async def test_the_commands_age_filters_find_ended_jobs_whose_ids_have_another_time(empty, small_bounds, steps):
+    old = ENDED_JOBS.format(kind="old", hours="50, 50", shift="-300 hours")
+    new = ENDED_JOBS.format(kind="new", hours="60, 60", shift="59 hours")
+    for statement in (HISTORY, *steps.format(odd=f"{old}; {new}").split("; ")):
+        await empty.fetch(statement)
+
+    async def kinds(wanted: JobFilter) -> list[str]:
+        page = await list_page(Store(empty), wanted, (), limit=3, below=None, examined_max=0)
+        return [job.kind for job in page.jobs]
+
+    assert await kinds(JobFilter(older_s=150 * 3600)) == ["old", "plain", "plain"]
+    assert await kinds(JobFilter(older_s=250 * 3600)) == ["old"]
+    assert await kinds(JobFilter(newer_s=2 * 3600)) == ["new"]
+
+
+async def test_the_commands_age_filters_page_like_a_plain_query(filled: Database, small_bounds, seed: int) -> None:
+    random, store = Random(seed), Store(filled)
+    await filled.fetch(ROLL_UP)
+    start_s = (datetime.now(UTC) - START).total_seconds()
+    for _ in range(20):
+        # Half a minute from any job, so that the time that passes changes nothing.
+        older_s, newer_s = sorted(start_s - 60 * random.randrange(400) - 30 for _ in range(2))
+        wanted = JobFilter(
+            kinds=random.choice([None, ("Émail",)]),
+            states=random.choice([None, (State.QUEUED,), (State.DONE, State.FAILED)]),
+            older_s=random.choice([None, older_s]),
+            newer_s=random.choice([None, newer_s]),
+        )
+        page = await list_page(store, wanted, (), limit=30, below=None, examined_max=0)
+        listed = [job.id for job in page.jobs]
+        while page.next is not None:
+            page = await list_page(store, wanted, (), limit=30, below=page.next, examined_max=0)
+            assert page.jobs, wanted
+            listed += [job.id for job in page.jobs]
+        assert listed == [job.id for job in await store.page(wanted, limit=400)], wanted

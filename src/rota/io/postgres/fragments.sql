@@ -231,23 +231,37 @@
     CASE WHEN {job}.state = 'done' AND isfinite({job}.started_at) AND isfinite({job}.finished_at)
          THEN greatest(date_part('epoch', {job}.finished_at - {job}.started_at), 0) END
 
--- The ids of the leased jobs that wait in their worker for a slot. Celery's worker records that. Rota's own does not
+-- How far the time in a job's id is from its created_at, as after a long transaction. Times set by hand may be infinite.
+:id_skew_s(job) =
+    least(abs(('x' || encode(substr(uuid_send({job}.id), 1, 6), 'hex'))::bit(48)::bigint::double precision / 1000
+              - date_part('epoch', {job}.created_at)), 1e12)
+
+-- The row of a job table or of the view jobs with this id, for a lookup in a loop. With a plain =, a plan that was made
+-- while ended_jobs was empty may read all of ended_jobs_kind, which ends with the id. Only the primary key has this order.
+:job_by_id(table, id) =
+    SELECT * FROM :"schema".{table} AS by_id WHERE by_id.id BETWEEN {id} AND {id} ORDER BY by_id.id LIMIT 1
+
+-- The leased jobs that wait in their worker for a slot. Celery's worker records that. Rota's own does not
 -- record the start of a short job (prefetch.sql), so such jobs count as running while their worker has slots for them.
+-- Do not join it with the jobs: if the statistics show no leased job, the plan computes it anew for each one.
 :prefetched_jobs =
-    SELECT o.id FROM :"schema".open_jobs AS o WHERE o.state = 'leased' AND o.prefetch_epoch = o.lease_epoch
+    SELECT o.id, o.kind, o.tenant FROM :"schema".open_jobs AS o WHERE o.state = 'leased' AND o.prefetch_epoch = o.lease_epoch
     UNION ALL
-    SELECT ranked.id FROM (
+    SELECT ranked.id, ranked.kind, ranked.tenant FROM (
         SELECT held.*, count(*) FILTER (WHERE held.shares_slots AND NOT held.over_limit)
                            OVER (PARTITION BY held.leased_by ORDER BY held.marked, held.started_at, held.id) AS slot
         FROM (
-            SELECT o.id, o.leased_by, o.started_at, mark.marked, (s.facts ->> 'concurrency')::integer AS slots,
+            SELECT o.id, o.kind, o.tenant, o.leased_by, o.started_at, mark.marked,
+                   (s.facts ->> 'concurrency')::integer AS slots,
                    s.facts -> 'concurrency_kinds' ? o.kind AS shares_slots,
                    row_number() OVER (PARTITION BY o.leased_by, o.kind ORDER BY mark.marked, o.started_at, o.id)
                        > coalesce((s.kinds ->> o.kind)::integer, 0) AS over_limit
-            FROM :"schema".open_jobs AS o LEFT JOIN :"schema".servers AS s ON s.holder = o.leased_by
+            FROM :"schema".open_jobs AS o
+            LEFT JOIN LATERAL (SELECT * FROM :"schema".servers AS s WHERE s.holder = o.leased_by LIMIT 1) AS s ON true
             CROSS JOIN LATERAL (SELECT o.heartbeat_at = o.started_at - interval '1 microsecond' AS marked) AS mark
-            WHERE o.state = 'leased' AND o.leased_by IN (
-                SELECT m.leased_by FROM :"schema".open_jobs AS m WHERE m.state = 'leased' AND m.heartbeat_at < m.started_at)
+            WHERE o.state = 'leased' AND o.leased_by = ANY (ARRAY(
+                SELECT DISTINCT m.leased_by FROM :"schema".open_jobs AS m
+                WHERE m.state = 'leased' AND m.heartbeat_at < m.started_at))
         ) AS held
     ) AS ranked
     WHERE ranked.marked AND (ranked.over_limit OR ranked.shares_slots AND ranked.slot > nullif(ranked.slots, 0))

@@ -24,6 +24,9 @@ ID_TOLERANCE_S: Final = 60.0
 """How far the time in an id may be from `created_at`, which is the start of the enqueueing transaction."""
 LOWEST_ID: Final = JobId(UUID(int=0))
 HIGHEST_ID: Final = JobId(UUID(int=2**128 - 1))
+ALL_IDS: Final = (LOWEST_ID, HIGHEST_ID)
+_ID_ROUNDING_S: Final = 0.002
+"""An id has whole milliseconds."""
 
 Path = tuple[str, ...]
 """The keys and array indexes that lead to a field of a JSON document."""
@@ -253,6 +256,31 @@ class SearchFilter:
 
 
 @dataclass(frozen=True, slots=True)
+class IdBounds:
+    """What is known about the ids of the jobs that were created in a time range.
+
+    Attributes:
+        skew_s: How far the time in an id can be from `created_at`, for the jobs that the rollup has measured.
+        lowest: The lowest id of another job that was created since the start of the range, if there is one.
+        highest: The highest id of another job that was created until its end, if there is one.
+    """
+
+    skew_s: float
+    lowest: JobId | None
+    highest: JobId | None
+
+    def id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
+        """Returns the lowest id that a job of the range can have, and an id above the highest."""
+        skew_s = self.skew_s + _ID_ROUNDING_S
+        lowest, above = ALL_IDS
+        if wanted.since is not None:
+            lowest = min(_id_at(wanted.since, -skew_s), self.lowest or HIGHEST_ID)
+        if wanted.until is not None:
+            above = max(_id_at(wanted.until, skew_s), _id_above(self.highest or LOWEST_ID))
+        return lowest, above
+
+
+@dataclass(frozen=True, slots=True)
 class IdPage:
     """The ids of matching jobs, newest first.
 
@@ -316,6 +344,10 @@ def _ago(now: datetime, seconds: float | None) -> datetime | None:
         return now - timedelta(seconds=seconds)
     except OverflowError:
         return datetime(1, 1, 2, tzinfo=UTC)
+
+
+def _id_above(job_id: JobId) -> JobId:
+    return JobId(UUID(int=min(job_id.int + 1, HIGHEST_ID.int)))
 
 
 def _id_at(time: datetime, offset_s: float) -> JobId:

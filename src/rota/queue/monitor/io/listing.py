@@ -5,11 +5,11 @@ from datetime import datetime
 
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
-from rota.queue.job import JobFilter
-from rota.queue.monitor.io.search import UNBOUNDED, JobSearch
-from rota.queue.monitor.io.statistics import monitor_statements
+from rota.queue.job import JobFilter, JobRow
+from rota.queue.monitor.io.search import UNBOUNDED, JobSearch, RangeSearch
+from rota.queue.monitor.io.statistics import Statistics, monitor_statements
 from rota.queue.monitor.overview import EVERYTHING
-from rota.queue.monitor.search import PayloadMatch, SearchFilter, SearchPage
+from rota.queue.monitor.search import ALL_IDS, PayloadMatch, SearchFilter, SearchPage
 from rota.queue.monitor.substates import Substate
 
 
@@ -34,12 +34,37 @@ async def list_page(
         wanted = replace(wanted, payload=payload, metadata=metadata, substates=substates, worker=worker, queues=queues)
         bound = examined_max if payload or metadata or queues or worker is not None else UNBOUNDED
         return await search.page(wanted, limit=limit, below=below, examined_max=bound)
-    # The search finds a time range through the ids, and can miss a job that was enqueued in a long transaction.
-    is_indexed = session["allowed"] and wanted.since is None and wanted.until is None
-    if is_indexed and not (page := await search.page(wanted, limit=limit, below=below)).partial:
-        return page
-    # This needs only the view `jobs`, and reads as far as it takes.
-    rows = await store.page(job_filter, limit=limit + 1, below=below)
+    if not session["allowed"]:
+        # This needs only the view `jobs`.
+        return _page(await store.page(job_filter, limit=limit + 1, below=below), limit)
+    if wanted.indexed:
+        return await search.page(wanted, limit=limit, below=below, examined_max=UNBOUNDED)
+    return _page(await _list_by_age(store, job_filter, wanted, limit=limit + 1, below=below), limit)
+
+
+async def _list_by_age(
+    store: Store, job_filter: JobFilter, wanted: SearchFilter, *, limit: int, below: JobId | None
+) -> list[JobRow]:
+    """Returns the newest matching jobs. Unlike a plain search, it misses no job from a long transaction."""
+    # If the newest jobs all match, no range is needed. Finding one may read a long queue.
+    newest = await RangeSearch(store.database, ALL_IDS).page(wanted, limit=limit, below=below, examined_max=limit)
+    if _is_complete(newest, limit):
+        return list(newest.jobs)
+    lowest, above = await Statistics(store.database).id_range(wanted)
+    below = min(below or above, above)
+    in_range = await RangeSearch(store.database, (lowest, above)).page(wanted, limit=limit, below=below)
+    if _is_complete(in_range, limit):
+        return list(in_range.jobs)
+    # A search is bounded. This reads as far as it takes.
+    return await store.page(job_filter, limit=limit, below=below)
+
+
+def _is_complete(page: SearchPage, limit: int) -> bool:
+    return page.next is None or len(page.jobs) == limit
+
+
+def _page(rows: list[JobRow], limit: int) -> SearchPage:
+    """Makes a page from up to `limit` + 1 jobs. The last one shows that there is a next page."""
     return SearchPage(rows[:limit], rows[limit - 1].id if len(rows) > limit else None, partial=False, examined=0)
 
 

@@ -7,7 +7,7 @@ Every method raises `DatabaseAway` if the database is unavailable, and `SchemaEr
 import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Final
 
 from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.io.postgres.database import Database
@@ -47,6 +47,9 @@ from rota.queue.monitor.overview import (
 )
 from rota.queue.monitor.queues import QueueList
 from rota.queue.monitor.series import Series, Span
+
+FAILURES_SEARCHED: Final = 2000
+"""How many of the last failures are read to find a tenant's, before its own are sorted instead."""
 
 
 class MonitorQueries:
@@ -101,7 +104,7 @@ class MonitorQueries:
 
     async def failed(self, *, viewer: Viewer = EVERYTHING, limit: int = FAILED_MAX) -> list[Failure]:
         """Returns the most recently failed jobs, newest first, with truncated errors."""
-        rows = await self._fetch("last_failed.sql", viewer.tenant, limit, ERROR_MAX)
+        rows = await self._fetch("last_failed.sql", viewer.tenant, limit, ERROR_MAX, FAILURES_SEARCHED)
         return [
             Failure(JobId(row["id"]), row["kind"], row["tenant"], row["tries"], row["finished_at"], row["error"])
             for row in rows

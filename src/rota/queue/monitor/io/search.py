@@ -18,8 +18,8 @@ from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
 from rota.queue.job import State
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
-from rota.queue.monitor.overview import JobCount, Viewer, counted_at
-from rota.queue.monitor.search import HIGHEST_ID, ID_TOLERANCE_S, LOWEST_ID, IdPage, Matches, SearchFilter, SearchPage
+from rota.queue.monitor.overview import EVERYTHING, JobCount, Viewer, counted_at
+from rota.queue.monitor.search import ALL_IDS, ID_TOLERANCE_S, IdPage, Matches, SearchFilter, SearchPage
 from rota.queue.new_job import NO_TENANT
 
 EXAMINED_MAX: Final = 10_000
@@ -124,11 +124,11 @@ class JobSearch:
         return Matches(sum(_matching(one, wanted) for one in counts), None, counted_at(counts))
 
     async def _id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
-        if wanted.id_range != (LOWEST_ID, HIGHEST_ID):
+        if wanted.id_range != ALL_IDS:
             (ids,) = await self._sql.fetch("ids_follow_time.sql", EXAMINED_MAX, ID_TOLERANCE_S)
             if ids["follow"]:
                 return wanted.id_range
-        return LOWEST_ID, HIGHEST_ID
+        return ALL_IDS
 
     def _tenants(self, wanted: SearchFilter) -> tuple[str | None, bool]:
         """Returns the tenant to search (None: all), and whether to add the jobs that have no tenant."""
@@ -193,6 +193,17 @@ class JobSearch:
     async def _ids(self, name: str, *args: Any) -> list[JobId]:
         ids: list[JobId] = (await self._sql.fetch(name, *args))[0]["ids"]
         return ids
+
+
+class RangeSearch(JobSearch):
+    """Searches all tenants' jobs in a given range of ids, instead of estimating that from the filter's times."""
+
+    def __init__(self, database: Database, id_range: tuple[JobId, JobId]) -> None:
+        super().__init__(database, EVERYTHING)
+        self._range = id_range
+
+    async def _id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
+        return self._range
 
 
 class WorkflowSearch(JobSearch):

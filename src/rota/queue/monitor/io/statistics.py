@@ -14,10 +14,12 @@ from rota.io.health.housekeeping import HousekeepingFailures
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
+from rota.model.ids import JobId
 from rota.queue.fleet.servers import LIVE_S
-from rota.queue.job import State
+from rota.queue.job import ENDED, State
 from rota.queue.monitor.overview import JobCount, Viewer, counted_at
 from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
+from rota.queue.monitor.search import ALL_IDS, IdBounds, SearchFilter
 from rota.queue.monitor.series import STEPS, Point, Series, Span
 
 QUEUED_LIVE_MAX: Final = 25_000
@@ -36,6 +38,8 @@ WORKERS_QUICK_COUNT_AGE_S: Final = 600.0
 """The same for a quick count. A command renews that itself, so the worker only has to notice when it becomes slow."""
 UNCOUNTED_MAX: Final = 2000
 """A reader advances the rollup if it would otherwise read more ended jobs, or more changes, than this."""
+UNMEASURED_MAX: Final = 50_000
+"""The most ended jobs that a listing by age reads to find its range of ids, if the rollup is behind."""
 ROLLUP_EVERY_S: Final = 2.0
 """The least time between two rollups by readers. Each one rewrites a row for every tenant whose jobs ended."""
 ROLLUP_ROWS: Final = 200_000
@@ -135,6 +139,17 @@ class Statistics:
         step_s, points = STEPS[span]
         rows = await self._sql.fetch("series.sql", scopes, kind, step_s, points)
         return Series(span, step_s, [Point(**row) for row in rows])
+
+    async def id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
+        """Returns a range that has the id of every job that was created in the filter's time range."""
+        (access,) = await self._sql.fetch("access.sql", None)
+        if not access["readable"]:
+            return ALL_IDS
+        if access["writable"]:
+            await self._catch_up()
+        has_open = not ENDED.issuperset(wanted.possible_states)
+        rows = await self._sql.fetch("id_bounds.sql", wanted.since, wanted.until, has_open, UNMEASURED_MAX)
+        return IdBounds(**rows[0]).id_range(wanted) if rows else ALL_IDS
 
     async def roll_up(self, *, for_s: float = float("inf")) -> None:
         """Advances the rollup until it is current or `for_s` seconds have passed, unless another session does so.

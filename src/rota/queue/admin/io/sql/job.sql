@@ -4,7 +4,7 @@
 --   above which a value is not read integer, $6 most characters of a value integer.
 -- Rows, at most two: the columns of the view jobs, and contents_shown boolean. A value that was not read is ''.
 -- Locks: none.
--- Index: the primary keys.
+-- Index: the primary keys, which the order selects.
 SELECT :listed_columns, j.trace, now() AS now, may.own AND $4 AS contents_shown,
        :each_private(CASE WHEN may.own THEN j.{name} END AS {name}),
        CASE WHEN may.own AND $4 THEN j.progress END AS progress,
@@ -14,4 +14,5 @@ SELECT :listed_columns, j.trace, now() AS now, may.own AND $4 AS contents_shown,
             WHEN pg_column_size(j.result) > $5 THEN '' ELSE left(j.result::text, $6) END AS result
 FROM :"schema".jobs AS j CROSS JOIN LATERAL (SELECT $3::text IS NULL OR j.tenant IS NOT NULL AS own) AS may
 WHERE j.id >= $1 AND j.id <= $2 AND ($3 IS NULL OR j.tenant IS NULL OR j.tenant = $3)
+ORDER BY j.id
 LIMIT 2

@@ -6,5 +6,5 @@
 SELECT given.id, job.preview
 FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
     SELECT CASE WHEN pg_column_size(j.payload) > $2 THEN '' ELSE left(j.payload::text, $3) END AS preview
-    FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
+    FROM (:job_by_id(jobs, given.id)) AS j
 ) AS job

@@ -42,7 +42,7 @@ WITH child AS MATERIALIZED (
     SELECT link.relation, link.name, link.number, link.position, link.id, coalesce(j.kind, link.kind),
            coalesce(j.state, link.state), j.kind IS NOT NULL, link.step, coalesce(j.last_error, link.error), j.tenant
     FROM link LEFT JOIN LATERAL (
-        SELECT j.kind, j.state, j.tenant, j.last_error FROM :"schema".jobs AS j WHERE j.id = link.id LIMIT 1
+        SELECT j.kind, j.state, j.tenant, j.last_error FROM (:job_by_id(jobs, link.id)) AS j
     ) AS j ON true
 ), ranked AS MATERIALIZED (
     SELECT m.*, row_number() OVER (

@@ -19,7 +19,7 @@ SELECT s.name, s.type, s.state, s.number, CASE WHEN $4::boolean THEN left(s.resu
             THEN nullif(CASE s.type WHEN 'receive' THEN s.timeout_at ELSE s.due_at END, :never)
             END AS due_at,
        CASE WHEN $6::text IS NULL OR s.child_id IS NULL
-                 OR (SELECT coalesce(j.tenant, $6) = $6 FROM :"schema".jobs AS j WHERE j.id = s.child_id LIMIT 1)
+                 OR (SELECT coalesce(j.tenant, $6) = $6 FROM (:job_by_id(jobs, s.child_id)) AS j)
             THEN s.child_id END AS child_id,
        joined.jobs, joined.jobs_open, s.abandoned, s.topic,
        (SELECT count(every.number) FROM :"schema".steps AS every WHERE every.job_id = $1) AS total

@@ -64,12 +64,20 @@ WITH clock AS MATERIALIZED (
     FROM job CROSS JOIN live
     WHERE live.kinds ? job.kind
 ), line AS MATERIALIZED (
-    SELECT o.priority
-    FROM job CROSS JOIN clock CROSS JOIN :"schema".open_jobs AS o
-    WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = job.kind AND o.run_after <= clock.now
-      AND job.state = 'queued' AND o.queue IS NOT DISTINCT FROM job.queue
-      AND (o.priority > job.priority
-           OR o.priority = job.priority AND (o.run_after, o.id) < (job.run_after, job.id))
+    -- Two ranges of the index, so that the jobs behind this one are not read.
+    SELECT ahead.priority
+    FROM job CROSS JOIN clock CROSS JOIN LATERAL (
+        (SELECT o.priority, o.queue FROM :"schema".open_jobs AS o
+         WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = job.kind AND o.priority > job.priority
+           AND o.run_after <= clock.now
+         ORDER BY o.priority DESC, o.run_after)
+        UNION ALL
+        (SELECT o.priority, o.queue FROM :"schema".open_jobs AS o
+         WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = job.kind AND o.priority = job.priority
+           AND o.run_after <= least(clock.now, job.run_after) AND (o.run_after, o.id) < (job.run_after, job.id)
+         ORDER BY o.run_after, o.id)
+        OFFSET 0) AS ahead
+    WHERE job.state = 'queued' AND ahead.queue IS NOT DISTINCT FROM job.queue
     LIMIT $3
 ), recent AS MATERIALIZED (
     SELECT e.kind = (SELECT job.kind FROM job) AND e.started_at IS NOT NULL AS alike, e.started_at

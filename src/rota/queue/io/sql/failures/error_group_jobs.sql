@@ -21,7 +21,7 @@ SELECT j.id, j.tenant, j.state, newest.tries AS failed_tries, left(coalesce(t.er
        coalesce(t.ended_at, j.finished_at) AS failed_at,
        CASE WHEN count(shown.traceback) OVER (ORDER BY j.id DESC) = 1 THEN shown.traceback END AS traceback
 FROM newest
-CROSS JOIN LATERAL (SELECT * FROM :"schema".jobs AS job WHERE job.id = newest.job_id LIMIT 1) AS j
+CROSS JOIN LATERAL (:job_by_id(jobs, newest.job_id)) AS j
 LEFT JOIN LATERAL (
     SELECT * FROM :"schema".tries AS try WHERE try.job_id = newest.job_id AND try.epoch = newest.epoch LIMIT 1
 ) AS t ON true

@@ -1,14 +1,14 @@
 -- Returns the most recently failed jobs.
 -- Parameters: $1 tenant text (selects its jobs and those without a tenant; null: all), $2 limit integer, $3 maximum
---   length of an error integer.
+--   length of an error integer, $4 how many of the last failures to search for the tenant's integer.
 -- Rows, newest first: id, kind, tenant, tries, finished_at, error.
 -- Locks: none.
--- Index: ended_jobs_failed for the last 2,000 failures. If too few of these are the tenant's, it has few failures, and
+-- Index: ended_jobs_failed for the last $4 failures. If too few of these are the tenant's, it has few failures, and
 --   ended_jobs_tenant and ended_jobs_kind find all of them. Each inner ORDER BY is there to choose its index.
 WITH RECURSIVE newest AS MATERIALIZED (
     SELECT f.id, f.finished_at
     FROM (SELECT e.id, e.finished_at, e.tenant FROM :"schema".ended_jobs AS e WHERE e.state = 'failed'
-          ORDER BY e.finished_at DESC, e.id DESC LIMIT greatest($2::integer, 2000)) AS f
+          ORDER BY e.finished_at DESC, e.id DESC LIMIT greatest($2::integer, $4::integer)) AS f
     WHERE $1::text IS NULL OR f.tenant IS NULL OR f.tenant = $1
     LIMIT $2
 ), kinds (kind) AS (
@@ -34,5 +34,5 @@ WITH RECURSIVE newest AS MATERIALIZED (
     LIMIT $2
 )
 SELECT e.id, e.kind, e.tenant, e.tries, e.finished_at, left(coalesce(e.last_error, ''), $3) AS error
-FROM last CROSS JOIN LATERAL (SELECT * FROM :"schema".ended_jobs AS e WHERE e.id = last.id LIMIT 1) AS e
+FROM last CROSS JOIN LATERAL (:job_by_id(ended_jobs, last.id)) AS e
 ORDER BY e.finished_at DESC, e.id DESC

@@ -17,7 +17,7 @@ WITH wanted AS NOT MATERIALIZED (
            OR j.created_at <= coalesce($8::timestamptz, now()) - make_interval(secs => $4))
       AND ($5::double precision IS NULL
            OR j.created_at >= coalesce($8::timestamptz, now()) - make_interval(secs => $5))
-      AND ($6::uuid IS NULL OR j.id < $6)
+      AND j.id < coalesce($6::uuid, 'ffffffff-ffff-ffff-ffff-ffffffffffff')
 )
 (SELECT * FROM wanted AS w
  WHERE w.finished_at IS NULL AND w.state <> 'done' AND ($2::text[] IS NULL OR w.state = ANY ($2))

@@ -11,6 +11,6 @@ FROM unnest($2::text[]) WITH ORDINALITY AS given(step, number) CROSS JOIN LATERA
     WHERE d.job_id = $1::uuid AND d.step = given.step AND d.state IS NULL AND d.type <> 'spawn'
     ORDER BY d.position LIMIT $3::integer
 ) AS d LEFT JOIN LATERAL (
-    SELECT j.state, j.key_stage, j.run_after FROM :"schema".jobs AS j WHERE j.id = d.awaited_id LIMIT 1
+    SELECT j.state, j.key_stage, j.run_after FROM (:job_by_id(jobs, d.awaited_id)) AS j
 ) AS j ON true
 ORDER BY given.number, d.position

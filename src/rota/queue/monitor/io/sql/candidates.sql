@@ -139,6 +139,8 @@ WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
         SELECT e.id FROM :"schema".ended_jobs AS e
         WHERE e.tenant IS NOT NULL AND e.tenant COLLATE "C" = ANY (ARRAY[$6]) AND e.kind COLLATE "C" = g.kind
           AND e.state COLLATE "C" = g.state AND e.id < $1 AND e.id >= g.lowest
+          -- This lowers the estimate. With few tenants, the planner would take the range of ids for narrower.
+          AND e.tenant COLLATE "C" BETWEEN $6 AND $6
         ORDER BY e.tenant COLLATE "C" DESC, e.id DESC LIMIT $3) AS found
     WHERE $6 IS NOT NULL
     UNION ALL

@@ -14,5 +14,4 @@ SELECT (SELECT j.id FROM :"schema".jobs AS j ORDER BY j.id DESC OFFSET $1::integ
                (SELECT e.id, e.created_at FROM :"schema".ended_jobs AS e ORDER BY e.id LIMIT 20)
                UNION ALL
                (SELECT e.id, e.created_at FROM :"schema".ended_jobs AS e ORDER BY e.id DESC LIMIT 20)) AS sample
-           WHERE abs(('x' || left(replace(sample.id::text, '-', ''), 12))::bit(48)::bigint / 1000.0
-                     - date_part('epoch', sample.created_at)) > $2::double precision) AS follow
+           WHERE :id_skew_s(sample) > $2::double precision) AS follow

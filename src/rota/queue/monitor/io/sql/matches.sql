@@ -19,7 +19,7 @@ WITH field AS MATERIALIZED (
 SELECT ARRAY(
     SELECT j.id
     FROM unnest($1::uuid[]) WITH ORDINALITY AS given (id, number)
-    CROSS JOIN LATERAL (SELECT * FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1) AS j
+    CROSS JOIN LATERAL (:job_by_id(jobs, given.id)) AS j
     WHERE ($3::text[] IS NULL OR j.kind = ANY ($3)) AND j.state = ANY ($4::text[])
       AND ($5::text IS NULL OR j.tenant = $5 OR $6::boolean AND j.tenant IS NULL)
       AND ($7::boolean IS NULL OR (j.run_after <= now()) = $7)

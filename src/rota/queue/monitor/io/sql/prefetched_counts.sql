@@ -3,7 +3,6 @@
 -- Rows: kind, jobs bigint.
 -- Locks: none.
 -- Index: open_jobs_lease. It reads all leased rows.
-SELECT o.kind, count(*) AS jobs FROM :"schema".open_jobs AS o
-WHERE o.state = 'leased' AND o.id IN (:prefetched_jobs)
-  AND ('all' = ANY ($1::text[]) OR coalesce('=' || o.tenant, 'none') = ANY ($1))
-GROUP BY o.kind
+SELECT p.kind, count(*) AS jobs FROM (:prefetched_jobs) AS p
+WHERE 'all' = ANY ($1::text[]) OR coalesce('=' || p.tenant, 'none') = ANY ($1)
+GROUP BY p.kind

@@ -17,7 +17,8 @@ WITH recent AS MATERIALIZED (
            :age_s(now(), g.oldest_keyed_at) AS keyed_s, 0 AS running, 0 AS done, 0 AS failed, 0 AS prefetched
     FROM :"schema".queued_groups(now()) AS g WHERE NOT $2::boolean AND g.for_worker
     UNION ALL
-    SELECT o.tenant, o.kind, o.queue, 0, 0, 0, NULL, NULL, 1, 0, 0, (o.id IN (:prefetched_jobs))::integer
+    SELECT o.tenant, o.kind, o.queue, 0, 0, 0, NULL, NULL, 1, 0, 0,
+           (o.id IN (SELECT p.id FROM (:prefetched_jobs) AS p))::integer
     FROM :"schema".open_jobs AS o WHERE o.state = 'leased' AND o.place = 'worker'
     UNION ALL
     SELECT r.tenant, r.kind, r.queue, 0, 0, 0, NULL, NULL, 0, (r.state = 'done')::integer, (r.state = 'failed')::integer, 0

@@ -13,7 +13,7 @@ WITH clock AS MATERIALIZED (
 ), job AS MATERIALIZED (
     SELECT j.* FROM unnest($1::uuid[]) AS given(id) CROSS JOIN clock CROSS JOIN LATERAL (
         SELECT j.id, j.state, j.lease_epoch, j.run_after, j.created_at, j.key_stage
-        FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
+        FROM (:job_by_id(jobs, given.id)) AS j
     ) AS j
     WHERE j.state = 'queued' AND j.run_after > clock.now AND j.key_stage IS NULL
 )

@@ -1,0 +1,7 @@
+-- Lets a listing by age skip the ended jobs of other times.
+-- oldest program: 74
+-- routines: 1349af0511
+
+ALTER TABLE :"schema".rollup
+    ADD COLUMN measured_before timestamptz NOT NULL DEFAULT '-infinity',
+    ADD COLUMN id_skew_s double precision NOT NULL DEFAULT 0;
