@@ -56,6 +56,7 @@ FILES: Final = {
         "integration/worker/test_traces.py",
     ),
     "ci": (
+        "budgets/monitoring/*",
         "budgets/test_budgets.py",
         "compat/behaviour/test_busy_children.py",
         "compat/behaviour/test_django_commands.py",
