@@ -3,8 +3,10 @@
 from random import Random
 
 import pytest
+from msgspec import structs
 
 from rota.queue.job import NewJob, Outcome, Scope, State, queued_key
+from rota.queue.pause import PauseScope
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, Queue, claim_request, plain
 
 
@@ -106,3 +108,28 @@ async def test_future_job_does_not_block_due_jobs(queue: Queue) -> None:
     queue.now = (await queue.row(exact)).run_after
     assert [job.id for job in await queue.claim()] == [exact]
     assert await queue.states([future]) == [State.QUEUED]
+
+
+async def test_due_jobs_are_found_among_many_priorities_of_future_jobs(queue: Queue) -> None:
+    await queue.enqueue_many([NewJob("work", priority=priority, delay_s=600) for priority in range(100)])
+    due = [await queue.add(priority=priority) for priority in (95, 40, 39, -1)]
+    assert [job.id for job in await queue.claim(free=10)] == due
+
+
+async def test_the_plain_claim_and_the_prefetching_one_lease_the_same(queue: Queue) -> None:
+    """claim.sql spells out what the other claims take from fragments."""
+    await queue.call("pause", PauseScope.TENANT, "late", note=None, paused_by="test", now=queue.now)
+    options = [{}, {"priority": 5}, {"max_tries": 7}, {"delay_s": 60}, {"tenant": "late"}, {"tenant": "other"}, {}]
+    leases = []
+    for kind, prefetch in (("plain", 0), ("prefetching", 1)):
+        ids = [await queue.add(kind, **one) for one in options]
+        claimed = await queue.claim(structs.replace(claim_request(kind, free=10), prefetch=prefetch))
+        rows = [await queue.row(job.id) for job in claimed]
+        leases.append(
+            [
+                (ids.index(row.id), row.tries, row.max_tries, row.lease_epoch, row.lease_until - row.heartbeat_at)
+                for row in rows
+            ]
+        )
+    assert leases[0] == leases[1]
+    assert [number for number, *_ in leases[0]] == [1, 0, 2, 5, 6]

@@ -30,6 +30,16 @@ async def test_poll_reports_zero_for_a_job_that_is_due_now(queue: Queue) -> None
     assert (await queue.poll()).next_due_s == 0.0
 
 
+async def test_a_poll_with_a_horizon_reports_only_the_jobs_within_it(queue: Queue) -> None:
+    await queue.enqueue_many([NewJob("work", priority=priority, delay_s=600) for priority in range(100)])
+    assert (await queue.poll(within_s=60)).next_due_s is None
+    await queue.add(priority=20, delay_s=30)
+    await queue.add(priority=10, delay_s=20)
+    assert (await queue.poll(within_s=60)).next_due_s == pytest.approx(20, abs=0.01)
+    await queue.add(priority=5)
+    assert (await queue.poll(within_s=60)).next_due_s == 0.0
+
+
 async def test_poll_ignores_running_and_ended_jobs(queue: Queue) -> None:
     await queue.enqueue_many([NewJob("work")] * 2)
     first, _ = await queue.claim()

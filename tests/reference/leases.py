@@ -177,6 +177,7 @@ class ReferenceLeases(MemoryLeases):
         marks: Sequence[ClaimCursor] = (),
         none_expired_s: float | None = None,
         takes: Collection[str] | None = None,
+        within_s: float | None = None,
         now: datetime | None = None,
     ) -> Poll:
         """Reports due jobs, expired leases, cancellations and pauses to a worker, without changing anything."""
@@ -191,6 +192,8 @@ class ReferenceLeases(MemoryLeases):
                 urgent[one.kind] = above
         # As in poll.sql, a job in the far future counts even if it could not be claimed.
         waiting += [row for row in self._rows.queued() if row.run_after > after(at, 60)]
+        if within_s is not None:
+            waiting = [row for row in waiting if row.run_after <= after(at, within_s)]
         next_due = min((row.run_after for row in waiting if row.kind in kinds), default=None)
         asked_before = after(at, -grace_s)
         expired_after = None if none_expired_s is None else after(at, -none_expired_s - MARGIN_S)

@@ -81,12 +81,23 @@ def test_each_statement_has_its_header() -> None:
     assert_none("Missing header lines", offenders)
 
 
+def test_the_plain_claim_has_only_one_level_of_fragments() -> None:
+    def used_in(text: str) -> set[str]:
+        return set(re.findall(r"(?<![:\w]):(\w+)", text))
+
+    fragments = "".join(path.read_text() for path in files("src/rota/io/postgres/*fragments.sql"))
+    bodies = dict(re.findall(r"^:(\w+).* =\n((?: .*\n)+)", fragments, flags=re.MULTILINE))
+    (claim,) = files("src/rota/queue/io/sql/claims/claim.sql")
+    nested = [f":{name} uses :{inner}" for name in used_in(claim.read_text()) for inner in used_in(bodies[name])]
+    assert_none("Fragments of claim.sql contain further fragments", nested)
+
+
 def test_each_statement_documents_exactly_the_parameters_it_uses() -> None:
     comment = re.compile(r"^--.*$", flags=re.MULTILINE)
     offenders = []
     for path in files(STATEMENTS):
-        # The claims share their numbered parameters through fragments.
-        text = expand(path.read_text()) if path.parent.name == "claims" else path.read_text()
+        # The claims and the poll use their numbered parameters through fragments.
+        text = expand(path.read_text()) if path.parent.name == "claims" or path.name == "poll.sql" else path.read_text()
         used, documented = (
             {int(number) for number in re.findall(r"\$(\d+)", part)}
             for part in (comment.sub("", text), "\n".join(comment.findall(text)))

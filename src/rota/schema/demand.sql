@@ -42,7 +42,7 @@ CREATE TRIGGER worker_changed AFTER UPDATE ON :"schema".servers
 
 -- The priorities of a kind's queued jobs, highest first, at one index lookup each.
 CREATE FUNCTION :"schema".queued_priorities(of_kind text) RETURNS SETOF integer LANGUAGE sql STABLE AS $$
-    SELECT level.priority FROM :"schema".priority_levels(of_kind, -2147483648, NULL, NULL, NULL) AS level
+    SELECT level.priority FROM :"schema".due_priorities(of_kind, -2147483648, 'infinity', NULL, NULL, NULL) AS level
 $$;
 
 -- The first `most` due jobs of a kind that name no queue, in the order of claims. An empty tenant becomes null.

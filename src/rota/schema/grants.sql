@@ -184,3 +184,4 @@ GRANT EXECUTE ON FUNCTION :"schema".apply_retries, :"schema".apply_step_changes,
     :"schema".older_failed_step, :"schema".older_end_reason TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".jobs_in_turn, :"schema".lock_in_turn, :"schema".claim_turns_within_limits TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".delete_leftovers, :"schema".delete_leftovers_of TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".served_spans, :"schema".due_priorities, :"schema".cursor_time TO PUBLIC;

@@ -93,3 +93,11 @@ CREATE FUNCTION :"schema".job_needs(job :"schema".open_jobs) RETURNS text LANGUA
 CREATE FUNCTION :"schema".line_needs(job :"schema".open_jobs) RETURNS text LANGUAGE sql STABLE AS $$ SELECT NULL $$;
 CREATE FUNCTION :"schema".jobs_set_aside(of_kind text) RETURNS SETOF :"schema".open_jobs
     LANGUAGE plpgsql STABLE AS $$ BEGIN END $$;
+
+-- due_priorities with all future jobs, for the claims and polls of releases up to 0.6.0.
+CREATE FUNCTION :"schema".priority_levels(
+    of_kind text, lowest bigint, cursors integer[], first integer, last integer, by_tenant boolean DEFAULT false,
+    of_tenant text DEFAULT NULL
+) RETURNS TABLE (priority integer, mark integer) LANGUAGE sql STABLE AS $$
+    SELECT * FROM :"schema".due_priorities(of_kind, lowest, 'infinity', cursors, first, last, by_tenant, of_tenant)
+$$;

@@ -49,7 +49,7 @@ CREATE TABLE :"schema".pauses (
     paused_by text        NOT NULL,
     paused_at timestamptz NOT NULL,
     until     timestamptz,
-    job_ids   uuid[],  -- the tenant's jobs that have paused it: see passes_pause in fragments.sql
+    job_ids   uuid[],  -- the tenant's jobs that have paused it: see passes_pause in start_rules.sql
     CONSTRAINT pauses_pkey PRIMARY KEY (scope, name),
     CONSTRAINT pauses_scope CHECK (scope IN ('kind', 'tenant', 'all') AND (scope = 'all') = (name = ''))
 );

@@ -33,26 +33,76 @@ RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT tenant_from IS NOT NULL AND ARRAY[job_id, tenant_from] && pausers
 $$;
 
--- The priorities that a claim visits, from the highest down to `lowest`: those with a queued job or a claim cursor.
--- cursors[first:last] has the priorities with a cursor, and `mark` is a level's position in `cursors`, or null. If they
--- are in ascending order, no index entry of these priorities is read. `by_tenant` must be a constant.
-CREATE FUNCTION :"schema".priority_levels(
-    of_kind text, lowest bigint, cursors integer[], first integer, last integer, by_tenant boolean DEFAULT false,
-    of_tenant text DEFAULT NULL
+-- For each kind, the range of run_after in which a worker may find a job that is due by a time, or null for none. The
+-- other arguments are those of may_claim. Of a guest kind, and of one whose own queue is paused, it runs only the jobs
+-- that name a queue. Their range leaves out the older and the newer backlog of other queues.
+CREATE FUNCTION :"schema".served_spans(kinds text[], queues text[], guests text[], paused text[], due_by timestamptz)
+    RETURNS tstzrange[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    whole tstzrange := tstzrange('-infinity', due_by, '[]');
+BEGIN
+    IF paused = '{}' AND (kinds && guests) IS NOT TRUE THEN
+        RETURN array_fill(whole, ARRAY[cardinality(kinds)]);
+    END IF;
+    RETURN ARRAY(
+        SELECT CASE
+            WHEN (k.kind = ANY (guests)) IS NOT TRUE AND NOT :"schema".in_paused_queue(k.kind, NULL, paused) THEN whole
+            WHEN queues IS NULL THEN (
+                SELECT whole FROM :"schema".named_queues(k.kind) AS q
+                WHERE q.run_after <= due_by AND q.queue <> ALL (paused) LIMIT 1)
+            -- Most kinds have no such job, which one probe shows however many queues the worker has.
+            WHEN (SELECT true FROM :"schema".open_jobs AS o
+                  WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind
+                    AND o.queue COLLATE "C" >= (SELECT min(name COLLATE "C") FROM unnest(queues) AS name)
+                    AND o.queue COLLATE "C" <= (SELECT max(name COLLATE "C") FROM unnest(queues) AS name)
+                  ORDER BY o.queue COLLATE "C" DESC, o.run_after DESC LIMIT 1) THEN (
+                -- On older PostgreSQL versions, a sorted scan with `= ANY (queues)` would read the jobs of all queues.
+                SELECT tstzrange(min(oldest.run_after), max(newest.run_after), '[]')
+                FROM unnest(queues) AS name CROSS JOIN LATERAL (
+                    SELECT o.run_after FROM :"schema".open_jobs AS o
+                    WHERE o.state = 'queued' AND o.kind = k.kind AND o.queue COLLATE "C" = name AND o.run_after <= due_by
+                    ORDER BY o.run_after LIMIT 1
+                ) AS oldest CROSS JOIN LATERAL (
+                    SELECT o.run_after FROM :"schema".open_jobs AS o
+                    WHERE o.state = 'queued' AND o.kind = k.kind AND o.queue COLLATE "C" = name
+                      AND o.run_after BETWEEN oldest.run_after AND due_by
+                    ORDER BY o.run_after DESC LIMIT 1
+                ) AS newest
+                WHERE name <> ALL (paused) HAVING count(*) > 0) END
+        FROM unnest(kinds) WITH ORDINALITY AS k(kind, number) ORDER BY k.number);
+END
+$$;
+
+-- The priorities that a claim visits, from the highest down to `lowest`: those with a claim cursor or with a job that is
+-- due by a time, and some that have only later jobs. cursors[first:last] has the priorities with a cursor, and `mark` is
+-- a level's position in `cursors`, or null. If they are in ascending order, no index entry of these priorities is read.
+-- `by_tenant` must be a constant.
+CREATE FUNCTION :"schema".due_priorities(
+    of_kind text, lowest bigint, due_by timestamptz, cursors integer[], first integer, last integer,
+    by_tenant boolean DEFAULT false, of_tenant text DEFAULT NULL
 ) RETURNS TABLE (priority integer, mark integer) LANGUAGE sql STABLE AS $$
-    WITH RECURSIVE level(priority, own, skipped) AS (
-        SELECT 2147483648, cursors[first:last], first - 1
+    WITH RECURSIVE level(priority, own, skipped, steps) AS (
+        SELECT 2147483648, cursors[first:last], first - 1, 0
         UNION ALL
         SELECT coalesce((SELECT o.priority FROM :"schema".open_jobs AS o
                          WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
                            AND (NOT by_tenant OR o.tenant COLLATE "C" = of_tenant)
                            AND o.priority < level.priority AND o.priority > greatest(level.next_cursor, lowest - 1)
-                         ORDER BY o.priority DESC LIMIT 1), level.next_cursor)::bigint, level.own, level.skipped
+                           AND o.run_after <= :search_until(level.steps, open_jobs_next, due_by)
+                         ORDER BY o.priority DESC LIMIT 1), level.next_cursor)::bigint,
+               level.own, level.skipped, level.steps + 1
         FROM (SELECT *, own[width_bucket((priority - 1)::integer, own)] AS next_cursor FROM level) AS level
         WHERE level.priority > lowest
     )
     SELECT level.priority::integer, level.skipped + array_position(level.own, level.priority::integer)
     FROM level WHERE level.priority BETWEEN lowest AND 2147483647
+$$;
+
+-- The time at which a claim cursor starts: that of its job, or `age_s` ago. It stays at least a second behind the clock,
+-- because a job is due from the start of its transaction, before it is visible.
+CREATE FUNCTION :"schema".cursor_time(run_after timestamptz, age_s double precision, at timestamptz)
+    RETURNS timestamptz LANGUAGE sql STABLE PARALLEL SAFE AS $$
+    SELECT least(run_after, at - make_interval(secs => 1 + coalesce(age_s, 0)))
 $$;
 
 -- The starts that count against a rate limit. No window touches more than these 61 slices.
@@ -213,21 +263,25 @@ CREATE FUNCTION :"schema".lock_in_order(of_kind text, most bigint, by_turns bool
 DECLARE
     pausers uuid[] := CASE WHEN paused <> '{}' THEN :"schema".pausing_jobs() END;
     paused_queues text[] := :"schema".paused_queues(clock);
+    span tstzrange := (:"schema".served_spans(ARRAY[of_kind], queues, guests, paused_queues, clock))[1];
 BEGIN
+    IF span IS NULL THEN
+        RETURN NULL;
+    END IF;
     RETURN nullif(ARRAY(
         SELECT locked.id
         FROM (SELECT due.*
-              FROM :"schema".priority_levels(of_kind, lowest, cursor_priorities, 1,
-                                        width_bucket(''::text COLLATE "C", cursor_tenants)) AS level
+              FROM :"schema".due_priorities(of_kind, lowest, clock, cursor_priorities, 1,
+                                            width_bucket(''::text COLLATE "C", cursor_tenants)) AS level
               CROSS JOIN LATERAL (
                   SELECT o.id, CASE WHEN :"schema".passes_pause(o.id, o.tenant_from, pausers) OR o.id = ANY (awaited) THEN NULL
                                     ELSE o.tenant END AS tenant
                   FROM :"schema".open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-                    AND o.run_after <= clock AND :"schema".may_claim(o, clock, queues, guests, paused_queues)
+                    AND o.run_after <= upper(span) AND :"schema".may_claim(o, clock, queues, guests, paused_queues)
                     AND CASE WHEN o.tenant = ANY (paused) THEN :"schema".passes_pause(o.id, o.tenant_from, pausers)
                              ELSE true END
-                    AND (o.run_after, o.id) > (coalesce(cursor_times[level.mark], '-infinity'),
+                    AND (o.run_after, o.id) > (greatest(cursor_times[level.mark], lower(span) - interval '1 microsecond'),
                                                coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
                   ORDER BY o.run_after, o.id
                   LIMIT CASE WHEN by_turns THEN 1000 END
@@ -262,7 +316,8 @@ BEGIN
                 FROM unnest(tenants) AS t(tenant) WHERE t.tenant <> ALL (paused) OFFSET 0) AS t
           CROSS JOIN LATERAL (
               SELECT due.id, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS number
-              FROM :"schema".priority_levels(of_kind, lowest, cursor_priorities, t.first, t.last, true, t.tenant) AS level
+              FROM :"schema".due_priorities(of_kind, lowest, clock, cursor_priorities, t.first, t.last, true, t.tenant)
+                  AS level
               CROSS JOIN LATERAL (
                   SELECT o.id FROM :"schema".open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
@@ -303,7 +358,24 @@ CREATE FUNCTION :"schema".refill(queues text[], guests text[], kinds text[], gro
 DECLARE
     ids uuid[];
 BEGIN
-    IF requested <> '{}' THEN
+    IF requested && guests THEN
+        -- The single scan of the next branch would read the backlog of other queues.
+        ids := ARRAY(SELECT id FROM (
+            SELECT job.id, :fits_claim(job.bytes) AS fits FROM (
+                SELECT job.*
+                FROM unnest(requested, :served_spans(requested, queues, guests, now(), now()), most, lowest)
+                    AS k(kind, span, free, lowest_priority)
+                CROSS JOIN LATERAL (
+                    SELECT due.* FROM :priority_levels(NULL::jsonb, NULL, greatest(k.lowest_priority, arrived))
+                    CROSS JOIN LATERAL (
+                        SELECT o.id, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+                        WHERE :queued_at_level(NULL, NULL, NULL, queues, guests, now())
+                        ORDER BY o.run_after, o.id LIMIT k.free
+                        FOR UPDATE SKIP LOCKED
+                    ) AS due LIMIT k.free
+                ) AS job WHERE k.span IS NOT NULL LIMIT places
+            ) AS job) AS job WHERE fits);
+    ELSIF requested <> '{}' THEN
         ids := ARRAY(SELECT id FROM (
             SELECT job.id, :fits_claim(job.bytes) AS fits FROM (
                 SELECT job.* FROM generate_subscripts(requested, 1) AS n CROSS JOIN LATERAL (
@@ -316,12 +388,15 @@ BEGIN
             ) AS job) AS job WHERE fits);
     ELSE
         ids := ARRAY(SELECT id FROM (
-            WITH RECURSIVE level(priority) AS (
-                SELECT 2147483648
+            WITH RECURSIVE level(priority, steps) AS (
+                SELECT 2147483648, 0
                 UNION ALL
                 SELECT (SELECT max((SELECT o.priority FROM :"schema".open_jobs AS o
-                                    WHERE :queued_in(name) AND o.priority < level.priority ORDER BY 1 DESC LIMIT 1))
-                        FROM unnest(queues) AS name)
+                                    WHERE :queued_in(name) AND o.priority < level.priority
+                                      AND o.run_after <= :search_until(level.steps, open_jobs_queue_next, now())
+                                    ORDER BY 1 DESC LIMIT 1))
+                        FROM unnest(queues) AS name),
+                       level.steps + 1
                 FROM level WHERE level.priority IS NOT NULL
             )
             SELECT job.id, :fits_claim(job.bytes) AS fits FROM (

@@ -7,6 +7,8 @@ SIZES = (1000, 10_000)
 """How many other rows there are in the first and in the second count."""
 OWN_JOBS = 30
 """How many jobs are added for the worker before each count."""
+NOT_CELERY = ("own limit", "shared slots")
+ALL_WORKERS = (*NOT_CELERY, "celery")
 FUTURE = "now() + interval '1 day'"
 
 
@@ -35,7 +37,7 @@ class Shape(NamedTuple):
     table: str = "open_jobs"
     setup: str = ""
     settle_s: float = 0.0
-    workers: tuple[str, ...] = ("own limit", "shared slots", "celery")
+    workers: tuple[str, ...] = ALL_WORKERS
     limits: Mapping[str, float] = {}
 
 
@@ -50,9 +52,19 @@ BULK = {"queue": "'bulk'"}
 CUSTOMER = {"queue": "'customer' || i"}
 MAIL_AND_ALERTS = {"queue": "CASE WHEN mod(i, 2) = 0 THEN 'mail' ELSE 'alerts' END"}
 ENDED = {"state": "'done'", "place": "'worker'", "finished_at": "now()", "lease_epoch": "1", "tries": "1"}
-NOT_CELERY = ("own limit", "shared slots")
 
 SHAPES = {
+    "another queue of the task": Shape(BULK, own=MAIL, queues=("mail",)),
+    "another queue with a higher priority": Shape(BULK | {"priority": "1"}, own=MAIL, queues=("mail",)),
+    "another queue beside two of the worker": Shape(BULK, own=MAIL, queues=("alerts", "mail")),
+    "another queue beside the default queue": Shape(BULK, queues=("default",), limits=dict.fromkeys(ALL_WORKERS, 45)),
+    "the default queue of the task": Shape({}, own=MAIL, queues=("mail",)),
+    "another queue of a task with a fleet limit": Shape(
+        BULK, own=MAIL, queues=("mail",), task_options={"fleet_limit": 10}, workers=NOT_CELERY
+    ),
+    "another queue with newer jobs": Shape(
+        BULK | {"run_after": "now()", "created_at": "now()"}, own=MAIL, queues=("mail",)
+    ),
     "another task": Shape({"kind": "'unknown'", "queue": "'bulk'"}),
     "another task in the same queue": Shape(
         MAIL | {"kind": "'unknown'"}, own=MAIL, queues=("mail",), limits={"celery": 20}
@@ -62,6 +74,8 @@ SHAPES = {
     "a paused queue": Shape(BULK, queues=("default", "bulk"), setup=paused("queue", "bulk"), settle_s=12),
     "future jobs": Shape({"run_after": FUTURE}),
     "future jobs with a higher priority": Shape({"run_after": FUTURE, "priority": "1"}),
+    "priorities of future jobs": Shape({"run_after": FUTURE, "priority": "i"}, limits=dict.fromkeys(ALL_WORKERS, 45)),
+    "priorities of due jobs": Shape({"priority": "-i"}),
     "tenants of due jobs": Shape({"tenant": "'tenant' || i", "priority": "-1"}),
     "tenants that take turns": Shape(
         {"tenant": "'tenant' || i"}, own={"tenant": "'a' || i"}, task_options={"fair": True}, workers=NOT_CELERY
@@ -84,5 +98,6 @@ SHAPES = {
     "another task in two queues": Shape(
         MAIL_AND_ALERTS | {"kind": "'unknown'"}, own=MAIL_AND_ALERTS, queues=("alerts", "mail"), workers=NOT_CELERY
     ),
+    "queues of other workers": Shape({"queue": "'customer' || i"}, own=MAIL, queues=("mail",)),
     "history": Shape(ENDED, table="ended_jobs"),
 }

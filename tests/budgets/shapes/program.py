@@ -1,21 +1,18 @@
 """Counts the buffers of shapes in virtual time. It reads one case from each line, and prints its costs as JSON."""
 
 import asyncio
-import functools
 import json
 import random
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 from statistics import median
 
 import psycopg
 
 from tests.budgets.shapes.catalogue import OWN_JOBS, SHAPES, SIZES, Shape
-from tests.budgets.shapes.statements import RELATIONS, StatementCounts
+from tests.budgets.shapes.statements import POLL, RELATIONS, StatementCounts
 from tests.budgets.virtual_time import TICK_S, VirtualTime
 
-SOURCE = Path(__file__).parents[3] / "src"
 COUNT_S = 3.5
 """The worker finds its jobs with its first poll, runs them, and then polls while it is idle."""
 WARM_S = 1.5
@@ -41,15 +38,6 @@ def insert(conn: psycopg.Connection, table: str, columns: Mapping[str, str], *, 
     conn.execute(f"INSERT INTO rota.{table} ({names}) SELECT {values} FROM generate_series({first}, {last}) AS i")
 
 
-@functools.cache
-def files_by_first_line() -> dict[str, str]:
-    return {first_line(path.read_text()): path.name for path in SOURCE.rglob("*.sql")}
-
-
-def first_line(text: str) -> str:
-    return text.partition("\n")[0]
-
-
 async def count(
     clock: VirtualTime, statements: StatementCounts, dsn: str, shape: Shape, worker: str, *, analyzes: bool
 ) -> list[dict[str, dict[str, float]]]:
@@ -69,8 +57,9 @@ async def count(
         if shape.setup:
             conn.execute(shape.setup)
         async with WORKERS[worker](dsn, shape, job):
-            clock.skips = True
-            await asyncio.sleep(1)
+            clock.skips = statements.is_idle = True
+            await asyncio.sleep(WARM_S)
+            statements.is_idle = False
             for size in SIZES:
                 insert(conn, shape.table, defaults | shape.others, first=rows + 1, last=size)
                 rows = size
@@ -97,9 +86,8 @@ async def count(
 def divided(statements: StatementCounts, *, jobs: int) -> dict[str, dict[str, float]]:
     """Every statement but the poll counts towards the jobs."""
     cost = {"job": {}, "poll": {}}
-    for statement, buffers in statements.buffers.items():
-        name = files_by_first_line().get(first_line(statement), statement)
-        if name == "poll.sql":
+    for name, buffers in statements.buffers.items():
+        if name == POLL:
             cost["poll"][name] = median(buffers)
         else:
             cost["job"][name] = round(sum(buffers) / jobs, 1)

@@ -17,7 +17,7 @@ from tests.postgres_servers import ALL_SERVERS
 
 STATISTICS = ("fresh", "empty")
 """Whether the job tables are analyzed after each load, or only while they are empty."""
-FIRST_CASES = {("future jobs", "own limit", "fresh"), ("future jobs", "celery", "empty")}
+FIRST_CASES = {("another queue of the task", "own limit", "fresh"), ("another queue of the task", "celery", "empty")}
 """The cases of `./dev test`."""
 
 

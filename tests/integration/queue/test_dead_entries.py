@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 import asyncpg
 import pytest
 
-from rota.io.postgres.database import Connection, Database, Target, statement
+from rota.io.postgres.database import Connection, Database, Target
+from rota.io.postgres.schema_source import definitions
 from rota.model.ids import Holder
 from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.io.store import Store
@@ -147,5 +148,5 @@ async def test_cursors_of_different_priorities_hide_no_jobs(store: Measured) -> 
 
 def test_statements_use_the_cursor_margin() -> None:
     """The SQL must agree with `rota.queue.claims.claim_cursor.MARGIN_S`."""
-    for name in ("claim.sql", "poll.sql"):
-        assert "secs => 1 + coalesce(" in statement("rota.queue.io.sql", name, "rota")
+    (function,) = [each for each in definitions("FUNCTION") if each.name == "cursor_time"]
+    assert "secs => 1 + coalesce(" in function.text

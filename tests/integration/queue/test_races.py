@@ -33,7 +33,7 @@ GATE = f"(SELECT true FROM pg_advisory_xact_lock_shared({LOCK}))"
 FIRST = {
     "cancel.sql": ("WHERE o.id = given.id FOR UPDATE", f"WHERE o.id = given.id AND {GATE} FOR UPDATE"),
     **dict.fromkeys(
-        ("claim.sql", "claim_turns.sql"), ("unnest($1::text[])", f"unnest((SELECT $1::text[] WHERE {GATE}))")
+        ("claim.sql", "claim_turns.sql"), ("unnest($1::text[],", f"unnest((SELECT $1::text[] WHERE {GATE}),")
     ),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
     "finish.sql": ("undo_jobs)\n)", f"undo_jobs)\n    WHERE {GATE}\n)"),

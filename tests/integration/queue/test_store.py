@@ -734,7 +734,9 @@ async def test_warm_prepares_the_hot_statements_on_each_connection(target: Targe
         store = Store(database)
         await store.warm(HOLDER, connections=2)
         async with database.acquire() as one, database.acquire() as other:
-            planned = "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^-- (Claims|Divides|Ends jobs)'"
+            planned = (
+                "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^-- (The plain|Divides|Ends jobs)'"
+            )
             assert [await conn.fetchval(planned) for conn in (one, other)] == [4, 4]
     finally:
         await database.stop()

@@ -10,22 +10,23 @@
 
 -- The requests of a claim whose kinds do not compete.
 :all_requests =
-    SELECT a.kind, a.number, :of_kind($2::integer[], a.number) AS free,
+    SELECT a.kind, a.span, a.number, :of_kind($2::integer[], a.number) AS free,
            coalesce(($5::integer[])[a.number], -2147483648) AS lowest, :state_program
-    FROM unnest($1::text[]) WITH ORDINALITY AS a(kind, number)
-    WHERE :is_served(a.kind, $13, $14, true, :claim_time)
+    FROM unnest($1::text[], :served_spans($1, $13, $14, :claim_time, :claim_time)) WITH ORDINALITY AS a(kind, span, number)
+    WHERE a.span IS NOT NULL
 
--- The priority of the first job that a claim of the kind k would take, or null. Usually the first index entry is that
--- job, or there is none, and one probe is enough. For a kind with cursors, that probe would be slow.
+-- The priority of the first job that a claim of the kind k would take, or null. k.span comes from served_spans. Usually
+-- the first index entry is that job, or there is none, and one probe is enough. For a kind with cursors, that probe
+-- would be slow.
 :first_priority(range, priorities, run_afters, ids, ages, queues, guests, now) =
-    CASE WHEN :is_served(k.kind, {queues}, {guests}, true, {now}) THEN (coalesce(
+    CASE WHEN k.span IS NOT NULL THEN (coalesce(
         CASE WHEN {range} IS NULL THEN nullif(ARRAY(
             SELECT CASE WHEN o.run_after <= {now} AND :may_claim({queues}, {guests}, {now}) THEN o.priority END
             FROM :"schema".open_jobs AS o WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
             ORDER BY o.priority DESC, o.run_after LIMIT 1), '{NULL}') END,
         ARRAY(SELECT level.priority FROM :priority_levels({range}, {priorities}, -2147483648) CROSS JOIN LATERAL (
             SELECT FROM :"schema".open_jobs AS o
-            WHERE o.run_after <= {now} AND :queued_at_level({run_afters}, {ids}, {ages}, {queues}, {guests}, {now})
+            WHERE :queued_at_level({run_afters}, {ids}, {ages}, {queues}, {guests}, {now})
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS due LIMIT 1)))[1] END
 
@@ -38,7 +39,7 @@
 :in_turn(locking, columns) =
     SELECT job.*
     FROM (SELECT t.number, t.queue, t.is_default AND (of_kind = ANY (guests)) IS NOT TRUE AS is_default,
-                 least(t.run_after, clock - make_interval(secs => 1 + t.age_s)) AS run_after,
+                 :"schema".cursor_time(t.run_after, t.age_s, clock) AS run_after,
                  coalesce(t.job_id, '00000000-0000-0000-0000-000000000000') AS id
           FROM jsonb_to_recordset(turns)
               AS t(number integer, queue text, is_default boolean, run_after timestamptz, job_id uuid, age_s float8)
@@ -75,7 +76,7 @@
 
 -- Whether the request k may take the job o at this level, after the jobs of the queues that have a turn.
 :due_at_level =
-    o.run_after <= :claim_time AND :queued_at_level($8, $9, $10, $13, $14, :claim_time)
+    :queued_at_level($8, $9, $10, $13, $14, :claim_time)
     AND CASE WHEN level.mark IS NULL THEN true ELSE ($6::jsonb -> k.kind -> 3 ? coalesce(o.queue, '')) IS NOT TRUE END
 
 -- Locks the next `count` due jobs o of the request k, and returns these columns in the order of the claim.
@@ -134,18 +135,15 @@
 :may_start(job) =
     {job}.started_at IS NOT NULL AND coalesce({job}.once_epoch, {job}.lease_epoch) = {job}.lease_epoch
 
-:kind_lease_s =
-    :of_kind($3::double precision[], array_position($1, j.kind))
-
--- The new values of a job j in claim.sql, except heartbeat_at.
-:new_lease =
-    :lease_terms($11, :claim_time, :kind_lease_s), tries = j.tries + 1, counted = false,
-    max_tries = coalesce(j.max_tries, :of_kind($4::integer[], array_position($1, j.kind)))
+-- Like of_kind, for the kind of the job j.
+:of_job(values) =
+    coalesce(({values})[array_position($1, j.kind)], ({values})[1])
 
 -- Leases the jobs in the table found.
 :lease_found =
     UPDATE :"schema".open_jobs AS j
-    SET :new_lease,
+    SET :lease_terms($11, :claim_time, :of_job($3::double precision[])), tries = j.tries + 1, counted = false,
+        max_tries = coalesce(j.max_tries, :of_job($4::integer[])),
         heartbeat_at = CASE WHEN j.id = ANY (ARRAY(SELECT unnest(found.prefetched) FROM found))
                             THEN :claim_time - interval '1 microsecond' ELSE :claim_time END
     WHERE j.id = ANY (ARRAY(SELECT unnest(found.ids) FROM found WHERE found.fits))
@@ -162,7 +160,8 @@
         ($16::integer[])[k.n], ($17::integer[])[k.n], ($18::boolean[])[k.n], ($19::text[])[k.n], ($20::integer[])[k.n],
         ($21::double precision[])[k.n], $11, $12::timestamptz,
         ($22::text[])[k.first:k.last], ($7::integer[])[k.first:k.last],
-        ARRAY(SELECT :cursor_time(mark, $8, $10, :claim_time) FROM generate_series(k.first, k.last) AS mark),
+        ARRAY(SELECT :"schema".cursor_time(($8::timestamptz[])[mark], ($10::double precision[])[mark], :claim_time)
+              FROM generate_series(k.first, k.last) AS mark),
         ($9::uuid[])[k.first:k.last], $13::text[], coalesce($14::text[], '{}'), :queue_turns) AS j
 
 -- In refill(): the position of the options for the job j.

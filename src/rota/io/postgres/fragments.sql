@@ -24,10 +24,11 @@
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
     tenant_from, payload_notes, replace_key, :each_kept({name})
 
--- The job j as a ClaimedJob, with Unix timestamps.
+-- The job j as a ClaimedJob, with Unix timestamps, which are limited as in `clamped`.
 :claimed_columns =
     j.id, j.kind, j.tenant, j.payload, j.priority, j.lease_epoch, j.tries, j.max_tries,
-    date_part('epoch', :clamped(j.run_after)), date_part('epoch', :clamped(j.created_at)),
+    date_part('epoch', least(greatest(j.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')),
+    date_part('epoch', least(greatest(j.created_at, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')),
     j.dedupe_scope, j.progress, j.trace, j.timeout_s, j.crashes, j.solo_crashes,
     CASE WHEN j.lease_epoch > 1 THEN nullif(:"schema".has_steps(j.id), false) END, j.key_stage,
     j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from), j.queue, j.baggage,
@@ -68,13 +69,10 @@
 :payload_bytes =
     pg_column_size(CASE WHEN pg_column_compression(o.payload) IS NULL THEN o.payload ELSE o.payload #> '{}' END)
 
--- Whether the job o may run although its tenant is paused.
-:passes_pause =
-    :"schema".passes_pause(o.id, o.tenant_from, (SELECT :"schema".pausing_jobs()))
-
 -- Whether no pause of its tenant holds the job o.
 :tenant_not_paused(now) =
-    (o.tenant IS NULL OR o.tenant <> ALL ((SELECT :"schema".paused_tenants({now}))::text[]) OR :passes_pause)
+    (o.tenant IS NULL OR o.tenant <> ALL ((SELECT :"schema".paused_tenants({now}))::text[])
+     OR :"schema".passes_pause(o.id, o.tenant_from, (SELECT :"schema".pausing_jobs())))
 
 -- One text for a job's queue: the queue that it names, or else a space and its kind, which stands for the default queues
 -- of that kind. No queue's name has a space, so one array can list both, as the claims of running workers expect.
@@ -135,46 +133,41 @@
 :last_step_columns =
     s.child_id, s.turn, s.after_turn, s.abandoned, s.result_notes
 
--- The table level, with the priorities of the kind k from the highest down to `lowest`. `range` is a JSON array with the
--- positions of the kind's first and last claim cursor, or null.
-:priority_levels(range, priorities, lowest) =
-    :"schema".priority_levels(k.kind, {lowest}, {priorities}::integer[], ({range} -> 0)::integer, ({range} -> 1)::integer)
-    AS level
+-- For each of these kinds, the range of run_after that a worker has to read, or null if it has nothing to read.
+:served_spans(kinds, queues, guests, due_by, now) =
+    :"schema".served_spans({kinds}::text[], {queues}::text[], {guests}::text[], :"schema".paused_queues({now}), {due_by})
 
--- The time of the cursor at this position. It stays at least a second behind the clock, because a job is due from the
--- start of its transaction, before it is visible.
-:cursor_time(mark, run_afters, ages, now) =
-    least(({run_afters}::timestamptz[])[{mark}],
-          {now} - make_interval(secs => 1 + coalesce(({ages}::double precision[])[{mark}], 0)))
+-- The table level, with the priorities of the kind k from the highest down to `lowest`. `range` is a JSON array with the
+-- positions of the kind's first and last claim cursor, or null. k.span comes from served_spans.
+:priority_levels(range, priorities, lowest) =
+    :"schema".due_priorities(k.kind, {lowest}, upper(k.span), {priorities}::integer[],
+                             ({range} -> 0)::integer, ({range} -> 1)::integer) AS level
 
 -- Whether the queued job o may be claimed once it is due.
 :may_claim(queues, guests, now) =
     :tenant_not_paused({now})
     AND :"schema".may_claim(o, {now}, {queues}::text[], {guests}::text[], :paused_queues({now}))
 
--- Whether o is a queued job of the kind k, at this level and after its cursor.
+-- Whether o is a queued job of the kind k at this level, within k.span and after the level's cursor. It is one range of
+-- open_jobs_next. The two starts are merged, because an index scan would begin at only one of them.
 :after_cursor(run_afters, ids, ages, now) =
     o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.priority = level.priority
+    AND o.run_after <= upper(k.span)
     AND (o.run_after, o.id) > (
-        CASE WHEN level.mark IS NULL THEN '-infinity' ELSE :cursor_time(level.mark, {run_afters}, {ages}, {now}) END,
+        greatest(lower(k.span) - interval '1 microsecond', CASE WHEN level.mark IS NOT NULL THEN :"schema".cursor_time(
+            ({run_afters}::timestamptz[])[level.mark], ({ages}::double precision[])[level.mark], {now}) END),
         coalesce(({ids}::uuid[])[level.mark], '00000000-0000-0000-0000-000000000000'))
 
 -- Both together.
 :queued_at_level(run_afters, ids, ages, queues, guests, now) =
     :after_cursor({run_afters}, {ids}, {ages}, {now}) AND :may_claim({queues}, {guests}, {now})
 
--- Whether a worker has to scan a kind at all. It skips a guest kind, and so the backlog that belongs to other workers,
--- unless a job names one of its queues and, with `due`, is due. Likewise, it skips a kind whose role is paused.
-:is_served(kind, queues, guests, due, now) =
-    CASE WHEN :"schema".in_paused_queue({kind}, NULL, :paused_queues({now}))
-         THEN :"schema".names_unpaused_queue({kind}, CASE WHEN {due} THEN {now} ELSE 'infinity' END, {now})
-         ELSE true END
-    AND ({guests}::text[] IS NULL OR {kind} <> ALL ({guests}::text[]) OR (
-        SELECT true FROM :"schema".open_jobs AS q
-        WHERE q.state = 'queued' AND q.queue IS NOT NULL AND q.kind = {kind}
-          AND q.queue COLLATE "C" = ANY ({queues}::text[])
-          AND q.run_after <= CASE WHEN {due} THEN {now} ELSE 'infinity' END
-        ORDER BY q.queue COLLATE "C", q.run_after LIMIT 1))
+-- The latest run_after that the search for the next priority accepts, after so many steps through an index. A step finds
+-- any job with one lookup. Once the steps have cost as much as the whole index would, the scan skips the future jobs.
+:search_until(steps, index, due_by) =
+    CASE WHEN {steps} < 8 THEN 'infinity'
+         WHEN {steps} < (SELECT pg_relation_size(format('%I.{index}', :'schema')) / (4 * 8192)) THEN 'infinity'
+         ELSE {due_by} END
 
 -- Whether the ended job e blocks its order key: it has failed, and no operator has skipped it.
 :blocks_key =
@@ -265,6 +258,13 @@
         ) AS held
     ) AS ranked
     WHERE ranked.marked AND (ranked.over_limit OR ranked.shares_slots AND ranked.slot > nullif(ranked.slots, 0))
+
+-- In poll.sql: its clock, and the time up to which it looks for the next job.
+:poll_time =
+    coalesce($13::timestamptz, now())
+
+:poll_horizon =
+    coalesce(:poll_time + make_interval(secs => $17::double precision), 'infinity')
 
 -- The seconds until a worker has to expire a job or examine a key, or null.
 :conditions_due_s(now) =

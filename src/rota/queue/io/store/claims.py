@@ -61,7 +61,9 @@ class Claims(StorePart):
             now: For tests.
         """
         parameters = self._claim_parameters(asks, marks, holder, now)
-        if any(prefetch := [request.prefetch for request in asks]):
+        prefetch = [request.prefetch for request in asks]
+        has_queue_turns = any(map(attrgetter("turns"), marks))
+        if any(prefetch) or has_queue_turns:
             return claimed_jobs(await self._sql.fetch("prefetch.sql", *parameters, prefetch))
         return claimed_jobs(await self._sql.fetch("claim.sql", *parameters))
 

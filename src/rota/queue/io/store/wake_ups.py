@@ -25,6 +25,7 @@ class WakeUps(StorePart):
         marks: Sequence[ClaimCursor] = (),
         none_expired_s: float | None = None,
         takes: Collection[str] | None = None,
+        within_s: float | None = None,
         now: datetime | None = None,
     ) -> Poll:
         """Runs a worker's periodic read-only query: due jobs, expired leases, cancellations and pauses.
@@ -37,6 +38,7 @@ class WakeUps(StorePart):
             marks: Claim cursors, as for `claim`.
             none_expired_s: How many seconds ago a poll found no expired lease. Older index entries are skipped.
             takes: As for `sweep`.
+            within_s: Makes `next_due_s` cheap: it ignores the jobs that are due later, and stops at any due job.
             now: For tests.
         """
         row = (
@@ -53,6 +55,7 @@ class WakeUps(StorePart):
                 now,
                 None if takes is None else list(takes),
                 *self._served,
+                within_s,
             )
         )[0]
         urgent: dict[str, list[int]] = {}

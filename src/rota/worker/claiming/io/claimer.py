@@ -33,6 +33,8 @@ from rota.worker.io.built_in import BuiltIn
 
 SWEEP_WAIT_S: Final = 5.0
 """How long a worker delays its sweep while it is about to release or complete jobs whose leases have expired."""
+POLL_WITHIN_S: Final = 60.0
+"""How far a poll looks ahead: the highest value of the setting `poll_s`."""
 SLOW_SCAN_S: Final = 0.05
 """A survey uses cursors only if it takes this long without them. Those of a hundred kinds are costly too."""
 FEW_KINDS: Final = 8
@@ -311,6 +313,7 @@ class Claimer:
             marks=() if full_scan else self._cursors.all([*kinds, *(one.kind for one in full)], now=sent_at),
             none_expired_s=none_expired_s,
             takes=None if takes is None else list(takes),
+            within_s=POLL_WITHIN_S,
         )
         if full_scan:
             self._full_scans.record(sent_at=sent_at, took_s=lease_clock() - sent_at)

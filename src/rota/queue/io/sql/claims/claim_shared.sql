@@ -11,9 +11,10 @@
 WITH request AS (
     -- The cursors of a kind whose tenants take turns do not say where its first job is.
     SELECT *, CASE WHEN ($18::boolean[])[array_position($15::text[], kind)] IS NOT TRUE THEN $6::jsonb -> kind END AS marks
-    FROM unnest($1::text[]) WITH ORDINALITY AS k(kind, number)
+    FROM unnest($1::text[], :served_spans($1, $13, $14, :claim_time, :claim_time)) WITH ORDINALITY AS k(kind, span, number)
 ), head AS MATERIALIZED (
-    SELECT k.kind, k.marks, k.number::integer, :first_priority(k.marks, $7, $8, $9, $10, $13, $14, :claim_time) AS first
+    SELECT k.kind, k.span, k.marks, k.number::integer,
+           :first_priority(k.marks, $7, $8, $9, $10, $13, $14, :claim_time) AS first
     FROM request AS k
 ), due AS NOT MATERIALIZED (
     SELECT *, least(first, ($25::integer[])[number]) AS priority FROM head WHERE first IS NOT NULL
@@ -58,7 +59,7 @@ WITH request AS (
     SELECT *, cardinality(array_positions(ARRAY(SELECT place.number FROM place), number)) AS share FROM line
 ), asked AS MATERIALIZED (
     -- Only a kind's first job is known. The following ones must not overtake another kind's waiting job.
-    SELECT kind, number, prefetch, share AS free, :state_program, greatest(lowest, (
+    SELECT kind, span, number, prefetch, share AS free, :state_program, greatest(lowest, (
         SELECT priority FROM divided WHERE number <> own.number AND (share < free OR free + prefetch = 0) LIMIT 1
     )) AS lowest
     FROM divided AS own WHERE share + prefetch > 0

@@ -33,18 +33,24 @@ WITH clock AS MATERIALIZED (
            EXISTS (SELECT FROM waits WHERE is_typical AND place = 'CloudPool' AND state = 'queued') AS is_awaited
 )
 SELECT o.id, ARRAY(SELECT caller_id FROM waits WHERE state = 'queued') AS unassigned
-FROM :"schema".open_jobs AS o
+FROM :"schema".open_jobs AS o CROSS JOIN LATERAL (
+    SELECT (o.id IN (SELECT caller_id FROM waits)) IS TRUE AS has_asked,
+           o.id IN (SELECT caller_id FROM waits WHERE can_start) AS session_can_start,
+           (o.priority <= ((SELECT jsonb_object_agg(caller_tenant, priority) FROM tenants WHERE has_line)
+                           -> coalesce(o.tenant, ''))::integer) IS TRUE AS is_behind_line,
+           -- The pool's, the tenant's own, or any if the tenant's jobs open sessions for other tenants.
+           (SELECT is_idle FROM pool) OR o.tenant IN (SELECT org_id FROM idle)
+               OR coalesce(o.tenant, '') IN (SELECT caller_tenant FROM tenants WHERE NOT is_for_tenant)
+                  AND EXISTS (SELECT FROM idle) AS has_idle_runner,
+           coalesce(o.tenant, '') NOT IN (SELECT caller_tenant FROM tenants)
+               AND NOT (SELECT is_awaited FROM pool) AS may_start_pool
+) AS job
 -- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
 WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
   AND (EXISTS (SELECT FROM idle) OR NOT (SELECT is_awaited FROM pool))
   AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $1 AND o.run_after <= (SELECT now FROM clock)
-  AND CASE WHEN o.id IN (SELECT caller_id FROM waits) THEN o.id IN (SELECT caller_id FROM waits WHERE can_start)
-           WHEN o.priority <= ((SELECT jsonb_object_agg(caller_tenant, priority) FROM tenants WHERE has_line)
-                               -> coalesce(o.tenant, ''))::integer THEN false
-           WHEN (SELECT is_idle FROM pool) OR o.tenant IN (SELECT org_id FROM idle) THEN true
-           WHEN coalesce(o.tenant, '') IN (SELECT caller_tenant FROM tenants WHERE NOT is_for_tenant)
-               THEN EXISTS (SELECT FROM idle)
-           ELSE coalesce(o.tenant, '') NOT IN (SELECT caller_tenant FROM tenants) AND NOT (SELECT is_awaited FROM pool) END
+  AND (job.session_can_start
+       OR NOT job.has_asked AND NOT job.is_behind_line AND (job.has_idle_runner OR job.may_start_pool))
   AND :may_claim($4, $5, (SELECT now FROM clock))
 WINDOW of_tenant AS (PARTITION BY o.tenant ORDER BY o.priority DESC, o.run_after, o.id)
 ORDER BY CASE WHEN lead(o.id) OVER of_tenant IS NULL AND o.lease_epoch = 0

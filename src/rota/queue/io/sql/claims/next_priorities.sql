@@ -7,5 +7,6 @@
 -- Index: open_jobs_next.
 SELECT *
 FROM (SELECT k.kind, :first_priority($2::jsonb -> k.kind, $3, $4, $5, $6, $8, $9, coalesce($7::timestamptz, now()))
-      FROM unnest($1::text[]) AS k(kind) OFFSET 0) AS head(kind, priority)
+      FROM unnest($1::text[], :served_spans($1, $8, $9, coalesce($7::timestamptz, now()), coalesce($7, now()))) AS k(kind, span)
+      OFFSET 0) AS head(kind, priority)
 WHERE head.priority IS NOT NULL

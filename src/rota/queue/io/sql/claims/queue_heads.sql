@@ -11,7 +11,7 @@
 WITH k AS MATERIALIZED (
     SELECT k.*, :first_priority($4::jsonb -> k.kind, $5, $6, $7, $8, $9, $10, now()) AS priority,
            (k.kind = ANY ($10)) IS TRUE AS is_guest
-    FROM unnest($1::text[], $2::text[]) AS k(kind, default_queue)
+    FROM unnest($1::text[], $2::text[], :served_spans($1, $9, $10, now(), now())) AS k(kind, default_queue, span)
     WHERE $3::boolean OR EXISTS (SELECT FROM :"schema".named_queues(k.kind) OFFSET 0)
 )
 SELECT k.kind, k.priority, q.queue, (

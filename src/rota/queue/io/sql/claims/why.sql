@@ -15,7 +15,8 @@
 WITH clock AS MATERIALIZED (
     SELECT coalesce($6::timestamptz, now()) AS now
 ), job AS MATERIALIZED (
-    SELECT o.id, o.kind, o.tenant, o.priority, o.run_after, o.state, o.leased_by, o.queue, :passes_pause AS passes
+    SELECT o.id, o.kind, o.tenant, o.priority, o.run_after, o.state, o.leased_by, o.queue,
+           :"schema".passes_pause(o.id, o.tenant_from, (SELECT :"schema".pausing_jobs())) AS passes
     FROM :"schema".open_jobs AS o WHERE o.id = $1
     UNION ALL
     SELECT e.id, e.kind, e.tenant, e.priority, e.run_after, e.state, e.leased_by, e.queue, false

@@ -7,7 +7,8 @@
 --   float8[]. Then $12 seconds since a poll found no expired lease float8 (null: check all leases), $13 now timestamptz
 --   or null, $14 the kinds that this worker runs text[] (null: all), so that only leases which its sweep would end
 --   count as expired. Changes of dependencies that were left to a sweep count as an expired lease too.
---   Last, as in may_claim: $15 the worker's queues text[] and $16 its guest kinds text[] (both null: any job).
+--   As in may_claim: $15 the worker's queues text[] and $16 its guest kinds text[] (both null: any job).
+--   Last, $17 within_s float8 or null: next_due_s then ignores later jobs, and may be that of any job that is due.
 -- Rows: one: next_due_s float8 (0 or less: due now; null: nothing is queued), expired boolean, cancels uuid[],
 --   schedule_due_s float8 (like next_due_s, for the stored schedules),
 --   urgent_kinds text[] and urgent_priorities integer[] (the due jobs above the lowest running priority, at most as
@@ -17,38 +18,43 @@
 -- Locks: none.
 -- Index: open_jobs_next, open_jobs_lease, open_jobs_cancel, open_jobs_webhook, open_jobs_delayed, schedules_next.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($13::timestamptz, now()) AS now
-), due AS (
-    SELECT min(:clamped(first.run_after)) AS run_after
-    FROM unnest($1::text[]) AS k(kind) CROSS JOIN LATERAL (
+    SELECT :poll_time AS now
+), head AS MATERIALIZED (
+    -- When the first job of each kind and priority is due. It is read only as far as `due` needs it.
+    SELECT :clamped(first.run_after) AS run_after
+    FROM unnest($1::text[], :served_spans($1, $15, $16, :poll_horizon, :poll_time)) AS k(kind, span) CROSS JOIN LATERAL (
         SELECT next.run_after FROM :priority_levels($7::jsonb -> k.kind, $8, -2147483648)
         CROSS JOIN LATERAL (
             SELECT o.run_after FROM :"schema".open_jobs AS o
-            WHERE :after_cursor($9, $10, $11, coalesce($13::timestamptz, now()))
+            WHERE :after_cursor($9, $10, $11, :poll_time)
               -- Any job in the far future ends the scan, because all those behind it may be paused too.
-              AND CASE WHEN o.run_after > coalesce($13::timestamptz, now()) + interval '1 minute' THEN true
-                       ELSE :may_claim($15, $16, coalesce($13::timestamptz, now())) END
+              AND CASE WHEN o.run_after > :poll_time + interval '1 minute' THEN true
+                       ELSE :may_claim($15, $16, :poll_time) END
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS next
     ) AS first
     -- Most kinds have no job, which one probe shows. Without their cursors, it could be slow for the others.
-    WHERE :is_served(k.kind, $15, $16, false, coalesce($13::timestamptz, now())) AND ($7::jsonb -> k.kind IS NOT NULL OR (
+    WHERE k.span IS NOT NULL AND ($7::jsonb -> k.kind IS NOT NULL OR (
         SELECT true FROM :"schema".open_jobs AS o WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
         ORDER BY o.priority DESC LIMIT 1))
+), due AS (
+    SELECT coalesce((SELECT run_after FROM head WHERE $17 IS NOT NULL AND run_after <= :poll_time LIMIT 1),
+                    (SELECT min(run_after) FROM head)) AS run_after
 ), urgent AS MATERIALIZED (
     SELECT k.kind, waits.priority
-    FROM clock CROSS JOIN unnest($4::text[], $5::integer[], $6::integer[]) AS k(kind, lowest, running)
+    FROM unnest($4::text[], :served_spans($4, $15, $16, :poll_time, :poll_time), $5::integer[], $6::integer[])
+        AS k(kind, span, lowest, running)
     CROSS JOIN LATERAL (
         SELECT level.priority FROM :priority_levels($7::jsonb -> k.kind, $8, k.lowest + 1::bigint)
         CROSS JOIN LATERAL (
             SELECT FROM :"schema".open_jobs AS o
-            WHERE o.run_after <= clock.now
-              AND :queued_at_level($9, $10, $11, $15, $16, coalesce($13::timestamptz, now()))
+            WHERE :queued_at_level($9, $10, $11, $15, $16, :poll_time)
+            ORDER BY o.run_after, o.id
             LIMIT k.running
         ) AS due
         LIMIT k.running
     ) AS waits
-    WHERE :is_served(k.kind, $15, $16, true, coalesce($13::timestamptz, now()))
+    WHERE k.span IS NOT NULL
 )
 SELECT extract(epoch FROM due.run_after - clock.now)::double precision AS next_due_s,
        EXISTS (SELECT FROM :"schema".open_jobs AS o
