@@ -87,6 +87,9 @@ SHAPES = {
         workers=NOT_CELERY,
     ),
     "queues of due jobs": Shape(CUSTOMER, own=MAIL, workers=NOT_CELERY),
+    "queues that the worker names": Shape(
+        {"queue": "'customer' || i / 20"}, own=MAIL, queues=("mail", *(f"customer{number}" for number in range(501)))
+    ),
     "queues of a task with a fleet limit": Shape(
         CUSTOMER, own=MAIL, task_options={"fleet_limit": 5}, workers=NOT_CELERY
     ),

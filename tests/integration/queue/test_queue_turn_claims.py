@@ -187,3 +187,13 @@ async def test_a_limit_applies_to_the_jobs_of_all_turns(jobs, limits):
     await worker.add(customers(6), tenant="x")
     batches = await worker.drain(Claim([structs.replace(PLAIN, limits=limits)]))
     assert sum(map(len, batches)) == 3
+
+
+async def test_lookups_stay_ahead_of_the_turns_before_the_next_one_is_due(jobs, monkeypatch):
+    monkeypatch.undo()
+    monkeypatch.setattr(queue_turns, "LOOKUP_S", 3600.0)
+    worker = Worker(jobs)
+    await worker.add(["bulk"] * 200 + customers(300))
+    claim = Claim([structs.replace(PLAIN, free=20)])
+    claimed = [job for _ in range(16) for job in await worker.claim(claim)]
+    assert set(queues_of(claimed)) == {"bulk", *customers(300)}

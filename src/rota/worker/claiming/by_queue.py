@@ -23,6 +23,13 @@ SURVEY_EVERY_S: Final = 2.0
 """While refills are full, a survey comes this often, for the jobs that were added without a queue."""
 SURVEY_PAUSE_S: Final = 0.25
 """One also follows an empty refill, at least this long after the last. Usually another worker was first."""
+FEW_QUEUES: Final = 20
+"""The heads of this many queues cost a refill less than the rest of a survey would."""
+
+
+def suits_refills(queues: Collection[str] | None, *, kinds: int) -> bool:
+    """Returns whether a worker names few enough queues. A refill reads each queue, and a survey each kind."""
+    return queues is not None and len(queues) <= max(FEW_QUEUES, kinds)
 
 
 class ByQueue:
@@ -30,7 +37,7 @@ class ByQueue:
 
     Args:
         celery_tasks: The tasks of the Celery app. The budget may have other kinds too.
-        has_queues: Whether the worker names its queues. Otherwise every claim is a survey.
+        has_queues: The result of `suits_refills`. If it is false, every claim is a survey.
         listens: Whether the worker can receive notifications.
     """
 

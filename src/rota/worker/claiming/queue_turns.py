@@ -29,6 +29,8 @@ UNUSED_LOOKUP_S: Final = 1.0
 """The same for a worker of all queues, until it has found a job that names one."""
 LOOKUP_QUEUES: Final = 100
 """The most queues of a kind in one lookup, which then takes a few milliseconds."""
+TURNS_PER_LOOKUP: Final = LOOKUP_QUEUES // 2
+"""Until the lookups have reached the last name, one also follows this many turns, so that they stay ahead."""
 SPARE_TURNS: Final = 3
 """A claim lists this many more queues than it wants jobs, in case some have run out."""
 _ALL: Final = ""
@@ -84,6 +86,7 @@ class QueueTurns:
         self._interval_s = UNUSED_LOOKUP_S if queues is None else LOOKUP_S
         self._scans = FullScans()
         self._looked_at = -inf
+        self._turns_since_lookup = 0
         self._backlogged = set(self.default_queues)
         self._heads: dict[str, _Heads] = {}
         self._last: dict[str, str] = {}
@@ -93,6 +96,8 @@ class QueueTurns:
 
     def needs_lookup(self, requests: Iterable[ClaimRequest], *, now: float) -> bool:
         """Returns whether `Store._queue_heads` should precede this claim."""
+        if self.lookup_after and self._turns_since_lookup >= TURNS_PER_LOOKUP:
+            return True
         is_due = now >= max(self._looked_at + self._interval_s, self._scans.next_at)
         kinds = self.default_queues.keys() if self._ranks else self._backlogged
         return is_due and not kinds.isdisjoint([one.kind for one in requests])
@@ -101,6 +106,7 @@ class QueueTurns:
         """Adds the result of that statement to the known queues."""
         self._scans.record(sent_at=sent_at, took_s=took_s)
         self._looked_at = sent_at
+        self._turns_since_lookup = 0
         if rows:
             self._interval_s = LOOKUP_S
         if not self.lookup_after:
@@ -240,6 +246,7 @@ class QueueTurns:
             return self._last.get(request.kind, "")
         heads = self._heads.get(request.kind) or _Heads(cursor.priority)
         for turn in cursor.turns:
+            self._turns_since_lookup += 1
             if jobs[-1].priority == cursor.priority and _is_in(jobs[-1], turn):
                 own = [job for job in jobs if _is_in(job, turn)]
                 heads.by_queue[turn.queue] = _moved(turn, request, own)

@@ -62,7 +62,7 @@ from rota.version import __version__
 from rota.worker import lifecycle, shutdown
 from rota.worker.children.import_paths import CHILD_MAIN
 from rota.worker.claiming.budget import budget_of, threads_max
-from rota.worker.claiming.by_queue import ByQueue
+from rota.worker.claiming.by_queue import ByQueue, suits_refills
 from rota.worker.claiming.by_task import ByTask
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import IntakeChanged, KindChanged, Notified
@@ -730,7 +730,7 @@ class Worker:
         enabled = {name: handler for name, handler in self._handlers.items() if handler.kind.limit}
         celery_tasks = frozenset(name for name, handler in enabled.items() if hasattr(handler.function, PREFORK))
         if self._consumer or (celery_tasks and self._slots.budget.kinds):
-            has_queues = self._options.served.queues is not None
+            has_queues = suits_refills(self._options.served.queues, kinds=len(celery_tasks))
             return ByQueue(self._slots, celery_tasks, has_queues=has_queues, listens=self._target.listens)
         return ByTask(self._slots)
 

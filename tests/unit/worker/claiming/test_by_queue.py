@@ -7,7 +7,7 @@ from rota.queue.job import SharedClaim
 from rota.queue.limits import Limits
 from rota.worker.claiming import events
 from rota.worker.claiming.budget import Budget
-from rota.worker.claiming.by_queue import SURVEY_EVERY_S, SURVEY_PAUSE_S, ByQueue
+from rota.worker.claiming.by_queue import SURVEY_EVERY_S, SURVEY_PAUSE_S, ByQueue, suits_refills
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.held import Wait
 from rota.worker.claiming.planner import BATCH_WAIT_S, Planner
@@ -125,3 +125,9 @@ def test_a_resized_window_applies_at_once():
     assert worker.next_claim(now=1).places == 4
     worker.policy.resize(concurrency=3, spare=0, start_once=frozenset())
     assert (worker.next_claim(now=1).places, worker.policy.window) == (3, None)
+
+
+@pytest.mark.parametrize(("queues", "kinds", "expected"), [(20, 1, True), (21, 1, False), (21, 21, True)])
+def test_refills_are_for_workers_with_few_queues(queues, kinds, expected):
+    assert suits_refills([f"queue{number}" for number in range(queues)], kinds=kinds) is expected
+    assert not suits_refills(None, kinds=kinds)
