@@ -46,7 +46,8 @@ BEGIN
     END IF;
     RETURN ARRAY(
         SELECT CASE
-            WHEN (k.kind = ANY (guests)) IS NOT TRUE AND NOT :"schema".in_paused_queue(k.kind, NULL, paused) THEN whole
+            -- The subquery is hashed, which `<> ALL (guests)` is not.
+            WHEN k.kind NOT IN (SELECT unnest(guests)) AND NOT :"schema".in_paused_queue(k.kind, NULL, paused) THEN whole
             WHEN queues IS NULL THEN (
                 SELECT whole FROM :"schema".named_queues(k.kind) AS q
                 WHERE q.run_after <= due_by AND q.queue <> ALL (paused) LIMIT 1)

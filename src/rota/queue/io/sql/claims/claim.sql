@@ -18,11 +18,12 @@
 WITH request AS (
     -- One row for each kind of which this worker may find a job. `span` is the range of run_after to read.
     SELECT kind, span, :of_kind($2::integer[], number) AS free,
-           coalesce(($5::integer[])[number], -2147483648) AS lowest,
-           set_config('rota.program', :program, true)  -- the trigger check_claim refuses unsupported releases
+           coalesce(($5::integer[])[number], -2147483648) AS lowest
     FROM unnest($1::text[], :served_spans($1, $13, $14, :claim_time, :claim_time))
         WITH ORDINALITY AS requested(kind, span, number)
     WHERE span IS NOT NULL
+      -- States the worker's release, once. The trigger check_claim refuses the claims of unsupported ones.
+      AND (SELECT set_config('rota.program', :program, true)) IS NOT NULL
 ), locked AS (
     -- The first jobs of each request. It reads one priority after another, and only due jobs in each.
     SELECT job.id, :fits_claim(job.bytes) AS fits

@@ -7,6 +7,7 @@
 -- Index: open_jobs_next.
 SELECT *
 FROM (SELECT k.kind, :first_priority($2::jsonb -> k.kind, $3, $4, $5, $6, $8, $9, coalesce($7::timestamptz, now()))
-      FROM unnest($1::text[], :served_spans($1, $8, $9, coalesce($7::timestamptz, now()), coalesce($7, now()))) AS k(kind, span)
+      FROM coalesce($7::timestamptz, now()) AS clock(now),
+           unnest($1::text[], :served_spans($1, $8, $9, clock.now, clock.now)) AS k(kind, span)
       OFFSET 0) AS head(kind, priority)
 WHERE head.priority IS NOT NULL
