@@ -38,15 +38,15 @@ MUTATIONS = (
     Mutation("spinning", "an empty claim changes nothing", method(DueJobs, "record", nothing)),
 )
 RARE = {
-    "a reply erases a notification": 9,
-    "a full worker relays nothing": 45,
+    "a late commit finds the full workers idle": 26,
+    "a reply erases a notification": 83,
+    "a full worker relays nothing": 30,
     "idle workers are ignored": 47,
     "the reserve stays closed": 37,
-    "no timer is set": 43,
-    "kinds do not compete": 14,
-    "a short claim ignores other kinds": 182,
-    "the line does not move": 22,
-    "each kind gets all CPU slots": 56,
+    "no timer is set": 137,
+    "a short claim ignores other kinds": 90,
+    "the line does not move": 13,
+    "each kind gets all CPU slots": 205,
 }
 """The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
