@@ -223,7 +223,7 @@ class Worker(ClaimDriver):
             if name not in self.budget.kinds or kind.limits or kind.cpu_bound or kind.exec or paused.holds(name):
                 continue
             waited_s = min(self.fleet.age_s(row), self.clock() - self._gave_back_at.get(name, 0))
-            if running[name] >= kind.limit or waited_s < UNSEEN_S or row.lease_epoch:
+            if running[name] >= kind.limit or waited_s < self.fleet.unseen_s or row.lease_epoch:
                 continue
             if row.priority > lowest:
                 raise InvariantViolation(f"priority: {self.holder} claimed priority {lowest} before {row}")
@@ -258,8 +258,11 @@ class Fleet:
             self.celery_tasks, self.spare = frozenset(self.kinds), 3 * self.budget.size
             self.budget = Budget(self.budget.size, self.celery_tasks)
         self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2, 3, 5)))]
+        self.unseen_s = UNSEEN_S
         if random.random() < 0.2:
             self.world.database._subscribe("dead", kinds=self.kinds, seconds=30, no_slot=(), has_jobs=False)
+            # Until the standby steps in, the other workers do not know of a job that was offered to this one.
+            self.unseen_s = IDLE_S
         self.world.watchers.append(self._executed)
 
     def age_s(self, row):
