@@ -182,6 +182,7 @@ GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded,
     :"schema".machine_rank TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".apply_retries, :"schema".apply_step_changes, :"schema".reopen_join,
     :"schema".older_failed_step, :"schema".older_end_reason TO PUBLIC;
-GRANT EXECUTE ON FUNCTION :"schema".jobs_in_turn, :"schema".lock_in_turn, :"schema".claim_turns_within_limits TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".jobs_in_turn, :"schema".lock_in_turn, :"schema".queue_heads,
+    :"schema".claim_turns_within_limits TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".delete_leftovers, :"schema".delete_leftovers_of TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".served_spans, :"schema".due_priorities, :"schema".cursor_time TO PUBLIC;

@@ -6,7 +6,7 @@ CREATE FUNCTION :"schema".jobs_in_turn(of_kind text, of_priority integer, turns 
     queues text[], guests text[]) RETURNS TABLE (turn integer, queue text, run_after timestamptz, id uuid, tenant text)
     LANGUAGE plpgsql STABLE SET enable_sort = off AS $$
 BEGIN
-    RETURN QUERY :in_turn(OFFSET 0, t.number, o.queue, o.run_after, o.id, o.tenant);
+    RETURN QUERY :in_turn(OFFSET 0, t.number, o.queue, o.run_after, o.id, o.tenant) LIMIT most;
 END
 $$;
 
@@ -15,7 +15,18 @@ CREATE FUNCTION :"schema".lock_in_turn(of_kind text, of_priority integer, turns 
     queues text[], guests text[]) RETURNS SETOF :"schema".open_jobs
     LANGUAGE plpgsql SET enable_sort = off AS $$
 BEGIN
-    RETURN QUERY :in_turn(FOR UPDATE SKIP LOCKED, o.*);
+    RETURN QUERY :in_turn(FOR UPDATE SKIP LOCKED, o.*) LIMIT most;
+END
+$$;
+
+-- The start of the first due job in each of these queues that has one.
+CREATE FUNCTION :"schema".queue_heads(of_kind text, of_priority integer, turns jsonb, clock timestamptz, queues text[],
+    guests text[]) RETURNS TABLE (turn integer, run_after timestamptz)
+    LANGUAGE plpgsql STABLE SET enable_sort = off AS $$
+DECLARE
+    most CONSTANT integer := 1;
+BEGIN
+    RETURN QUERY :in_turn(OFFSET 0, t.number, o.run_after);
 END
 $$;
 

@@ -48,9 +48,10 @@ BEGIN
         SELECT CASE
             -- The subquery is hashed, which `<> ALL (guests)` is not.
             WHEN k.kind NOT IN (SELECT unnest(guests)) AND NOT :"schema".in_paused_queue(k.kind, NULL, paused) THEN whole
-            WHEN queues IS NULL THEN (
+            -- The range of a worker with many queues would take two probes for each.
+            WHEN queues IS NULL OR cardinality(queues) > 100 THEN (
                 SELECT whole FROM :"schema".named_queues(k.kind) AS q
-                WHERE q.run_after <= due_by AND q.queue <> ALL (paused) LIMIT 1)
+                WHERE q.run_after <= due_by AND q.queue <> ALL (paused) AND (q.queue = ANY (queues)) IS NOT FALSE LIMIT 1)
             -- Most kinds have no such job, which one probe shows however many queues the worker has.
             WHEN (SELECT true FROM :"schema".open_jobs AS o
                   WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind

@@ -34,7 +34,7 @@
 :queued_in(queue) =
     o.state = 'queued' AND o.place = 'worker' AND o.queue IS NOT NULL AND o.queue COLLATE "C" = {queue}
 
--- The body of the functions in schema/queue_turns.sql. The jobs that name no queue are only in open_jobs_next. The index
+-- The first `most` jobs of each turn, for schema/queue_turns.sql. The jobs that name no queue are only in open_jobs_next. The index
 -- of a named queue has all kinds, so its scan ends at the kind's last job.
 :in_turn(locking, columns) =
     SELECT job.*
@@ -63,7 +63,6 @@
               AND :may_claim(queues, guests, clock)
             ORDER BY o.run_after, o.id LIMIT most {locking}) AS of_named_queue
     ) AS job
-    LIMIT most
 
 -- The turns of the queues of the kind k, or null. They apply at the priority of its only cursor.
 :queue_turns =

@@ -6,7 +6,7 @@
 --   guest kinds text[] (both null: any job). $11 the name after which to begin text, $12 the most queues of a kind integer.
 -- Rows: kind, priority, queue, the run_after of its first job (null: none is due), and whether $12 ended the lookup there.
 -- Locks: none.
--- Index: open_jobs_queue for the names, and those of jobs_in_turn. The search in a default queue steps over the kind's
+-- Index: open_jobs_queue for the names, and those of the function. The search in a default queue steps over the kind's
 --   older jobs in other queues.
 WITH k AS MATERIALIZED (
     SELECT k.*, :first_priority($4::jsonb -> k.kind, $5, $6, $7, $8, $9, $10, now()) AS priority,
@@ -14,11 +14,7 @@ WITH k AS MATERIALIZED (
     FROM unnest($1::text[], $2::text[], :served_spans($1, $9, $10, now(), now())) AS k(kind, default_queue, span)
     WHERE $3::boolean OR EXISTS (SELECT FROM :"schema".named_queues(k.kind) OFFSET 0)
 )
-SELECT k.kind, k.priority, q.queue, (
-    SELECT :clamped(job.run_after)
-    FROM :"schema".jobs_in_turn(k.kind, k.priority, jsonb_build_array(q), 1, now(), $9, $10) AS job
-    WHERE q.run_after <= now()
-) AS run_after, q.number = $12 AS ends_lookup
+SELECT k.kind, k.priority, q.queue, q.run_after, q.number = $12 AS ends_lookup
 FROM k CROSS JOIN LATERAL (
     WITH RECURSIVE named(number, queue, run_after) AS (
         SELECT 0, $11::text COLLATE "C", NULL::timestamptz
@@ -31,11 +27,19 @@ FROM k CROSS JOIN LATERAL (
             ORDER BY 1, 2 LIMIT 1
         ) AS next
         WHERE named.number < $12::integer
+    ), seen AS (
+        SELECT number, queue, run_after, false AS is_default, queue <> k.default_queue OR k.is_guest AS is_wanted
+        FROM named WHERE number > 0
+        UNION ALL
+        SELECT 0, k.default_queue, '-infinity', true, true WHERE $11 = '' AND NOT k.is_guest
+    ), turns AS (
+        SELECT jsonb_agg(seen) AS turns FROM seen
+        WHERE is_wanted AND run_after <= now() AND (is_default OR $9 IS NULL OR queue IN (SELECT unnest($9)))
     )
-    SELECT number, queue, false AS is_default,
-           CASE WHEN (queue <> k.default_queue OR k.is_guest) AND (queue = ANY ($9)) IS NOT FALSE THEN run_after END AS run_after
-    FROM named WHERE number > 0
-    UNION ALL
-    SELECT 0, k.default_queue, true, '-infinity' WHERE $11 = '' AND NOT k.is_guest
+    SELECT seen.number, seen.queue, head.run_after
+    FROM seen LEFT JOIN (
+        SELECT head.turn, :clamped(head.run_after) AS run_after
+        FROM :"schema".queue_heads(k.kind, k.priority, (SELECT turns FROM turns), now(), $9, $10) AS head OFFSET 0
+    ) AS head ON head.turn = seen.number
 ) AS q
 WHERE k.priority IS NOT NULL
