@@ -37,7 +37,7 @@ $$;
 -- other arguments are those of may_claim. Of a guest kind, and of one whose own queue is paused, it runs only the jobs
 -- that name a queue. Their range leaves out the older and the newer backlog of other queues.
 CREATE FUNCTION :"schema".served_spans(kinds text[], queues text[], guests text[], paused text[], due_by timestamptz)
-    RETURNS tstzrange[] LANGUAGE plpgsql STABLE AS $$
+    RETURNS tstzrange[] LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     whole tstzrange := tstzrange('-infinity', due_by, '[]');
 BEGIN
@@ -49,7 +49,7 @@ BEGIN
             -- The subquery is hashed, which `<> ALL (guests)` is not.
             WHEN k.kind NOT IN (SELECT unnest(guests)) AND NOT :"schema".in_paused_queue(k.kind, NULL, paused) THEN whole
             -- The range of a worker with many queues would take two probes for each.
-            WHEN queues IS NULL OR cardinality(queues) > 100 THEN (
+            WHEN queues IS NULL OR cardinality(queues) > 16 THEN (
                 SELECT whole FROM :"schema".named_queues(k.kind) AS q
                 WHERE q.run_after <= due_by AND q.queue <> ALL (paused) AND (q.queue = ANY (queues)) IS NOT FALSE LIMIT 1)
             -- Most kinds have no such job, which one probe shows however many queues the worker has.

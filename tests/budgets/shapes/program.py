@@ -5,7 +5,6 @@ import json
 import random
 import sys
 from collections.abc import Mapping
-from statistics import median
 
 import psycopg
 
@@ -57,9 +56,9 @@ async def count(
         if shape.setup:
             conn.execute(shape.setup)
         async with WORKERS[worker](dsn, shape, job):
-            clock.skips = statements.is_idle = True
+            statements.polls.clear()
+            statements.keeps_polls = clock.skips = True
             await asyncio.sleep(WARM_S)
-            statements.is_idle = False
             for size in SIZES:
                 insert(conn, shape.table, defaults | shape.others, first=rows + 1, last=size)
                 rows = size
@@ -73,6 +72,7 @@ async def count(
                 insert(conn, "open_jobs", defaults | shape.own, first=size + 1, last=size + WARM_JOBS)
                 await asyncio.sleep(WARM_S)
                 insert(conn, "open_jobs", defaults | shape.own, first=size + 1, last=size + OWN_JOBS)
+                statements.keeps_polls = False
                 statements.buffers.clear()
                 done = 0
                 await asyncio.sleep(COUNT_S)
@@ -84,11 +84,11 @@ async def count(
 
 
 def divided(statements: StatementCounts, *, jobs: int) -> dict[str, dict[str, float]]:
-    """Every statement but the poll counts towards the jobs."""
+    """Every statement but the poll counts towards the jobs. The cheapest poll is the one that needed no planning."""
     cost = {"job": {}, "poll": {}}
     for name, buffers in statements.buffers.items():
         if name == POLL:
-            cost["poll"][name] = median(buffers)
+            cost["poll"][name] = min(buffers)
         else:
             cost["job"][name] = round(sum(buffers) / jobs, 1)
     return cost

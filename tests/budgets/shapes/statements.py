@@ -35,15 +35,15 @@ class StatementCounts:
     Attributes:
         relations: The result of `RELATIONS`. While it is None, nothing is counted.
         buffers: By the file of a statement, how often each call has accessed a page of these relations.
-        is_idle: Whether the worker has no job. The arguments of its poll are then kept in `idle_poll`.
+        keeps_polls: Whether the arguments of each poll are added to `polls`.
         on_counted: Receives the count of each call.
     """
 
     def __init__(self) -> None:
         self.relations: str | None = None
         self.buffers = defaultdict[str, list[int]](list)
-        self.is_idle = False
-        self.idle_poll = ()
+        self.keeps_polls = False
+        self.polls: list[tuple] = []
         self.on_counted: Callable[[int], None] = lambda _: None
         execute, fetch = asyncpg.Connection.execute, asyncpg.Connection.fetch
 
@@ -55,8 +55,8 @@ class StatementCounts:
 
         async def counted_fetch(conn, query, *args, **options):
             relations, is_poll = self.relations, file_of(query) == POLL
-            if is_poll and self.is_idle:
-                self.idle_poll = args
+            if is_poll and self.keeps_polls:
+                self.polls.append(args)
             if relations is None or not in_main_thread():
                 return await fetch(conn, query, *args, **options)
             # Between transactions, PostgreSQL may publish a connection's counts and reset them.
@@ -65,10 +65,10 @@ class StatementCounts:
                 await execute(conn, "BEGIN")
             rows, buffers = await fetch_and_count(conn, relations, query, args, options)
             self.on_counted(buffers)
-            if is_poll:
-                # A poll is cheaper while all slots are taken, and chance decides whether they are.
-                _, while_idle = await fetch_and_count(conn, relations, query, self.idle_poll, options)
-                buffers = max(buffers, while_idle)
+            if is_poll and not self.keeps_polls:
+                # The cost of a poll depends on which slots happen to be free, so each count repeats the same polls.
+                repeated = [await fetch_and_count(conn, relations, query, one, options) for one in self.polls]
+                buffers = max(count for _, count in repeated)
             if needs_transaction:
                 await execute(conn, "COMMIT")
             self.buffers[file_of(query)].append(buffers)

@@ -21,12 +21,22 @@ FIRST_CASES = {("another queue of the task", "own limit", "fresh"), ("another qu
 """The cases of `./dev test`."""
 
 
+def marks_of(case: tuple[str, str, str]):
+    """The workers share most of their SQL, so CI leaves one of them to the soak for each state of the statistics."""
+    _, worker, statistics = case
+    if case in FIRST_CASES:
+        return ()
+    if (worker, statistics) in {("own limit", "empty"), ("shared slots", "fresh")}:
+        return pytest.mark.soak
+    return pytest.mark.ci
+
+
 def cases():
     for name, shape in SHAPES.items():
         for worker in shape.workers:
             for statistics in STATISTICS:
                 case = (name, worker, statistics)
-                yield pytest.param(*case, marks=() if case in FIRST_CASES else pytest.mark.ci)
+                yield pytest.param(*case, marks=marks_of(case))
 
 
 @pytest.fixture(scope="module", params=ALL_SERVERS)

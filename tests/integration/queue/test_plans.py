@@ -47,7 +47,7 @@ ARGUMENTS = {
     "disown": "'h', {ids}, now(), NULL, NULL",
     "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], 6.0, false",
     "poll": "ARRAY['k', 'l'], 'h', 30.0, ARRAY['k'], ARRAY[-1], ARRAY[10], {marks}, NULL, NULL, ARRAY['k'], "
-    "ARRAY['q'], ARRAY['l']",
+    "ARRAY['q'], ARRAY['l'], 60.0",
     "set_back": "5.0, NULL",
     "unstart": "{ids}, {ones}, 60.0, 'nobody'",
     "move": "{ids}, 1, NULL, NULL, NULL, NULL",
