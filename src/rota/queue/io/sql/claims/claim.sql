@@ -15,11 +15,13 @@
 -- Rows: the claimed jobs, unordered.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED, so rows locked by another claim are skipped.
 -- Index: open_jobs_next to find the jobs, open_jobs_pkey to update them (by an id array, regardless of statistics).
-WITH request AS (
+WITH paused AS (
+    SELECT :"schema".paused_queues(:claim_time) AS queues
+), request AS (
     -- One row for each kind of which this worker may find a job. `span` is the range of run_after to read.
     SELECT kind, span, :of_kind($2::integer[], number) AS free,
            coalesce(($5::integer[])[number], -2147483648) AS lowest
-    FROM unnest($1::text[], :served_spans($1, $13, $14, :claim_time, :claim_time))
+    FROM unnest($1::text[], :"schema".served_spans($1, $13, $14, (SELECT queues FROM paused), :claim_time))
         WITH ORDINALITY AS requested(kind, span, number)
     WHERE span IS NOT NULL
       -- States the worker's release, once. The trigger check_claim refuses the claims of unsupported ones.
@@ -34,7 +36,7 @@ WITH request AS (
             FROM :"schema".open_jobs AS o
             WHERE :after_cursor($8, $9, $10, :claim_time)
               AND :tenant_not_paused(:claim_time)
-              AND :"schema".may_claim(o, :claim_time, $13, $14, :paused_queues(:claim_time))
+              AND :"schema".may_claim(o, :claim_time, $13, $14, (SELECT queues FROM paused))
             ORDER BY o.run_after, o.id
             LIMIT k.free
             FOR UPDATE SKIP LOCKED
