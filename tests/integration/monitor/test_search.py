@@ -300,5 +300,6 @@ async def test_the_commands_age_filters_page_like_a_plain_query(filled: Database
         while page.next is not None:
             page = await list_page(store, wanted, (), limit=30, below=page.next, examined_max=0)
             assert page.jobs, wanted
+            assert page.jobs[0].id < listed[-1], wanted
             listed += [job.id for job in page.jobs]
         assert listed == [job.id for job in await store.page(wanted, limit=400)], wanted

@@ -11,6 +11,7 @@ from rota.queue.conditions import Served
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Conditions, NewJob, SharedClaim
 from rota.queue.limits import Limits
+from rota.queue.pause import PauseScope
 from rota.worker.claiming import queue_turns
 from rota.worker.claiming.events import Claim
 from rota.worker.claiming.io import claimer as claimer_module
@@ -144,6 +145,18 @@ async def test_a_worker_takes_no_job_of_another_queue(jobs, claim):
     await worker.add([None, "default", "one", "other", "two"] * 5)
     claimed = [job for batch in await worker.drain(claim) for job in batch]
     assert Counter(queues_of(claimed)) == {"one": 5, "two": 5}
+
+
+@any_claim
+@pytest.mark.parametrize("scope", [PauseScope.QUEUE, PauseScope.TENANT])
+@pytest.mark.parametrize("paused", ["default", "named"])
+async def test_a_turn_takes_no_paused_job(jobs, claim, scope, paused):
+    worker = Worker(jobs)
+    for queue in ("default", "named", "other"):
+        await worker.add([queue] * 5, tenant=queue)
+    await Store(jobs.database).pause(scope, paused, paused_by="test")
+    claimed = [job for batch in await worker.drain(claim) for job in batch]
+    assert Counter(queues_of(claimed)) == dict.fromkeys({"default", "named", "other"} - {paused}, 5)
 
 
 @any_claim

@@ -167,3 +167,14 @@ def test_a_handler_that_waits_for_a_job_causes_a_claim_for_its_place(is_known):
     planner.handle(events.WaitBegan(Wait(first, "awaits_job")) if is_known else events.UnknownWaitsChanged(1), 0)
     claim = planner.next(0)
     assert ([request.kind for request in claim.requests], claim.places, planner.slots.lent_places) == (["b"], 1, 1)
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+def test_other_workers_are_told_of_the_place_that_a_handler_lends(is_known):
+    planner, (first, _) = full_worker(places=2)
+    wait = Wait(first, "awaits_job")
+    assert planner.slots.is_full("b")
+    planner.handle(events.WaitBegan(wait) if is_known else events.UnknownWaitsChanged(1), 0)
+    assert not planner.slots.is_full("b")
+    planner.handle(events.WaitEnded(wait) if is_known else events.UnknownWaitsChanged(0), 0)
+    assert planner.slots.is_full("b")

@@ -115,6 +115,21 @@ async def test_a_history_count_that_times_out_does_not_mark_the_database_down() 
     assert database.history_queries == 1
 
 
+async def test_a_failed_history_count_does_not_hide_an_earlier_count_of_open_jobs() -> None:
+    database = FakeDatabase(takes_s=3.0)
+
+    async def query(ended: bool) -> QueueSnapshot:
+        if ended:
+            raise DatabaseAway("canceling statement due to lock timeout")
+        return await database(ended)
+
+    metrics = QueueMetrics(WorkerStats, query, clock=lambda: database.now)
+    first = await metrics.families()
+    database.now += CACHE_S
+    assert await metrics.families() == first
+    assert (values(first, "database_up"), database.queries) == ({(): 1}, 1)
+
+
 async def test_the_history_count_continues_after_the_scrape_returns() -> None:
     database = FakeDatabase(history_s=20.0)
     metrics = database.metrics(wait_s=2.0)
