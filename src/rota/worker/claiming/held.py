@@ -141,7 +141,10 @@ class HeldJobs:
         return started
 
     def remove(self, jobs: Iterable[ClaimedJob]) -> dict[str, int]:
-        """Removes jobs that have ended or were given back. Returns how many slots of each kind that frees."""
+        """Removes jobs that have ended or were given back. Returns how many slots of each kind that frees.
+
+        A wait that is over stays in `resuming` and needs no limit, so that code which outlives its job can continue.
+        """
         removed = defaultdict[tuple[str, frozenset[State]], int](int)
         for job in jobs:
             record = self._records.pop(job.lease)

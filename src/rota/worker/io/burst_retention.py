@@ -9,7 +9,9 @@ from rota.io.logs.log import get_logger
 from rota.worker.claiming.burst import STALL_S
 
 EXTRA_S: Final = 5.0
-"""How long retention may prolong a burst. After that, it deletes only one more chunk of each kind of row."""
+"""How long retention may go on deleting after a burst's last job. After that, it deletes only one more chunk of each
+kind of row. The search for that chunk is bounded by `STALL_S`.
+"""
 
 Round = Callable[[Callable[[], bool]], Awaitable[object]]
 """A round of retention. It receives the function that says whether it is late."""
