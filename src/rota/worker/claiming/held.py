@@ -110,7 +110,8 @@ class HeldJobs:
 
         After a failover, a claim can return a job under a lease that the worker still holds.
         """
-        added, by_kind = [], defaultdict[str, int](int)
+        added = []
+        by_kind: dict[str, int] = defaultdict(int)
         for job in jobs:
             if job.lease not in self._records:
                 self._records[job.lease] = Held(job, _RUNNING)
@@ -145,17 +146,22 @@ class HeldJobs:
 
         A wait that is over stays in `resuming` and needs no limit, so that code which outlives its job can continue.
         """
-        removed = defaultdict[tuple[str, frozenset[State]], int](int)
+        freed: dict[str, int] = defaultdict(int)
+        others = []
         for job in jobs:
             record = self._records.pop(job.lease)
-            removed[job.kind, record.states] += 1
-            if record.states is not _RUNNING:
-                self._unlist(record)
-        freed = defaultdict[str, int](int)
-        for (kind, states), count in removed.items():
-            self._count(kind, states, -count)
-            if "task" in limits_of(states):
-                freed[kind] += count
+            if record.states is _RUNNING:
+                freed[job.kind] += 1
+            else:
+                others.append(record)
+        # Nearly all jobs are simply running, so they are counted by kind.
+        for kind, count in freed.items():
+            self._count(kind, _RUNNING, -count)
+        for record in others:
+            self._unlist(record)
+            self._count(record.job.kind, record.states, -1)
+            if "task" in limits_of(record.states):
+                freed[record.job.kind] += 1
         return freed
 
     def begin_wait(self, wait: Wait) -> frozenset[Limit]:
