@@ -75,7 +75,7 @@ class Worker(ClaimDriver):
         for name in (name for name, kind in self.kinds.items() if kind.exec):
             room = partial(lambda name, held: max(0, 2 - held.get(name, 0)), name)
             slots.allowances[name] = ExecShare(name, slots.running, room, tuple)
-        policy = ByQueue(slots, fleet.celery_tasks, has_queues=True) if fleet.celery_tasks else None
+        policy = ByQueue(slots, fleet.celery_tasks, uses_refills=True) if fleet.celery_tasks else None
         if fleet.spare:
             policy.resize(concurrency=self.budget.size, spare=fleet.spare, start_once=frozenset())
         self.planner = Planner(slots, policy=policy, prefetch=not fleet.spare)

@@ -37,15 +37,15 @@ class ByQueue:
 
     Args:
         celery_tasks: The tasks of the Celery app. The budget may have other kinds too.
-        has_queues: The result of `suits_refills`. If it is false, every claim is a survey.
+        uses_refills: The result of `suits_refills`. If it is false, every claim is a survey.
         listens: Whether the worker can receive notifications.
     """
 
-    def __init__(self, slots: Slots, celery_tasks: frozenset[str], *, has_queues: bool, listens: bool = True) -> None:
+    def __init__(self, slots: Slots, celery_tasks: frozenset[str], *, uses_refills: bool, listens: bool = True) -> None:
         self.celery_tasks = celery_tasks
         self.window: PrefetchWindow | None = None
         self._slots = slots
-        self._has_queues = has_queues
+        self._uses_refills = uses_refills
         self._listens = listens
         self._refills = Refills(slots)
         self._start_once = frozenset[str]()
@@ -85,7 +85,7 @@ class ByQueue:
 
     def _may_refill(self, competition: Competition, now: float) -> bool:
         slots, prefetcher, due = self._slots, competition.prefetcher, competition.due.highest
-        if not self._has_queues or not self._refills.next_at <= now < self._survey_at:
+        if not self._uses_refills or not self._refills.next_at <= now < self._survey_at:
             return False
         # A refill ignores each kind's own limit, which it could exceed in lent places.
         if not slots.free_places() or slots.lent_places:
@@ -139,7 +139,7 @@ class ByQueue:
 
     def watched_kinds(self) -> Collection[str]:
         """Returns the kinds that refills see, or all if each claim is a survey."""
-        if not self._has_queues:
+        if not self._uses_refills:
             return self._slots.sharing
         self._sort_kinds()
         return self._kinds.names

@@ -164,7 +164,7 @@ class WakeUps:
             admit_urgent_jobs = [*slots.cpu_bound, *slots.allowances]
             # No claim will look at these kinds again.
             run_out = [kind for kind in full if kind not in surveyed and kind not in self._due.highest]
-            # A muting is stored in the row, and applies only to the row's kinds.
+            # A muting is stored in the row, which exists only while it has a kind.
             self.need(full.keys() & [*admit_urgent_jobs, *run_out, *self.muting.muted])
         must_write = self._must_write or now >= self.renew_at
         if not must_write and now < self.review_at:

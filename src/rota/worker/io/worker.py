@@ -730,8 +730,8 @@ class Worker:
         enabled = {name: handler for name, handler in self._handlers.items() if handler.kind.limit}
         celery_tasks = frozenset(name for name, handler in enabled.items() if hasattr(handler.function, PREFORK))
         if self._consumer or (celery_tasks and self._slots.budget.kinds):
-            has_queues = suits_refills(self._options.served.queues, kinds=len(celery_tasks))
-            return ByQueue(self._slots, celery_tasks, has_queues=has_queues, listens=self._target.listens)
+            uses_refills = suits_refills(self._options.served.queues, kinds=len(celery_tasks))
+            return ByQueue(self._slots, celery_tasks, uses_refills=uses_refills, listens=self._target.listens)
         return ByTask(self._slots)
 
     def _facts(self) -> ServerFacts:

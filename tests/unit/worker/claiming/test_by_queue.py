@@ -18,10 +18,10 @@ from tests.unit.worker.claiming.held_jobs import job
 class Worker:
     """A worker with two slots for the Celery tasks `a` and `b`, after its first survey. Only `a` has jobs."""
 
-    def __init__(self, *others, has_queues=True, spare=0, queue="default", limit=100):
+    def __init__(self, *others, uses_refills=True, spare=0, queue="default", limit=100):
         kinds = {kind.name: kind for kind in (KindSettings("a", limit=limit), KindSettings("b", limit=100), *others)}
         self.slots = Slots(kinds, budget=Budget(2, frozenset(kinds)))
-        self.policy = ByQueue(self.slots, frozenset("ab"), has_queues=has_queues)
+        self.policy = ByQueue(self.slots, frozenset("ab"), uses_refills=uses_refills)
         self.policy.resize(concurrency=2, spare=spare, start_once=frozenset("a"))
         self.planner = Planner(self.slots, policy=self.policy, prefetch=False)
         self.backlog, self.queue, self.may_prefetch = 100, queue, True
@@ -62,7 +62,7 @@ def test_a_backlog_gets_refills_and_a_survey_now_and_then():
     assert worker.next_claim(now=SURVEY_EVERY_S).refill
 
 
-@pytest.mark.parametrize("options", [{"has_queues": False}, {"queue": None}, {"limit": 3, "spare": 2}])
+@pytest.mark.parametrize("options", [{"uses_refills": False}, {"queue": None}, {"limit": 3, "spare": 2}])
 def test_only_surveys_claim_the_jobs_that_a_refill_would_miss_or_take_too_many_of(options):
     assert Worker(**options).next_claim().is_survey
 
