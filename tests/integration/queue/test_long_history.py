@@ -62,12 +62,12 @@ async def aged(aged_dsn: str) -> AsyncIterator[Database]:
 QUERIES = {
     "prune from a known time": (
         "prune",
-        "NULL, '{}', false, 604800, now() - interval '7 days 3 min', 5000, NULL, 20000",
+        "NULL, '{}', false, 604800, now() - interval '7 days 3 min', 5000, NULL, 20000, 500000",
     ),
-    "prune from the beginning": ("prune", "NULL, '{}', false, 604800, NULL, 5000, NULL, 20000"),
-    "prune a rare kind": ("prune", "'rare', '{}', false, 60, NULL, 5000, NULL, 1000"),
+    "prune from the beginning": ("prune", "NULL, '{}', false, 604800, NULL, 5000, NULL, 20000, 500000"),
+    "prune a rare kind": ("prune", "'rare', '{}', false, 60, NULL, 5000, NULL, 1000, 500000"),
     "count the last minute": ("ended", "60, NULL, NULL"),
-    "list the last failures": ("last_failed", "NULL, 20, 100"),
+    "list the last failures": ("last_failed", "NULL, 20, 100, 2000"),
     "list the newest": ("list", "NULL, NULL, NULL, NULL, NULL, NULL, 50, NULL"),
     "list queued": ("list", "NULL, '{queued}', NULL, NULL, NULL, NULL, 50, NULL"),
     "list failed": ("list", "NULL, '{failed,cancelled}', NULL, NULL, NULL, NULL, 50, NULL"),
