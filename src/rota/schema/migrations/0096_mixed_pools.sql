@@ -1,0 +1,3 @@
+-- Records what tells a failure of a machine from a failure of its input.
+-- oldest program: 74
+-- routines: 93263ff232
