@@ -10,6 +10,7 @@ from rich.text import Text
 from rota.app import App
 from rota.cli.each_database import covered
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.slots.doctor import check_exec_servers
 from rota.errors import RotaError
 from rota.formats.vocabulary import label
 from rota.io import terminal
@@ -41,7 +42,7 @@ def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> Non
     async def run() -> list[Check]:
         try:
             checks = await run_checks(await program.database(), program.settings)
-            return checks + await check_local_mode(program.settings)
+            return checks + await check_exec_servers(program.settings) + await check_local_mode(program.settings)
         finally:
             await program.stop()
 
@@ -76,7 +77,7 @@ async def _check_each(program: App, names: list[str]) -> dict[str, list[Check]]:
         if len(same) > 1:
             words = f"The names {' and '.join(sorted(same))} lead to the same database."
             found[max(same)].append(Check("database", Level.PROBLEM, words, "Give each name its own database."))
-    found[names[-1]] += await check_local_mode(program.settings)
+    found[names[-1]] += await check_exec_servers(program.settings) + await check_local_mode(program.settings)
     return found
 
 

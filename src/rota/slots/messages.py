@@ -61,6 +61,7 @@ class Hello(Struct, frozen=True, tag_field="type", tag="HELLO", omit_defaults=Tr
     draining: bool = False
     frame_bytes_max: Count = FRAME_BYTES_MAX
     name: Name | None = None  # Unlike the instance ID, it survives a restart.
+    missing: dict[str, str] = {}  # The program of each service that the server cannot start.
 
 
 class Want(Struct, frozen=True, tag_field="type", tag="WANT", omit_defaults=True):
@@ -236,6 +237,8 @@ class Overview(Struct, frozen=True, tag_field="type", tag="OVERVIEW", omit_defau
     jobs: list[JobView] = []
     draining: bool = False
     truncated: bool = False  # There are more jobs than are listed.
+    name: Name | None = None
+    missing: dict[str, str] = {}  # As in HELLO.
 
 
 class ErrorCode(StrEnum):

@@ -18,7 +18,8 @@ from rota.io.host import cpu_count
 from rota.io.logs import log
 from rota.io.process.system.prctl import hide_from_same_user
 from rota.slots.server.config import ExecConfig, read_exec_config
-from rota.slots.server.io.main import missing_programs, run_exec_server
+from rota.slots.server.io.main import run_exec_server
+from rota.slots.server.io.programs import missing_programs
 from rota.slots.server.io.server import ExecServer
 
 FILE_NAME: Final = "exec.toml"

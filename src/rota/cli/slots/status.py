@@ -18,7 +18,7 @@ from rota.formats.text import visible
 from rota.io import terminal
 from rota.queue.monitor.io.unclaimed import Unclaimed
 from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import ServerStatus, query_servers, services_of
+from rota.slots.client.io.status import ServerStatus, missing_programs_of, query_servers, services_of
 from rota.slots.messages import JobView, Overview
 
 INSTANCE_SHOWN = 12
@@ -99,6 +99,8 @@ def _show(servers: list[ServerStatus], job: str | None, unclaimed: Unclaimed | N
     for server in servers:
         if server.overview is None:
             terminal.out.print(Text(visible(f"{server.address.shown}: {server.error}"), style="red"), soft_wrap=True)
+    for line in missing_programs_of(servers):
+        terminal.out.print(Text(visible(line), style="yellow"), soft_wrap=True)
     calls = [(server.overview, view) for server in servers if server.overview for view in _calls(server.overview, job)]
     if calls:
         terminal.out.print()

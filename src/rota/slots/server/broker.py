@@ -128,7 +128,7 @@ class Broker:
         """Returns a HELLO with the current state."""
         return messages.Hello(
             self.rules.instance_id, dict(self.rules.services), dict(self.rules.waitgroups), self._clients_count,
-            self.draining, self.rules.frame_bytes_max, name=self.name,
+            self.draining, self.rules.frame_bytes_max, name=self.name, missing=dict(self.rules.missing),
         )  # fmt: skip
 
     # Configuration
@@ -155,7 +155,7 @@ class Broker:
     def _config_reloaded(self, event: ConfigReloaded, now: float) -> None:
         """Applies new rules. Waiting wants are parked again in grant order, and offers and commands are unaffected."""
         waiting = [want for group in self.groups.values() for want in replay(group.book)]
-        previous, self.rules = self.rules, event.rules
+        previous_hello, self.rules = self.hello(), event.rules
         self._configure()
         orphaned = []
         for call in waiting:
@@ -166,7 +166,7 @@ class Broker:
                 continue
             call.turn, call.group, call.party = None, group, self._party(call.client, call.tenant)
             group.book.park(call)
-        if (previous.services, previous.waitgroups) != (self.rules.services, self.rules.waitgroups):
+        if self.hello() != previous_hello:
             self._config_version += 1
             self._hello_at = now
             self._tick(Tick(), now)  # Send HELLO before the errors, so that clients go straight to another server.

@@ -74,9 +74,10 @@ def overview(broker: BrokerView, now: float) -> messages.Overview:
             waitgroup, known.runs if known else 0, known.mean_s if known else None, broker.load.quick(service)
         )
     listed = rows[: messages.OVERVIEW_ROWS_MAX]
+    hello = broker.hello()
     return messages.Overview(
-        broker.rules.instance_id, broker.hello().clients, groups, services, listed, broker.draining,
-        broker.waiting + broker.in_use > len(listed),
+        hello.instance_id, hello.clients, groups, services, listed, broker.draining,
+        broker.waiting + broker.in_use > len(listed), hello.name, hello.missing,
     )  # fmt: skip
 
 

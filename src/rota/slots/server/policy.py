@@ -28,6 +28,7 @@ class Rules:
         floor: One grant in this many goes to the priority that has waited longest; `None` makes priority strict.
         fast_reserve: Whether some slots are reserved for quick services.
         frame_bytes_max: The largest frame that this exec server accepts.
+        missing: The program of each service that cannot be started on this machine.
     """
 
     instance_id: str
@@ -41,3 +42,4 @@ class Rules:
     floor: int | None = None
     fast_reserve: bool = True
     frame_bytes_max: int = messages.FRAME_BYTES_MAX
+    missing: Mapping[str, str] = field(default_factory=dict)

@@ -48,6 +48,17 @@ async def query_servers(
     return list(servers.values())
 
 
+def missing_programs_of(servers: Sequence[ServerStatus]) -> list[str]:
+    """Describes each service that a server cannot start."""
+    return [
+        f"the exec server {server.overview.name or server.address.shown} lacks the program {program} "
+        f"for the service {service}"
+        for server in servers
+        if server.overview is not None
+        for service, program in sorted(server.overview.missing.items())
+    ]
+
+
 def services_of(overview: Overview, waitgroup: str) -> list[str]:
     """Returns the services that share the slots of a waitgroup."""
     return sorted(service for service, view in overview.services.items() if view.waitgroup == waitgroup)

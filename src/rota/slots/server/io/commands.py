@@ -158,9 +158,7 @@ class Commands:
         try:
             folder = self._scratch.take()
         except OSError as error:
-            advice = "Free some disk" if error.errno in DISK_FULL else "Check server.scratch"
-            message = f"No scratch folder can be made: {error.strerror} ({error.filename}). {advice}."
-            self._ended(job_id, refused(message, retryable=True))
+            self._ended(job_id, _no_scratch(service, job, error))
             return
         try:
             plan = service.plan(job.args, scratch=folder, slot=slot, env=job.env, timeout_s=job.timeout_s)
@@ -267,6 +265,17 @@ class Commands:
         if moved != reported and now - reported_at >= PROGRESS_INTERVAL_S:
             self._last_reports[job_id] = now, moved
             self._moved(job_id, moved)
+
+
+def _no_scratch(service: Service, job: Work, error: OSError) -> Receipt:
+    """Refuses a call for lack of a scratch folder. An invalid call is refused for good, as on a healthy server."""
+    try:
+        service.plan(job.args, scratch="", env=job.env, timeout_s=job.timeout_s)
+        service.files.routes(job)
+    except ArgumentsError as invalid:
+        return refused(str(invalid))
+    advice = "Free some disk" if error.errno in DISK_FULL else "Check server.scratch"
+    return refused(f"No scratch folder can be made: {error.strerror} ({error.filename}). {advice}.", retryable=True)
 
 
 def _no_descriptors(error: OSError) -> Receipt:

@@ -6,10 +6,9 @@ is read only at startup and on SIGHUP, so a half-written file is never picked up
 
 import asyncio
 import os
-import shutil
 import signal
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import fields
 from typing import Any, Final
 
@@ -26,6 +25,7 @@ from rota.slots.server.config import ExecConfig, ServerSection
 from rota.slots.server.io import legacy
 from rota.slots.server.io.commands import Commands
 from rota.slots.server.io.memory_limit import data_limit_enforced
+from rota.slots.server.io.programs import missing_programs, watch_programs
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.io.state_files import StateFile
 from rota.slots.server.policy import Rules
@@ -44,7 +44,7 @@ log = get_logger("rota.execserver")
 
 
 def rules_of(config: ExecConfig, instance_id: str) -> Rules:
-    """Returns the part of the configuration that the broker needs."""
+    """Returns the part of the configuration that the broker needs, with the programs that are missing now."""
     server = config.server
     return Rules(
         instance_id=instance_id,
@@ -57,6 +57,7 @@ def rules_of(config: ExecConfig, instance_id: str) -> Rules:
         floor=server.floor,
         fast_reserve=server.fast_reserve,
         frame_bytes_max=server.frame_bytes_max,
+        missing=missing_programs(config),
     )
 
 
@@ -118,7 +119,6 @@ async def run_exec_server(
             log.error("the configuration is not taken; the one before stands", error=str(error))
             return
         current_config = new_config
-        _log_missing_programs(new_config)
         for runner in runners:
             runner.reconfigure(new_config.services, pipe_hosts=_pipe_hosts(new_config))
         server.driver.reload(rules_of(new_config, instance_id))
@@ -132,7 +132,7 @@ async def run_exec_server(
     saving = None if times is None else asyncio.create_task(_save(load, times))
     started(server)
     await _log_host_checks(config)
-    await drain_requested.wait()
+    await _run_until(drain_requested, watch_programs(server.driver, lambda: current_config))
     draining = asyncio.create_task(server.drain(current_config.server.drain_s))
     forced = asyncio.create_task(stop_requested.wait())
     await asyncio.wait({draining, forced}, return_when=asyncio.FIRST_COMPLETED)
@@ -146,22 +146,12 @@ async def run_exec_server(
     return 0
 
 
-def missing_programs(config: ExecConfig) -> dict[str, str]:
-    """Returns the services whose program is not installed, with the program. It may be installed later, so this is not
-    an error.
-    """
-    programs = {name: service.program for name, service in config.services.items()}
-    return {
-        name: program
-        for name, program in programs.items()
-        # A relative path would be resolved in the command's working directory, which is empty.
-        if ("/" in program and not os.path.isabs(program)) or shutil.which(program) is None
-    }
-
-
-def _log_missing_programs(config: ExecConfig) -> None:
-    for service, program in missing_programs(config).items():
-        log.warning("a program is not on this machine", service=service, program=program)
+async def _run_until(event: asyncio.Event, work: Coroutine[None, None, None]) -> None:
+    task = asyncio.create_task(work)
+    try:
+        await event.wait()
+    finally:
+        task.cancel()
 
 
 def check_reloadable(before: ExecConfig, new_config: ExecConfig) -> None:
@@ -185,9 +175,8 @@ def _pipe_hosts(config: ExecConfig) -> tuple[str, ...]:
 
 
 async def _log_host_checks(config: ExecConfig) -> None:
-    """Logs missing programs and, if any service has a memory limit, how such limits are enforced on this system."""
+    """Logs missing system features and, if any service has a memory limit, how such limits are enforced."""
     log_missing_features()
-    _log_missing_programs(config)
     if all(service.limits.memory_bytes_max is None for service in config.services.values()):
         return
     enforced = await asyncio.to_thread(data_limit_enforced)
