@@ -75,6 +75,7 @@ class Fleet(RuleBasedStateMachine):
         self.jobs = 0
         self.open: set[str] = set()
         self.ends: dict[str, str] = {}
+        self.searches: deque[str] = deque()
 
     def apply(self, event: demand.Event) -> None:
         for command in self.demand.handle(event, self.now):
@@ -86,6 +87,8 @@ class Fleet(RuleBasedStateMachine):
                     self.servers[connection].inbox.append(("job", job_id))
                 case demand.Requeue():
                     pass
+                case demand.Search(job_id):
+                    self.searches.append(job_id)
                 case demand.Settle(job_id) | demand.Lose(job_id) | demand.Refuse(job_id) | demand.GiveUp(job_id):
                     assert job_id in self.open, "each want ends once"
                     self.open.remove(job_id)
@@ -140,13 +143,18 @@ class Fleet(RuleBasedStateMachine):
             server.outbox.append(("refuse", job_id, ErrorCode.OFFER_EXPIRED))
             server.offer_slots()
 
-    @rule(number=st.integers(0, 3))
-    def command_ends(self, number: int) -> None:
+    @rule()
+    def search_ends(self) -> None:
+        if self.searches:
+            self.apply(demand.Searched(self.searches.popleft()))
+
+    @rule(number=st.integers(0, 3), ending=st.sampled_from(["done", "refusal"]))
+    def command_ends(self, number: int, ending: str = "done") -> None:
         if (at := self.pick(number)) is not None and self.servers[at].running:
             server = self.servers[at]
             job_id = sorted(server.running)[0]
             server.running.remove(job_id)
-            server.outbox.append(("done", job_id))
+            server.outbox.append((ending, job_id))
             server.offer_slots()
 
     @rule(number=st.integers(0, 3))
@@ -160,6 +168,8 @@ class Fleet(RuleBasedStateMachine):
                 self.apply(demand.Offered(at, job_id))
             case ("done", str(job_id)):
                 self.apply(demand.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
+            case ("refusal", str(job_id)):
+                self.apply(demand.CallEnded(at, job_id, Receipt(ended_by="refused"), may_move=True))
             case ("refuse", str(job_id), ErrorCode() as code):
                 self.apply(demand.Refused(at, job_id, code, ""))
 
@@ -192,6 +202,10 @@ class Fleet(RuleBasedStateMachine):
                     self.deliver(at)
                 if server.running:
                     self.command_ends(sorted(self.servers).index(at))
+        self.now += demand.RETURN_S
+        while self.searches:
+            self.search_ends()
+        self.apply(demand.Ticked())
         assert not self.open, f"lost: {self.open}"
         for server in self.servers.values():
             assert not server.offered and not server.running, "a slot leaked"

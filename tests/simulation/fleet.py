@@ -363,6 +363,8 @@ class Client:
                         self.links[connection].send(message, to_client=False)
                 case demand.Accept(connection, job_id):
                     self.links[connection].send(Job(job_id, Work()), to_client=False)
+                case demand.Search(job_id):
+                    self.fleet.time.after(0.0, lambda job_id=job_id: self._apply(demand.Searched(job_id)))
                 case demand.Settle(job_id, receipt):
                     call = self.calls.pop(job_id, None)
                     if call is not None and receipt.retryable:

@@ -95,7 +95,7 @@ class Worker(fleet.Client):
 
     def start(self, job):
         job.epoch += 1
-        attempt = Attempt(job.epoch, bool(job.failed_on), len(job.failed_on) + 1 == MAX_TRIES)
+        attempt = Attempt(job.epoch, bool(job.failed_on), len(job.failed_on) + 1 == MAX_TRIES, may_repeat=True)
         call = Call("cut", name=job.name, tenant=job.tenant, _attempt=attempt, _health=self.fleet.store)
         want = Want(f"{job.name}.{job.epoch}", "cut", tenant=job.tenant)
         self.calls[want.job_id] = call

@@ -14,6 +14,7 @@ class Attempt(Struct, frozen=True):
     epoch: int = 1
     is_retry: bool = False
     is_last: bool = True
+    may_repeat: bool = False  # Whether the job may run more than once.
 
 
 class HealthStore(Protocol):
@@ -21,6 +22,9 @@ class HealthStore(Protocol):
 
     def failed(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
         """Records a failure."""
+
+    def refused(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
+        """Records a failure for which the command did not start."""
 
     def succeeded(self, service: str, machine: str, work: str, call: str, tenant: str | None) -> Awaitable[None]:
         """Records a success."""

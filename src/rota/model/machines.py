@@ -15,6 +15,7 @@ class FailingMachine:
     resting_since: datetime | None = None
     only_tenant: str | None = None
     is_trial_due: bool = False
+    has_refused: bool = False  # Whether its last failure was a refusal.
 
     def rests_for(self, tenant: str | None) -> bool:
         """Returns whether the jobs of this tenant avoid the machine."""

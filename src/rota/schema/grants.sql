@@ -179,7 +179,7 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".refill TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded, :"schema".begin_machine_trial,
-    :"schema".machine_rank TO PUBLIC;
+    :"schema".machine_rank, :"schema".machine_refused TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".apply_retries, :"schema".apply_step_changes, :"schema".reopen_join,
     :"schema".older_failed_step, :"schema".older_end_reason TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".jobs_in_turn, :"schema".lock_in_turn, :"schema".queue_heads,

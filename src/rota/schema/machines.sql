@@ -29,6 +29,7 @@ CREATE TABLE :"schema".failing_machines (
     resting_since timestamptz,
     trials        integer     NOT NULL DEFAULT 0,
     trial_at      timestamptz,  -- when a resting machine may get its next trial job
+    refused_at    timestamptz,  -- equals failed_at if the last failure was a refusal, which costs a trial nothing
     CONSTRAINT failing_machines_pkey PRIMARY KEY (pool, service, machine)
 );
 
@@ -51,6 +52,16 @@ BEGIN
     SET failed_at = at, last_error = excluded.last_error,
         trial_at = CASE WHEN m.resting_since IS NOT NULL
                         THEN at + make_interval(secs => least(600, 30 << least(m.trials, 5))) END;
+END
+$$;
+
+-- Records a failure for which the command did not start.
+CREATE FUNCTION :"schema".machine_refused(
+    of_pool text, of_service text, of_machine text, of_work text, of_call text, error text, at timestamptz
+) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM :"schema".machine_failed(of_pool, of_service, of_machine, of_work, of_call, error, at);
+    UPDATE :"schema".failing_machines SET refused_at = at WHERE (pool, service, machine) = (of_pool, of_service, of_machine);
 END
 $$;
 

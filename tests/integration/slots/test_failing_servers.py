@@ -158,7 +158,7 @@ async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrat
         app, store = bench.app, MachineStore(await bench.app.database())
         app.job("read", max_tries=2, retry=RETRY, exec="read")(read)
         app.job("once", max_tries=1)(read)
-        app.job("unchecked")(unchecked)
+        app.job("unchecked", retry=rota.Fixed(3600))(unchecked)
 
         @app.job
         def step_once(ctx: rota.Context) -> str:
@@ -179,11 +179,12 @@ async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrat
                 await until(lambda: app.exec_servers._demand.selective() == {"read": 6})
             assert await results(jobs) == {"good"}
             assert [row.machine for row in await store.resting()] == [servers[0].broker.name]
-            assert await run("once", "step_once", "unchecked") == ({"good"}, 6)
+            assert await run("once", "step_once") == ({"good"}, 6)
             assert app.exec_servers.standing({"read": ["read"]}).kinds["read"].slots == 1
             assert await run("read", "read", "read") == ({"good"}, 7)
+            assert await run("unchecked") == ({"good"}, 8)
             (tmp_path / "bad").write_text("repaired")
-            assert await run("read") == ({"repaired"}, 8)
+            assert await run("unchecked") == ({"repaired"}, 9)
             assert await store.failing() == []
 
 

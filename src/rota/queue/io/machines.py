@@ -26,6 +26,10 @@ class MachineStore:
         """Records a failure on an exec server."""
         await self._fetch("machine_failed.sql", service, machine, work, call, cut_text(redacted(error)), None)
 
+    async def refused(self, service: str, machine: str, work: str, call: str, error: str) -> None:
+        """Records that an exec server has refused a call."""
+        await self._fetch("machine_refused.sql", service, machine, work, call, cut_text(redacted(error)), None)
+
     async def succeeded(self, service: str, machine: str, work: str, call: str, tenant: str | None) -> None:
         """Records a success on an exec server."""
         await self._fetch("machine_succeeded.sql", service, machine, work, call, tenant, None)

@@ -6,13 +6,17 @@ the commands running on it are lost: the other wants keep waiting, and are parke
 
 A want leaves out the servers that rest or on which its job has failed, while a better one is connected. See `rank`.
 
+A call that a server has refused waits for the servers that have not. Its refusal is final once none is left: none is
+connected, a search has found none, and none is expected back from a restart. A server that lacks the program is asked
+only then, and only if there is no refusal yet.
+
 A legacy address appears here as a connection that may offer any service.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Final, assert_never
+from typing import Final, Literal, assert_never
 
 from msgspec import Struct
 
@@ -34,6 +38,8 @@ UNRELATED_TO_JOB: Final = frozenset({ErrorCode.RUNNING, ErrorCode.UNKNOWN_JOB, E
 """Errors that are not a reply to a JOB."""
 STALE_ERRORS: Final = NOT_RUN | {ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT}
 """Errors caused by messages crossing in flight. They do not affect a want that is still waiting."""
+RETURN_S: Final = 30.0
+"""How long a refused call waits for an exec server that has left, because it may be restarting."""
 
 Failing = Mapping[tuple[str, str], FailingMachine]
 """The failing exec servers, by service and machine."""
@@ -90,6 +96,7 @@ class Announced(Struct, frozen=True):
         draining: Whether the server has stopped accepting work.
         instance: Identifies this start of the server.
         name: Stays the same when the server restarts, if it has one.
+        missing: The services whose program it lacks.
     """
 
     connection: int
@@ -98,10 +105,18 @@ class Announced(Struct, frozen=True):
     draining: bool = False
     instance: str = ""
     name: str | None = None
+    missing: frozenset[str] = frozenset()
 
     def offers(self, service: str) -> bool:
         """Returns whether a want for this service may be parked on this connection."""
-        if self.draining or all(only not in (None, service) for only in self.addresses.values()):
+        return not self.draining and self._declares(service)
+
+    def can_start(self, service: str) -> bool:
+        """Returns whether the server has the service and its program, even if it is draining."""
+        return self._declares(service) and service not in self.missing
+
+    def _declares(self, service: str) -> bool:
+        if all(only not in (None, service) for only in self.addresses.values()):
             return False
         return self.services is None or service in self.services
 
@@ -120,11 +135,12 @@ class Offered(Struct, frozen=True):
 
 
 class CallEnded(Struct, frozen=True):
-    """Event: a command ended."""
+    """Event: a command ended. With `may_move`, the receipt is delivered only if no other server can take the call."""
 
     connection: int
     job_id: str
     receipt: Receipt
+    may_move: bool = False
 
 
 class Refused(Struct, frozen=True):
@@ -137,7 +153,7 @@ class Refused(Struct, frozen=True):
 
 
 class Unsendable(Struct, frozen=True):
-    """Event: an offer was accepted, but the JOB cannot be sent and retrying would not help."""
+    """Event: an offer was accepted, but the JOB is too large for that server."""
 
     job_id: str
     message: str
@@ -145,6 +161,12 @@ class Unsendable(Struct, frozen=True):
 
 class PositionRequested(Struct, frozen=True):
     """Event: the caller wants this call's queue position."""
+
+    job_id: str
+
+
+class Searched(Struct, frozen=True):
+    """Event: a `Search` has ended."""
 
     job_id: str
 
@@ -168,7 +190,13 @@ class Accept(Struct, frozen=True):
 
 
 class Requeue(Struct, frozen=True):
-    """Command: discard the call's pipes, because its JOB did not start and it is waiting again."""
+    """Command: discard the call's pipes, because it is waiting again."""
+
+    job_id: str
+
+
+class Search(Struct, frozen=True):
+    """Command: connect to any further exec servers behind the addresses, and then report `Searched`."""
 
     job_id: str
 
@@ -213,9 +241,10 @@ Event = (
     | Refused
     | Unsendable
     | PositionRequested
+    | Searched
     | Ticked
 )
-Command = Send | Accept | Requeue | Settle | Lose | Refuse | GiveUp
+Command = Send | Accept | Requeue | Search | Settle | Lose | Refuse | GiveUp
 
 
 @dataclass(slots=True)
@@ -232,6 +261,13 @@ class _Entry:
     placed: int | None = None
     is_selective: bool = False
     """Whether it leaves out a server that is not resting."""
+    placed_at: float = 0.0
+    is_cancelled: bool = False
+    refused_by: set[int] = field(default_factory=set)
+    """Connections that have refused or returned the call. It never goes there again."""
+    refusal: Settle | Refuse | None = None
+    """How the call ends if no other server takes it."""
+    search: Literal["not begun", "running", "ended"] = "not begun"
 
 
 @dataclass(slots=True)
@@ -245,6 +281,9 @@ class Demand:
     _failing: Failing = field(default_factory=dict)
     machines: dict[int, str] = field(default_factory=dict)
     """The name under which the health of each connection's server is recorded."""
+    _departed: dict[int, tuple[Announced, float]] = field(default_factory=dict)
+    """The servers that have left within `RETURN_S` and have no successor yet, with the time at which they left."""
+    _now: float = 0.0
 
     def handle(self, event: Event, now: float) -> list[Command]:  # noqa: PLR0912 - one arm for each event
         """Applies one event.
@@ -256,6 +295,7 @@ class Demand:
         Returns:
             The commands to execute, in order. After `Settle`, `Lose`, `Refuse` or `GiveUp`, the want is forgotten.
         """
+        self._now = now
         match event:
             case SlotRequested(want, give_up_at, preference):
                 assert want.job_id not in self._entries, "exec call ids must be unique"
@@ -265,6 +305,7 @@ class Demand:
                 return self._withdrawn(job_id)
             case CancelRequested(job_id):
                 if (placed := self.placed_on(job_id)) is not None:
+                    self._entries[job_id].is_cancelled = True
                     return [Send(placed, Cancel(job_id))]
                 return self._withdrawn(job_id)
             case Announced():
@@ -276,23 +317,20 @@ class Demand:
                 return self._dropped(connection)
             case Offered(connection, job_id):
                 return self._offered(connection, job_id)
-            case CallEnded(connection, job_id, receipt):
-                if self._placed_on(connection, job_id) is None:
-                    return []
-                del self._entries[job_id]
-                return [Settle(job_id, receipt)]
+            case CallEnded():
+                return self._ended(event)
             case Refused():
                 return self._refused(event)
             case Unsendable(job_id, message):
-                entry = self._entries.pop(job_id)
+                entry = self._entries[job_id]
                 assert entry.placed is not None, "a job is sent on the connection whose offer was taken"
-                return [
-                    Send(entry.placed, Decline(job_id)),
-                    Refuse(job_id, ErrorCode.FRAME_TOO_LARGE, message),
-                ]
+                refusal = Refuse(job_id, ErrorCode.FRAME_TOO_LARGE, message)
+                return [Send(entry.placed, Decline(job_id)), *self._move(entry, entry.placed, refusal)]
             case PositionRequested(job_id):
                 parked = self._entries[job_id].parked if job_id in self._entries else ()
                 return [Send(connection, Query(job_id)) for connection in sorted(parked)]
+            case Searched(job_id):
+                return self._searched(job_id)
             case Ticked():
                 return self._ticked(now)
             case _:
@@ -317,16 +355,29 @@ class Demand:
         return any(connection.offers(service) for connection in self._connections.values())
 
     def offering(self, service: str) -> list[str]:
-        """Returns the connected machines that offer a service."""
-        return [self.machines[number] for number, server in self._connections.items() if server.offers(service)]
+        """Returns the connected machines that offer a service and have its program."""
+        return [self.machines[number] for number in self._ranks(Want("", service), Preference())]
+
+    def is_stranded(self, job_id: str) -> bool:
+        """Returns whether a call is waiting, and no connected server that can start it is left to ask."""
+        entry = self._entries.get(job_id)
+        return entry is not None and entry.placed is None and not self._ranks_left(entry)
+
+    @property
+    def awaits_server(self) -> bool:
+        """Whether a call waits for a server that is restarting."""
+        return any(e.search == "ended" and e.placed is None and not e.parked for e in self._entries.values())
 
     def lacks_good_server(self, want: Want, preference: Preference) -> bool:
         """Returns whether the want avoids every connected server that offers its service."""
         return all(value > 0 for value in self._ranks(want, preference).values())
 
     def is_resting(self, service: str, connection: int) -> bool:
-        """Returns whether a server rests for all tenants, while another one does its work."""
-        return bool(self._failing) and connection in _worse(self._ranks(Want("", service), Preference()))
+        """Returns whether a server rests for all tenants or lacks the program, while another one does its work."""
+        ranks = self._ranks(Want("", service), Preference())
+        if service in self._connections[connection].missing:
+            return bool(ranks)
+        return connection in _worse(ranks)
 
     def selective(self) -> Mapping[str, int]:
         """Counts by service the waiting wants that leave out a server which is not resting."""
@@ -360,18 +411,19 @@ class Demand:
             return False
         if not entry.parked:
             return True
-        avoided = _worse(self._ranks(entry.want, entry.preference))
-        return any(address in self._connections[connection].addresses for connection in entry.parked | avoided)
+        service = entry.want.service
+        return any(address in server.addresses and server.offers(service) for server in self._connections.values())
 
     def _rests_for(self, want: Want, machine: str) -> bool:
         row = self._failing.get((want.service, machine))
         return row is not None and row.rests_for(want.tenant)
 
     def _ranks(self, want: Want, preference: Preference) -> dict[int, int]:
-        """Ranks the connections that offer the want's service. The lowest rank is the best."""
+        """Ranks the connections that can start the want's service. The lowest rank is the best."""
         ranks = {}
         for number, machine in self.machines.items():
-            if not self._connections[number].offers(want.service):
+            server = self._connections[number]
+            if not server.offers(want.service) or want.service in server.missing:
                 continue
             resting = self._rests_for(want, machine)
             if resting and machine == preference.trial:
@@ -382,16 +434,56 @@ class Demand:
                 )
         return ranks
 
+    def _ranks_left(self, entry: _Entry) -> dict[int, int]:
+        ranks = self._ranks(entry.want, entry.preference)
+        for number in entry.rejected_by | entry.refused_by:
+            ranks.pop(number, None)
+        return ranks
+
     def _park(self, entry: _Entry) -> list[Command]:
         """Parks a waiting want on its best connections, and withdraws it from the others."""
         if entry.placed is not None:
             return []
-        ranks = self._ranks(entry.want, entry.preference)
-        for number in entry.rejected_by:
-            ranks.pop(number, None)
+        ranks = self._ranks_left(entry)
         avoided = _worse(ranks)
-        entry.is_selective = any(not self._rests_for(entry.want, self.machines[number]) for number in avoided)
-        best = ranks.keys() - avoided
+        left_out = avoided | (entry.refused_by & self.machines.keys())
+        entry.is_selective = any(not self._rests_for(entry.want, self.machines[number]) for number in left_out)
+        if not ranks:
+            return self._park_stranded(entry)
+        return self._park_on(entry, ranks.keys() - avoided)
+
+    def _park_stranded(self, entry: _Entry) -> list[Command]:
+        """Looks for another server and waits for one that restarts. Only then does the call get its refusal."""
+        want = entry.want
+        lacking = {number for number, server in self._connections.items() if server.offers(want.service)}
+        lacking -= entry.rejected_by
+        if entry.refusal is None and not lacking:
+            return self._park_on(entry, set())
+        if entry.search == "not begun":
+            entry.search = "running"
+            return [*self._park_on(entry, set()), Search(want.job_id)]
+        if entry.search == "running" or self._expects_server(entry):
+            return self._park_on(entry, set())
+        if entry.refusal is None:
+            return self._park_on(entry, lacking)
+        del self._entries[want.job_id]
+        return [*self._park_on(entry, set()), entry.refusal]
+
+    def _expects_server(self, entry: _Entry) -> bool:
+        """Returns whether a server that has not refused the call is draining or has just left."""
+        leaving = [server for server in self._connections.values() if server.draining]
+        leaving += [server for server, left_at in self._departed.values() if self._now - left_at < RETURN_S]
+        service = entry.want.service
+        return any(server.can_start(service) and server.connection not in entry.refused_by for server in leaving)
+
+    def _searched(self, job_id: str) -> list[Command]:
+        entry = self._entries.get(job_id)
+        if entry is None:
+            return []
+        entry.search = "ended"
+        return self._park(entry)
+
+    def _park_on(self, entry: _Entry, best: set[int]) -> list[Command]:
         commands = self._unpark(entry, entry.parked - best)
         for number in sorted(best - entry.parked - self._full):
             entry.parked.add(number)
@@ -418,11 +510,20 @@ class Demand:
         is_unchanged = self._connections.get(event.connection) == event
         if is_unchanged and not any(entry.rejected_by for entry in self._entries.values()):
             return []
+        if event.connection not in self._connections:
+            self._forget_predecessor(event)
         self._connections[event.connection] = event
         self._name_machines()
         for entry in self._entries.values():
             entry.rejected_by.discard(event.connection)
         return self._park_all()
+
+    def _forget_predecessor(self, new: Announced) -> None:
+        """Stops expecting one server that has left the same address: the new one has taken its place."""
+        for number, (server, _) in self._departed.items():
+            if server.addresses.keys() & new.addresses.keys():
+                del self._departed[number]
+                return
 
     def _name_machines(self) -> None:
         # Cloned hosts can have the same name.
@@ -433,7 +534,9 @@ class Demand:
         }
 
     def _dropped(self, connection: int) -> list[Command]:
-        self._connections.pop(connection, None)
+        self._departed = {number: left for number, left in self._departed.items() if self._now - left[1] < RETURN_S}
+        if (server := self._connections.pop(connection, None)) is not None:
+            self._departed[connection] = server, self._now
         self._name_machines()
         self._full.discard(connection)
         lost: list[Command] = []
@@ -450,12 +553,45 @@ class Demand:
         if entry is None or entry.placed is not None:
             # Another exec server was faster, or the want was withdrawn.
             return [Send(connection, Decline(job_id))]
-        if connection not in entry.parked and connection in _worse(self._ranks(entry.want, entry.preference)):
+        if connection not in entry.parked and self._avoids(entry, connection):
             # The offer has crossed the UNWANT, which frees the slot.
             return []
         entry.parked.discard(connection)
-        entry.placed = connection
+        entry.placed, entry.placed_at = connection, self._now
         return [Accept(connection, job_id), *self._unpark(entry, set(entry.parked))]
+
+    def _avoids(self, entry: _Entry, connection: int) -> bool:
+        server = self._connections.get(connection)
+        if connection in entry.refused_by or (server is not None and entry.want.service in server.missing):
+            return True
+        return connection in _worse(self._ranks_left(entry))
+
+    def _ended(self, event: CallEnded) -> list[Command]:
+        entry = self._placed_on(event.connection, event.job_id)
+        if entry is None:
+            return []
+        settle = Settle(event.job_id, event.receipt)
+        if event.may_move:
+            return self._move(entry, event.connection, settle)
+        del self._entries[event.job_id]
+        return [settle]
+
+    def _move(self, entry: _Entry, connection: int, refusal: Settle | Refuse) -> list[Command]:
+        """Offers a call that one server has refused to the others."""
+        if entry.is_cancelled:
+            del self._entries[refusal.job_id]
+            return [refusal]
+        entry.refused_by.add(connection)
+        entry.parked.discard(connection)
+        # A server that has refused only for now may run the call later, whatever the others answer.
+        if not (isinstance(entry.refusal, Settle) and entry.refusal.receipt.retryable):
+            entry.refusal = refusal
+        if entry.placed is None:
+            return self._park(entry)
+        entry.placed = None
+        if entry.give_up_at is not None:
+            entry.give_up_at += self._now - entry.placed_at
+        return [Requeue(refusal.job_id), *self._park(entry)]
 
     def _refused(self, event: Refused) -> list[Command]:
         entry = self._entries.get(event.job_id)
@@ -468,13 +604,10 @@ class Demand:
             if event.code in UNRELATED_TO_JOB:
                 # A late reply to some other message about this call. The command keeps running.
                 return []
-            del self._entries[event.job_id]
-            return [Refuse(event.job_id, event.code, event.message)]
+            return self._move(entry, event.connection, Refuse(event.job_id, event.code, event.message))
         if event.code == ErrorCode.BAD_FRAME and event.connection in entry.parked:
             # The exec server cannot parse this want, and waiting will not change that.
-            entry.parked.discard(event.connection)
-            del self._entries[event.job_id]
-            return [*self._unpark(entry, set(entry.parked)), Refuse(event.job_id, event.code, event.message)]
+            return self._move(entry, event.connection, Refuse(event.job_id, event.code, event.message))
         if event.connection not in entry.parked or event.code in STALE_ERRORS:
             return []
         # The want is not parked on this connection. It keeps waiting on the others, or times out if there are none.
@@ -493,6 +626,8 @@ class Demand:
                 commands += self._unpark(entry, set(entry.parked))
                 commands.append(GiveUp(job_id, offered))
                 del self._entries[job_id]
+            elif entry.search == "ended":
+                commands += self._park(entry)  # The wait for a server that has left may be over.
         if self._full:
             self._full.clear()
             commands += self._park_all()

@@ -14,6 +14,7 @@ The caller reports events to `Pool.handle` and executes the commands that it ret
 """
 
 from dataclasses import dataclass, field
+from math import inf
 from random import Random
 from typing import Final, assert_never
 
@@ -31,6 +32,8 @@ all of them.
 """
 REPROBE_S: Final = 60.0
 """The longest that an address stays covered, and the interval at which a legacy address is checked for a broker."""
+PROBES_MAX: Final = 5
+"""A search for another exec server ends after this many duplicate connections in a row."""
 REDIAL_FIRST_S: Final = 0.5
 REDIAL_MAX_S: Final = 30.0
 """The first and the largest upper bound of the reconnect backoff. Each delay is random between 0 and its bound."""
@@ -72,6 +75,11 @@ class Ticked:
 
 
 @dataclass(frozen=True, slots=True)
+class Needed:
+    """Event: a call fails unless another exec server is found, so the usual pauses between connections are too long."""
+
+
+@dataclass(frozen=True, slots=True)
 class Dial:
     """Command: open a connection to the address, identified by this number."""
 
@@ -93,7 +101,7 @@ class Poll:
     on: bool
 
 
-Event = Started | Greeted | Dropped | FoundNoBroker | Ticked
+Event = Started | Greeted | Dropped | FoundNoBroker | Ticked | Needed
 Command = Dial | Close | Poll
 
 
@@ -121,6 +129,7 @@ class Pool:
     """The target number of connections, not counting those to draining servers."""
     _failures: int = 0
     _dial_at: float | None = None
+    _dialled_at: float = -inf
     _grown_at: float | None = None
     _duplicates: int = 0
     """The number of duplicate connections since the last one that found a new instance."""
@@ -147,6 +156,8 @@ class Pool:
                 return self._no_broker(connection, now)
             case Ticked(waiting_since):
                 return self._ticked(waiting_since, now)
+            case Needed():
+                return self._needed(now)
             case _:
                 assert_never(event)
 
@@ -232,6 +243,17 @@ class Pool:
             self._target, self._grown_at, self._dial_at = self.live + 1, now, now
         return self._dial_if_due(now)
 
+    def _needed(self, now: float) -> list[Command]:
+        if self._dialling is not None or self.polled:
+            return []
+        if self._below_target() and self._failures:
+            if now - self._dialled_at < TICK_S:
+                return []
+        elif self._duplicates >= PROBES_MAX and self.covered_until is not None and now < self.covered_until:
+            return []
+        self._target, self._dial_at = max(self._target, self.live + 1), now
+        return self._dial_if_due(now)
+
     def _below_target(self) -> bool:
         return self.live < self._target and len(self.instances) < self.connections_max
 
@@ -239,7 +261,7 @@ class Pool:
         if self._dialling is not None or self._dial_at is None or now < self._dial_at or not self._below_target():
             return []
         self._last_number += 1
-        self._dialling = self._last_number
+        self._dialling, self._dialled_at = self._last_number, now
         return [Dial(self._last_number)]
 
     def _cover(self, now: float) -> None:

@@ -23,6 +23,8 @@ from rota.slots.client.demand import (  # fmt: skip
     Refuse,
     Refused,
     Requeue,
+    Search,
+    Searched,
     Send,
     Settle,
     SlotRequested,
@@ -73,13 +75,13 @@ def test_a_stale_error_does_not_affect_a_running_command(harness: Harness, code:
     assert harness(CallEnded(1, "j", RECEIPT)) == [Settle("j", RECEIPT)]
 
 
-def test_a_want_rejected_as_a_bad_frame_fails_immediately(harness: Harness) -> None:
+def test_a_want_rejected_as_a_bad_frame_fails_once_all_servers_have_rejected_it(harness: Harness) -> None:
     harness.hello(1)
     harness.hello(2)
     harness.wants("j")
-    commands = harness(Refused(2, "j", ErrorCode.BAD_FRAME, "no such thing"))
-    assert commands == [Send(1, Unwant("j")), Refuse("j", ErrorCode.BAD_FRAME, "no such thing")]
-    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no such thing")) == []
+    assert harness(Refused(2, "j", ErrorCode.BAD_FRAME, "no such thing")) == []
+    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no such thing")) == [Search("j")]
+    assert harness(Searched("j")) == [Refuse("j", ErrorCode.BAD_FRAME, "no such thing")]
 
 
 def test_a_want_is_parked_wherever_its_service_was_announced(harness: Harness) -> None:
@@ -221,14 +223,16 @@ def test_a_job_that_is_refused_will_not_run(harness: Harness) -> None:
     harness.hello(1)
     harness.wants("j")
     harness(Offered(1, "j"))
-    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no")) == [Refuse("j", ErrorCode.BAD_FRAME, "no")]
+    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no")) == [Requeue("j"), Search("j")]
+    assert harness(Searched("j")) == [Refuse("j", ErrorCode.BAD_FRAME, "no")]
 
 
 def test_a_job_that_is_too_large_frees_its_slot_at_once(harness: Harness) -> None:
     harness.hello(1)
     harness.wants("j")
     harness(Offered(1, "j"))
-    assert harness(Unsendable("j", "large")) == [Send(1, Decline("j")), Refuse("j", ErrorCode.FRAME_TOO_LARGE, "large")]
+    assert harness(Unsendable("j", "large")) == [Send(1, Decline("j")), Requeue("j"), Search("j")]
+    assert harness(Searched("j")) == [Refuse("j", ErrorCode.FRAME_TOO_LARGE, "large")]
 
 
 def test_a_rejected_want_waits_elsewhere_and_is_not_resent(harness: Harness) -> None:

@@ -6,6 +6,7 @@ from random import Random
 from rota.slots.client.pool import (  # fmt: skip
     CONNECTIONS_MAX,
     GROW_EVERY_S,
+    PROBES_MAX,
     REDIAL_FIRST_S,
     REDIAL_MAX_S,
     REPROBE_FIRST_S,
@@ -16,6 +17,7 @@ from rota.slots.client.pool import (  # fmt: skip
     Dropped,
     FoundNoBroker,
     Greeted,
+    Needed,
     Poll,
     Pool,
     Started,
@@ -177,3 +179,22 @@ def test_events_for_a_dropped_connection_are_ignored() -> None:
     assert pool.handle(Dropped(1), 1.0) == []
     assert pool.handle(Greeted(1, "a"), 1.0) == []
     assert pool.instances == {}
+
+
+def test_a_call_that_needs_another_server_dials_until_it_meets_only_known_ones() -> None:
+    pool = started()
+    for number in range(2, 2 + PROBES_MAX):
+        assert pool.handle(Needed(), 0.0) == [Dial(number)]
+        assert pool.handle(Needed(), 0.0) == []
+        assert pool.handle(Greeted(number, "a"), 0.0) == [Close(number, "duplicate")]
+    assert pool.handle(Needed(), 0.0) == []
+    assert pool.handle(Needed(), REPROBE_S) == [Dial(2 + PROBES_MAX)]
+
+
+def test_a_call_that_needs_another_server_shortens_the_backoff_to_one_tick() -> None:
+    pool = started()
+    pool.handle(Dropped(1), 0.0)
+    for number in range(2, 12):
+        assert pool.handle(Needed(), number * TICK_S) == [Dial(number)]
+        pool.handle(Dropped(number), number * TICK_S)
+        assert pool.handle(Needed(), number * TICK_S) == []

@@ -18,7 +18,7 @@ from rota.interfaces.commands import Call, QueuePosition
 from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.slots.client.io.call_files import CallFiles, local_failure
-from rota.slots.client.io.sources import check_stdin, chunks_of
+from rota.slots.client.io.sources import can_reread, check_stdin, chunks_of
 from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipe, PipeError, Pipes
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX, EndedBy, Receipt, Work
@@ -33,9 +33,11 @@ STOPPED_WAIT_S: Final = 5.0
 
 
 class Verdict(Struct, frozen=True):
-    """What a call shows about its server: an error, or `None` for a success."""
+    """What a call shows about a server: an error, or `None` for a success."""
 
+    machine: str
     error: str | None
+    refused: bool = False
 
 
 class ExecRun:
@@ -74,7 +76,9 @@ class ExecRun:
         """Whether the call has failed before, or a server of its service is failing."""
         self.machine = ""
         """The exec server whose offer was accepted."""
-        self.verdict: Verdict | None = None
+        self.trial: str | None = None
+        """The resting exec server whose trial the call is."""
+        self.verdicts: list[Verdict] = []
         self.cancelled = False
         self.reading = False
         self._stop = stop
@@ -148,6 +152,21 @@ class ExecRun:
         """Whether the call has a receipt or has failed."""
         return self._ended.is_set()
 
+    @property
+    def has_failed_here(self) -> bool:
+        """Whether one of the call's streams or files has failed on this side, as it would with any server."""
+        if self._source is not None and self._source.cause is not None:
+            return True
+        return self._files is not None and self._files.failed
+
+    def can_resend(self, receipt: Receipt) -> bool:
+        """Returns whether the call can go to another server: its input can be read again, and it has no output yet."""
+        if self._sink is not None and (self._sink.started or receipt.bytes_out > STDOUT_PREFIX_BYTES_MAX):
+            return False
+        if self._source is not None and self._source.started and not can_reread(self.call.stdin):
+            return False
+        return self._files is None or all(map(can_reread, self._files.requested_inputs))
+
     def open_pipes(self, pipes: Pipes, host: str) -> Work:
         """Records that the call has a slot, and returns its JOB payload with the URLs of new pipes.
 
@@ -168,7 +187,8 @@ class ExecRun:
         return structs.replace(self.work, stdin=stdin, stdout=stdout, inputs=inputs, outputs=outputs)
 
     def requeue(self) -> None:
-        """Returns the call to the waiting state, because its offer had expired."""
+        """Returns the call to the waiting state, because its offer had expired or it needs another server."""
+        self.machine = ""
         self._has_slot.clear()
         self._discard()
         self._source, self._sink, self._placed = None, None, False
@@ -194,10 +214,12 @@ class ExecRun:
             self.cancel()
             await self._ended.wait()
         else:
+            was_raised = self._error_raised
             try:
                 async for _ in self._stdout:
                     pass
             except ExecError:
+                self._error_raised = was_raised  # Without a receipt, the call must raise also with `check` off.
                 files_failed = self._files is not None and self._files.failed
                 if (self.call.check or files_failed) and not self.cancelled:
                     raise
@@ -253,7 +275,7 @@ class ExecRun:
                         yield chunk
             except PipeError as error:
                 if self._sink is not sink:
-                    # The offer had expired before the command started, so the call is waiting again.
+                    # The call is waiting for a slot again.
                     continue
                 pipe_error = error
             break

@@ -61,6 +61,11 @@ class CallFiles:
         """Whether a file has failed in a way that the receipt does not explain."""
         return self._mismatched or self.local_error() is not None
 
+    @property
+    def requested_inputs(self) -> list[Stdin]:
+        """The inputs that the exec server has begun to fetch."""
+        return [self._call.inputs[name] for name, sent in self._inputs.items() if sent.pipe and sent.pipe.started]
+
     def open(self, pipes: Pipes, host: str) -> tuple[dict[str, str], dict[str, str]]:
         """Opens a pipe for each file, and returns the URLs of the inputs and of the outputs.
 

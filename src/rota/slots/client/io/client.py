@@ -18,7 +18,7 @@ from random import Random
 from typing import Final, assert_never
 from uuid import uuid4
 
-from rota.errors import ExecLost, ExecRefused, NoSlot, ProtocolError
+from rota.errors import ExecLost, ExecRefused, ExecStopped, NoSlot, ProtocolError
 from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.io import timeouts
 from rota.io.clock import lease_clock
@@ -28,7 +28,8 @@ from rota.slots.client import claim_share, demand, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
-from rota.slots.client.io.call import ExecRun, Verdict, error_of
+from rota.slots.client.endings import CallFacts, Ending, ending_of
+from rota.slots.client.io.call import STOPPED_WAIT_S, ExecRun, Verdict, error_of
 from rota.slots.client.io.connection import Connection, NoBroker, SocketConnection
 from rota.slots.client.io.endpoint import Endpoint
 from rota.slots.client.io.health import ServerHealth
@@ -182,6 +183,7 @@ class SlotClient:
         self._runs[run.job_id] = run
         try:
             preference = await self._health.preference(call, self._demand.offering)
+            run.trial = preference.trial
             run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
             if run.may_avoid:
                 await self._search(want, preference)
@@ -198,12 +200,13 @@ class SlotClient:
                 self._spawn(self._health.interrupted(call, run.machine))
             raise
         finally:
-            if not run.has_ended:
+            if not run.has_ended or self._demand.placed_on(run.job_id) is not None:
                 self._apply(demand.Withdrawn(run.job_id))
             del self._runs[run.job_id]
             await run.close()
-            if run.verdict is not None and not run.cancelled:
-                await self._health.record(call, run.machine, run.verdict.error)
+            if not run.cancelled:
+                for verdict in run.verdicts:
+                    await self._health.record(call, verdict.machine, verdict.error, refused=verdict.refused)
 
     async def _search(self, want: Want, preference: demand.Preference) -> None:
         """Looks for a better server behind the addresses. A broken one has no backlog that would make a pool grow."""
@@ -214,6 +217,22 @@ class SlotClient:
             if not any(endpoint.pool.is_dialling for endpoint in self._endpoints):
                 return
             await asyncio.sleep(SEARCH_POLL_S)
+
+    async def _search_last(self, job_id: str) -> None:
+        """Looks for another server before a call fails. A first attempt to connect is awaited, however slow it is."""
+        until = lease_clock() + SEARCH_S
+        while self._demand.is_stranded(job_id):
+            has_time = lease_clock() < until
+            if has_time:
+                self._dial_all()
+            if not any(point.pool.is_dialling and (has_time or not point.failures) for point in self._endpoints):
+                break
+            await asyncio.sleep(SEARCH_POLL_S)
+        self._apply(demand.Searched(job_id))
+
+    def _dial_all(self) -> None:
+        for endpoint in self._endpoints:
+            self._apply_to_pool(endpoint, pool.Needed())
 
     def _health_changed(self, failing: demand.Failing) -> None:
         self._apply(demand.HealthChanged(failing))
@@ -246,11 +265,11 @@ class SlotClient:
     # Queries from the worker
 
     def instances(self) -> list[Instance]:
-        """Returns the connected exec servers, without duplicates and without the services that they rest from."""
+        """Returns the connected exec servers, without duplicates and without the services that others do for them."""
         by_id = {}
         for number, hello in self._hellos.items():
             services = hello.services
-            if self._health.failing:
+            if self._health.failing or hello.missing:
                 services = {name: services[name] for name in services if not self._demand.is_resting(name, number)}
             by_id[hello.instance_id] = Instance(
                 hello.instance_id, services, hello.waitgroups, hello.clients, hello.draining
@@ -345,17 +364,19 @@ class SlotClient:
                     self._send_job(self._connections[connection], self._runs[job_id])
                 case demand.Requeue(job_id):
                     self._runs[job_id].requeue()
+                    self._tick_by(lease_clock() + pool.TICK_S)
+                    self._notify_watchers()
+                case demand.Search(job_id):
+                    self._spawn(self._search_last(job_id))
                 case demand.Settle(job_id, receipt):
                     run = self._runs[job_id]
                     self._run_times.observe(run.call.service, receipt.ended_by, receipt.duration_s)
                     run.settle(receipt)
-                    if receipt.ended_by not in (EndedBy.CANCELLED, EndedBy.STOPPED):
-                        run.verdict = Verdict(None if receipt.ok else str(error_of(run.call.service, receipt)))
                 case demand.Lose(job_id):
                     run = self._runs[job_id]
                     error = f"The connection to the exec server was lost while {run.call.service} ran."
                     run.fail(ExecLost(error))
-                    run.verdict = Verdict(error)
+                    run.verdicts.append(Verdict(run.machine, error))
                 case demand.Refuse(job_id, _, text):
                     run = self._runs[job_id]
                     run.fail(ExecRefused(f"{run.call.service} was not run: {text}"))
@@ -397,7 +418,7 @@ class SlotClient:
             work = run.open_pipes(pipes, self._options.pipe_host or conn.local_host)
         except PipeError as error:
             run.fail(NoSlot(str(error), after_s=TOO_MANY_PIPES_WAIT_S))
-            self._apply(demand.Unsendable(run.job_id, str(error)))
+            self._apply(demand.Withdrawn(run.job_id))
             return
         try:
             frame = encode(Job(run.job_id, work), frame_bytes_max=conn.frame_bytes_max)
@@ -482,7 +503,8 @@ class SlotClient:
             case Offer(job_id):
                 self._apply(demand.Offered(connection, job_id))
             case Done(job_id, receipt):
-                self._apply(demand.CallEnded(connection, job_id, receipt))
+                if self._demand.placed_on(job_id) == connection:
+                    self._on_done(connection, self._runs[job_id], receipt)
             case Progress(job_id):
                 if (run := self._runs.get(job_id)) is not None:
                     run.call.moved()
@@ -498,6 +520,35 @@ class SlotClient:
                 pass
             case _:
                 assert_never(message)
+
+    def _on_done(self, connection: int, run: ExecRun, receipt: Receipt) -> None:
+        if receipt.ok:
+            run.verdicts.append(Verdict(run.machine, None))
+            self._apply(demand.CallEnded(connection, run.job_id, receipt))
+            return
+        error = error_of(run.call.service, receipt)
+        is_draining = connection in self._hellos and self._hellos[connection].draining
+        is_stopping = is_draining and isinstance(error, ExecStopped)
+        if not is_stopping and receipt.ended_by not in (EndedBy.CANCELLED, EndedBy.STOPPED):
+            run.verdicts.append(Verdict(run.machine, str(error), refused=receipt.ended_by == EndedBy.REFUSED))
+        ending = self._ending_of(run, receipt)
+        if ending is Ending.HAND_BACK:
+            run.fail(ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S))
+        self._apply(demand.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
+
+    def _ending_of(self, run: ExecRun, receipt: Receipt) -> Ending:
+        if run.cancelled or run.has_ended or run.has_failed_here:
+            return Ending.DELIVER
+        call = run.call
+        failed_on = self._health.failed_on(call) | {verdict.machine for verdict in run.verdicts} | {run.machine}
+        facts = CallFacts(
+            check=call.check,
+            is_trial=run.machine == run.trial,
+            may_repeat=call._attempt.may_repeat,
+            can_resend=run.can_resend(receipt),
+            has_other_server=not failed_on.issuperset(self._demand.offering(call.service)),
+        )
+        return ending_of(receipt, facts)
 
     async def _on_hello(self, conn: SocketConnection, hello: Hello) -> None:
         dialled_by = []
@@ -520,7 +571,10 @@ class SlotClient:
         self._hellos[conn.number], self._connections[conn.number] = hello, conn
         addresses = {endpoint.number: endpoint.address.service for endpoint, _ in users}
         services = frozenset(hello.services)
-        self._apply(demand.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name))
+        missing = frozenset(hello.missing)
+        self._apply(
+            demand.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name, missing)
+        )
         self._notify_watchers()
 
     def _connection_to(self, instance_id: str) -> SocketConnection | None:
@@ -603,6 +657,8 @@ class SlotClient:
         self._apply(demand.Ticked())
         for endpoint in self._endpoints:
             self._apply_to_pool(endpoint, pool.Ticked(self._demand.waiting_since(endpoint.number)))
+        if self._demand.awaits_server:
+            self._dial_all()
         if self._demand.waiting():
             if self._health.failing:
                 self._spawn(self._health.refresh())  # A server may have returned.

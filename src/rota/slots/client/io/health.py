@@ -67,15 +67,18 @@ class ServerHealth:
                 async with self._best_effort():
                     run.failures.extend(await store.failures(call.service, call.name))
                     run.is_loaded = True
-            # Without `check`, a failed trial would become the job's result.
-            if self.failing and call.check and not (attempt.is_retry or attempt.is_last or run.failures):
+            if self.failing and not (attempt.is_retry or run.failures):
                 trial = await self._begin_trial(store, call, connected(call.service))
         # A job that tolerates a failed call keeps all servers for its other calls.
         key = _key_of(call) if run.failures else None
         failed_on = frozenset(machine for machine, failed in run.failures if attempt.is_retry or failed == key)
         return Preference(failed_on, attempt.is_last, trial)
 
-    async def record(self, call: Call, machine: str, error: str | None) -> None:
+    def failed_on(self, call: Call) -> set[str]:
+        """Returns the servers on which any call of this job and service has failed."""
+        return {machine for machine, _ in self._run(call.name, call._attempt.epoch, call.service).failures}
+
+    async def record(self, call: Call, machine: str, error: str | None, *, refused: bool = False) -> None:
         """Records that a call has failed on a server, or without an `error` that it has succeeded."""
         if (store := self._store_of(call)) is not None:
             await self.refresh()
@@ -94,6 +97,8 @@ class ServerHealth:
             async with self._best_effort():
                 if error is None:
                     await store.succeeded(call.service, machine, call.name, key, call.tenant)
+                elif refused:
+                    await store.refused(call.service, machine, call.name, key, error)
                 else:
                     await store.failed(call.service, machine, call.name, key, error)
                 self._refresh_at = -inf
@@ -124,7 +129,10 @@ class ServerHealth:
     async def _begin_trial(self, store: HealthStore, call: Call, connected: Collection[str]) -> str | None:
         for machine in connected:
             row = self.failing.get((call.service, machine))
-            if row is not None and row.is_trial_due and row.rests_for(call.tenant):
+            if row is None or not (row.is_trial_due and row.rests_for(call.tenant)):
+                continue
+            # A refusal costs nothing. Any other fault may use up the time of the try, so another try must be left.
+            if row.has_refused or (call._attempt.may_repeat and not call._attempt.is_last):
                 self._refresh_at = -inf
                 async with self._best_effort():
                     return machine if await store.begin_trial(call.service, machine) else None

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import os
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
 from pathlib import Path
 from typing import Any, Final
@@ -51,6 +52,13 @@ async def _file(file: Any) -> AsyncIterator[bytes]:
         return
     while chunk := await asyncio.to_thread(read, CHUNK_BYTES):
         yield chunk
+
+
+def can_reread(stdin: object) -> bool:
+    """Returns whether a command's input is the same when it is read again."""
+    if isinstance(stdin, Path):
+        return os.path.isfile(stdin)  # It may be a FIFO.
+    return isinstance(stdin, bytes | bytearray | memoryview | list | tuple)
 
 
 def check_stdin(stdin: object, *, label: str = "stdin") -> None:

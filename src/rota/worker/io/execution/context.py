@@ -582,7 +582,8 @@ class Context(StepCalls):
         tries, max_tries = (
             (job.tries, job.max_tries) if step is None else (step.tries, step._max_tries or job.max_tries)
         )
-        return Attempt(job.lease.epoch, is_retry=max(tries, job.tries) > 1, is_last=tries >= max_tries)
+        is_retry, may_repeat = max(tries, job.tries) > 1, not self._host.handler.kind.at_most_once
+        return Attempt(job.lease.epoch, is_retry=is_retry, is_last=tries >= max_tries, may_repeat=may_repeat)
 
 
 def _ignore(_kept: bool) -> None:

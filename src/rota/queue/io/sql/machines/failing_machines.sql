@@ -4,5 +4,6 @@
 -- Locks: none.
 -- Index: none; the table is small.
 SELECT pool, service, machine, last_error, resting_since, only_tenant,
-       (trial_at <= coalesce($1::timestamptz, now())) IS TRUE AS is_trial_due
+       (trial_at <= coalesce($1::timestamptz, now())) IS TRUE AS is_trial_due,
+       (refused_at = failed_at) IS TRUE AS has_refused
 FROM :"schema".failing_machines ORDER BY resting_since IS NULL, failed_at DESC LIMIT 1000

@@ -1,0 +1,110 @@
+"""A refusal is final only once no server is left that could answer differently."""
+
+import pytest
+
+from rota.slots.client.demand import (
+    RETURN_S,
+    Accept,
+    CallEnded,
+    CancelRequested,
+    Dropped,
+    GiveUp,
+    Offered,
+    Requeue,
+    Search,
+    Searched,
+    Send,
+    Settle,
+    Ticked,
+)
+from rota.slots.messages import Receipt, Unwant, Want
+from tests.unit.slots.client.test_demand import Harness
+
+WANT = Want("j", "ocr")
+REFUSAL = Receipt(ended_by="refused", error="unknown argument")
+FULL = Receipt(ended_by="refused", error="full disk", retryable=True)
+MISSING = frozenset({"ocr"})
+
+
+def with_servers(count):
+    harness = Harness()
+    for number in range(1, count + 1):
+        harness.hello(number, address=number)
+    return harness
+
+
+def refuses(harness, connection, receipt=REFUSAL):
+    assert harness(Offered(connection, "j"))[0] == Accept(connection, "j")
+    return harness(CallEnded(connection, "j", receipt, may_move=True))
+
+
+@pytest.mark.parametrize("first", [REFUSAL, FULL])
+def test_each_server_is_asked_once_and_a_temporary_refusal_wins(first):
+    harness = with_servers(2)
+    harness.wants("j")
+    assert refuses(harness, 1, first) == [Requeue("j"), Send(2, WANT)]
+    assert harness.demand.selective() == {"ocr": 1}
+    assert refuses(harness, 2) == [Requeue("j"), Search("j")]
+    assert harness(Searched("j")) == [Settle("j", first)]
+
+
+def test_a_server_that_the_search_finds_gets_the_call():
+    harness = with_servers(1)
+    harness.wants("j")
+    refuses(harness, 1)
+    assert harness.hello(2) == [Send(2, WANT)]
+    assert harness(Searched("j")) == []
+
+
+def test_a_cancelled_call_goes_nowhere_else():
+    harness = with_servers(2)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    harness(CancelRequested("j"))
+    assert harness(CallEnded(1, "j", REFUSAL, may_move=True)) == [Settle("j", REFUSAL)]
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_refused_call_waits_for_a_server_that_restarts(returns):
+    harness = with_servers(2)
+    harness.hello(2, address=2, draining=True)
+    harness.wants("j")
+    refuses(harness, 1)
+    assert harness(Searched("j")) == harness(Dropped(2)) == []
+    harness.now += RETURN_S - 1
+    assert harness(Ticked()) == []
+    if returns:
+        assert harness.hello(3, address=2) == [Send(3, WANT)]
+        assert refuses(harness, 3) == [Requeue("j"), Settle("j", REFUSAL)]
+    else:
+        harness.now += 1
+        assert harness(Ticked()) == [Settle("j", REFUSAL)]
+
+
+def test_only_the_wait_for_a_slot_counts_towards_its_limit():
+    harness = with_servers(2)
+    harness.wants("j", give_up_at=harness.now + 10)
+    harness(Offered(1, "j"))
+    harness.now += 60
+    harness(CallEnded(1, "j", Receipt(ended_by="stopped"), may_move=True))
+    assert harness(Ticked()) == []
+    harness.now += 10
+    assert harness(Ticked()) == [Send(2, Unwant("j")), GiveUp("j", offered=True)]
+
+
+def test_a_server_without_the_program_is_left_out():
+    harness = with_servers(1)
+    harness.hello(2, missing=MISSING)
+    assert harness.wants("j") == [Send(1, WANT)]
+    assert harness.demand.is_resting("ocr", 2)
+    refuses(harness, 1)
+    assert harness(Searched("j")) == [Settle("j", REFUSAL)]
+
+
+def test_if_no_server_has_the_program_one_of_them_refuses_the_call():
+    harness = Harness()
+    harness.hello(1, missing=MISSING)
+    assert not harness.demand.is_resting("ocr", 1)
+    assert harness.wants("j") == [Search("j")]
+    assert harness(Searched("j")) == [Send(1, WANT)]
+    assert refuses(harness, 1) == [Requeue("j"), Settle("j", REFUSAL)]
