@@ -74,6 +74,7 @@ FILES: Final = {
         "compat/test_guide_examples.py",
         "compat/test_rolling_upgrade.py",
         "deploy/*",
+        "faults/mixed_pool/*",
         "faults/test_connection_limits.py",
         "faults/test_connection_shortage.py",
         "faults/test_dead_workers.py",
