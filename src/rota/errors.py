@@ -298,7 +298,8 @@ class SessionError(RotaError):
     """A session on a runner did not succeed. The base class of the errors of `ctx.session`.
 
     If one propagates from a task, a `NotNow` requeues the job, an error of the class `input` fails the job without
-    further tries, and any other fails the try, so that the job is retried as usual.
+    further tries, and any other fails the try, so that the job is retried as usual. No try is used if the runner was
+    stopped in order, or if a runner with another ffmpeg may accept the input.
 
     Attributes:
         code: The protocol's error code.
@@ -309,6 +310,7 @@ class SessionError(RotaError):
     code = "session_error"
     retryable = True
     failure_class: FailureClass | None = None
+    _rerun = False  # The gateway lets the work run again without using a try.
 
 
 class NoRunner(NotNow, SessionError):

@@ -2,7 +2,9 @@
 
 import pytest
 
+from rota.errors import JobTimeout
 from rota.runners.records import RUNNER_STOPPED, JobOutcome
+from rota.worker.completions.tracebacks import class_name
 from tests.conformance.test_runner_store import fleet  # noqa: F401
 
 # ruff: noqa: F811 - the fixture
@@ -69,6 +71,80 @@ async def test_only_a_retry_avoids_the_runner_of_an_interrupted_session(fleet, t
     assert len(await fleet.claim("slow")) == claimed
 
 
+@pytest.mark.parametrize(
+    ("op", "error_class", "blamed"),
+    [
+        ("ffmpeg", class_name(JobTimeout("")), True),
+        ("ffmpeg", "Stalled", True),
+        ("ffmpeg", "ChildDied", False),
+        ("ffmpeg", None, False),
+        (None, "Stalled", False),
+    ],
+)
+async def test_an_interrupted_session_gives_a_strike_only_if_an_op_ran_until_a_timeout(fleet, op, error_class, blamed):
+    database = fleet.store.database
+    caller = "INSERT INTO rota.open_jobs (id, kind, payload, tries) VALUES (gen_random_uuid(), 'cut', '{}', 2)"
+    ((execution,),) = await database.fetch(f"{caller} RETURNING id::text")
+    await run(fleet, "slow", "another job", fails="runner")
+    await fleet.add(execution=execution, work_key="cut")
+    lease = (await fleet.one("slow")).lease
+    await fleet.store.accept(lease, now=fleet.now)
+    await fleet.store.cancel([lease.job_id], now=fleet.now)
+    await fleet.store.end([JobOutcome(lease, "cancelled", interrupted_op=op)], now=fleet.now)
+    await database.fetch(
+        "INSERT INTO rota.tries (job_id, epoch, started_at, ended_at, holder, ended, error_class) "
+        "VALUES ($1::text::uuid, 0, now(), now(), 'worker', 'retry', $2)",
+        execution,
+        error_class,
+    )
+    await fleet.add(execution=execution, work_key="cut")
+    await fleet.store.end([JobOutcome((await fleet.one("good")).lease, "done")], now=fleet.now)
+    ((strikes,),) = await database.fetch("SELECT strikes FROM rota.failing_machines")
+    assert bool(strikes) == blamed
+
+
+async def refuse(fleet, name):
+    """Has a runner refuse the queued job, and returns whether its work may run again."""
+    lease = (await fleet.one(name)).lease
+    await fleet.store.end([JobOutcome(lease, "failed", "Invalid data", failure_class="input")], now=fleet.now)
+    return (await fleet.store.job(lease.job_id)).rerun
+
+
+async def test_input_is_bad_once_each_build_has_refused_it_and_a_later_run_starts_afresh(fleet):
+    for name in ("5a", "5b", "7", "9"):
+        await connect(fleet, name)
+    await fleet.store.database.fetch("UPDATE rota.runner_connections SET build = left(runner_id, 1)")
+    await fleet.add(execution="a", work_key="cut")
+    assert await refuse(fleet, "5a")
+    await fleet.add(execution="a", work_key="cut")
+    assert await fleet.claim("5b") == []
+    assert await refuse(fleet, "7")
+    await fleet.add(execution="a", work_key="cut")
+    assert await fleet.claim("5a") == await fleet.claim("7") == []
+    assert not await refuse(fleet, "9")
+    await fleet.add(execution="a", work_key="cut")
+    assert await refuse(fleet, "5b")
+
+
+@pytest.mark.parametrize("change", ["takes_work = false", "job_types = '{}'", "build = NULL", "build = 'old'"])
+async def test_a_refusal_is_final_unless_a_runner_with_another_build_would_take_the_work(fleet, change):
+    await connect(fleet, "old")
+    await connect(fleet, "new")
+    await fleet.store.database.fetch("UPDATE rota.runner_connections SET build = runner_id")
+    await fleet.store.database.fetch(f"UPDATE rota.runner_connections SET {change} WHERE runner_id = 'new'")
+    await fleet.add()
+    assert not await refuse(fleet, "old")
+
+
+async def test_a_runner_that_claims_to_stop_again_and_again_gets_twenty_free_runs(fleet):
+    reruns = []
+    for number in range(21):
+        job = await fleet.add(execution="a", work_key=f"cut-{number}")
+        await fleet.store.expire((await fleet.one()).lease, reason=RUNNER_STOPPED, stopped=True)
+        reruns.append((await fleet.store.job(job.id)).rerun)
+    assert reruns == [True] * 20 + [False]
+
+
 async def test_a_retry_does_not_return_to_a_preferred_runner(fleet):
     await connect(fleet, "eu", EU)
     await connect(fleet, "us")
@@ -111,7 +187,7 @@ async def test_work_that_has_failed_everywhere_runs_anywhere(fleet):
 async def test_bad_input_and_an_orderly_stop_are_not_the_runners_fault(fleet):
     await run(fleet, "one", "a", fails="input")
     await fleet.add()
-    assert await fleet.store.expire((await fleet.one()).lease, reason=RUNNER_STOPPED)
+    assert await fleet.store.expire((await fleet.one()).lease, reason=RUNNER_STOPPED, stopped=True)
     assert await fleet.store.database.fetch("SELECT FROM rota.machine_failures") == []
 
 

@@ -189,6 +189,7 @@ class SessionRequest:
         default=nullcontext, compare=False, repr=False
     )
     _counts_backlog: bool = field(default=False, compare=False, repr=False)
+    _may_rerun: Callable[[], bool] = field(default=lambda: False, compare=False, repr=False)
 
 
 class OpResult:

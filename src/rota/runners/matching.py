@@ -157,3 +157,15 @@ def fault_of(response: OpResponse) -> str | None:
     status, stderr = result.get("exitCode"), str(result.get("stderrTail") or result.get("stderr"))
     is_fault = isinstance(status, int) and status != 0 and of_program(status, stderr) == "runner"
     return f"A program exited with status {status}." if is_fault else None
+
+
+def is_refusal(response: OpResponse) -> bool:
+    """Returns whether an op has failed because of its input, which a runner with another build might accept."""
+    if (error := response.error) is not None:
+        return of_op(error.code, error.message, retryable=error.retryable) == "input"
+    return (response.result or {}).get("exitCode", 0) != 0 and fault_of(response) is None
+
+
+def build_of(capabilities: Capabilities) -> str:
+    """Returns a text that is equal for runners that accept the same input: their argv gate and ffmpeg are the same."""
+    return f"agent {capabilities.agent_version}, ffmpeg {capabilities.ffmpeg_version}"

@@ -228,6 +228,7 @@ class RunnerJob:
     ran_before: bool = False
     required_labels: Sequence[str] = ()
     preferred_labels: Sequence[str] = ()
+    rerun: bool | None = None
 
     @property
     def ran(self) -> bool:
@@ -258,7 +259,10 @@ class JobOutcome:
         code: A machine-readable error code.
         retryable: A hint for the engine.
         claimed_class: The class that the runner reported. Informational only.
-        op_fault: The `LiveJob.op_fault` of a session that was closed or cancelled.
+        op_fault: The `LiveJob.op_fault` of a session that has not failed by itself.
+        refused: Whether its last ffmpeg or ffprobe has refused the input. The class `input` also counts as a refusal.
+        stopped: Whether its runner has shut down in order.
+        interrupted_op: The op that was running when the job was cancelled.
     """
 
     lease: Lease
@@ -270,12 +274,14 @@ class JobOutcome:
     retryable: bool | None = None
     claimed_class: str | None = None
     op_fault: str | None = None
+    refused: bool = False
+    stopped: bool = False
+    interrupted_op: str | None = None
 
     @property
     def fault(self) -> str | None:
         """The error to record for the runner, if another runner might have succeeded."""
-        stopped = self.state == "expired" and RUNNER_STOPPED in (self.error or "")
-        if self.failure_class in ("runner", "platform") and not stopped:
+        if self.failure_class in ("runner", "platform") and not self.stopped:
             return self.error or self.code
         return self.op_fault
 

@@ -12,6 +12,7 @@ CREATE TABLE :"schema".machine_failures (
     machine   text        NOT NULL,
     call      text        NOT NULL,  -- tells the calls of one job apart
     failed_at timestamptz NOT NULL,
+    blamed    boolean     NOT NULL DEFAULT true,  -- false: the call was only interrupted, so it gives no strike
     CONSTRAINT machine_failures_pkey PRIMARY KEY (work, pool, service, machine, call)
 );
 CREATE INDEX machine_failures_age ON :"schema".machine_failures (failed_at);
@@ -34,15 +35,16 @@ CREATE TABLE :"schema".failing_machines (
 );
 
 -- Records a failure. The next trial of a resting machine waits for 30 seconds, doubled by each trial, up to 10 minutes.
--- An empty error stands for a call that was interrupted, as by a timeout. A retry avoids the machine, which is not blamed.
+-- An empty error stands for a call that was interrupted for an unknown reason. A retry avoids the machine, which is not blamed.
 CREATE FUNCTION :"schema".machine_failed(
     of_pool text, of_service text, of_machine text, of_work text, of_call text, error text, at timestamptz
 ) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' machines', 0));
-    INSERT INTO :"schema".machine_failures (work, pool, service, machine, call, failed_at)
-    VALUES (of_work, of_pool, of_service, of_machine, of_call, at)
-    ON CONFLICT ON CONSTRAINT machine_failures_pkey DO UPDATE SET failed_at = at;
+    INSERT INTO :"schema".machine_failures AS f (work, pool, service, machine, call, failed_at, blamed)
+    VALUES (of_work, of_pool, of_service, of_machine, of_call, at, error IS DISTINCT FROM '')
+    ON CONFLICT ON CONSTRAINT machine_failures_pkey DO UPDATE SET failed_at = at, blamed = excluded.blamed
+    WHERE excluded.blamed OR NOT f.blamed;
     IF error = '' THEN
         RETURN;
     END IF;
@@ -85,7 +87,7 @@ BEGIN
     FROM :"schema".machine_failures AS f
     WHERE (f.work, f.pool, f.service, f.call) = (of_work, of_pool, of_service, of_call)
       AND (m.pool, m.service, m.machine) = (f.pool, f.service, f.machine)
-      AND f.failed_at >= m.failing_since AND of_work <> ALL (m.strikes);
+      AND f.blamed AND f.failed_at >= m.failing_since AND of_work <> ALL (m.strikes);
 END
 $$;
 

@@ -22,7 +22,8 @@ BEGIN
                  AND :runner_rank(runner, o, r) = 1
                  AND NOT EXISTS (SELECT FROM :"schema".machine_failures AS x WHERE x.work = r.execution_id))
     INTO jobs, trials
-    FROM (SELECT own_id AS runner_id, own_labels AS labels) AS runner
+    FROM (SELECT own_id AS runner_id, own_labels AS labels,
+                 (SELECT c.build FROM :"schema".runner_connections AS c WHERE c.runner_id = own_id) AS build) AS runner
     CROSS JOIN :"schema".open_jobs AS o
     CROSS JOIN LATERAL (SELECT * FROM :"schema".runner_jobs WHERE job_id = o.id OFFSET 0) AS r
     WHERE o.id = ANY (ids) AND (:waits_for_other(runner, o, r) OR NOT r.preferred_labels <@ own_labels AND EXISTS (
@@ -34,16 +35,87 @@ END
 $$;
 
 -- Deals with the earlier sessions of a worker's job that asks for another. None of them stands for the job any more.
--- A retry avoids the runner on which the same work was interrupted, as by a timeout, because that runner may hang.
+-- A retry avoids the runner on which the same work was interrupted, because that runner may hang. It is blamed only if
+-- an op was running when the job or a step timed out, and so not for a deployment, a crash or a cancel.
 CREATE FUNCTION :"schema".supersede_sessions(caller uuid, caller_tries integer, job_type text, of_work text, at timestamptz)
     RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    timeouts CONSTANT text[] := '{rota.errors.JobTimeout, TimeoutError, Stalled}';
+    previous record;
 BEGIN
     UPDATE :"schema".runner_jobs SET unserved_at = NULL WHERE execution_id = caller::text AND (unserved_at IS NULL) IS FALSE;
-    PERFORM :"schema".machine_failed('runner', job_type, r.runner_id, r.execution_id, 'interrupted', '', at)
-    FROM :"schema".runner_jobs AS r
-    WHERE r.execution_id = caller::text AND r.work_key = of_work AND r.accepted_at IS NOT NULL AND r.cancel_reason IS NOT NULL
-      AND (caller_tries > 1
-           OR EXISTS (SELECT FROM :"schema".steps AS s WHERE s.job_id = caller AND s.state = 'waiting' AND s.tries > 0));
+    -- The new session was created `at`, and has no runner yet.
+    SELECT r.* INTO previous FROM :"schema".runner_jobs AS r
+    WHERE r.execution_id = caller::text AND r.work_key = of_work AND (r.runner_id IS NOT NULL OR r.created_at < at)
+    ORDER BY r.created_at DESC LIMIT 1;
+    IF previous.accepted_at IS NULL OR previous.cancel_reason IS NULL THEN
+        RETURN;
+    END IF;
+    IF previous.interrupted_op IS NOT NULL AND (
+        EXISTS (SELECT FROM :"schema".tries AS t
+                WHERE t.job_id = caller AND t.epoch = previous.execution_epoch AND t.error_class = ANY (timeouts))
+        OR EXISTS (SELECT FROM :"schema".steps AS s
+                   WHERE s.job_id = caller AND s.state = 'waiting' AND s.due_at >= previous.accepted_at
+                     AND s.error_class = ANY (timeouts)))
+    THEN
+        PERFORM :"schema".machine_failed('runner', job_type, previous.runner_id, caller::text, of_work,
+                                         format('The job timed out during the %s op.', previous.interrupted_op), at);
+    ELSIF caller_tries > 1
+        OR EXISTS (SELECT FROM :"schema".steps AS s WHERE s.job_id = caller AND s.state = 'waiting' AND s.tries > 0)
+    THEN
+        PERFORM :"schema".machine_failed('runner', job_type, previous.runner_id, caller::text, 'interrupted', '', at);
+    END IF;
 END
 $$;
-GRANT EXECUTE ON FUNCTION :"schema".left_to_other_runners, :"schema".supersede_sessions TO PUBLIC;
+
+-- Returns the builds that a new session of this work avoids. They start afresh after a final refusal or rota.Again.
+CREATE FUNCTION :"schema".builds_to_avoid(execution text, of_work text) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    previous record;
+BEGIN
+    SELECT r.* INTO previous FROM :"schema".runner_jobs AS r
+    WHERE r.execution_id = execution AND r.work_key = of_work ORDER BY r.created_at DESC LIMIT 1;
+    IF previous.refusing_builds IS NULL OR previous.failure_class = 'input' AND previous.rerun IS NOT TRUE THEN
+        RETURN NULL;
+    END IF;
+    IF EXISTS (SELECT FROM :"schema".open_jobs WHERE id = previous.execution_job AND again_epoch >= previous.execution_epoch) THEN
+        RETURN NULL;
+    END IF;
+    RETURN previous.refusing_builds;
+END
+$$;
+
+-- Returns the builds that have refused the work of a job, including that of its runner.
+CREATE FUNCTION :"schema".builds_after_refusal(of_job uuid) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT array_agg(DISTINCT refusing.build) FROM :"schema".runner_jobs AS r
+            LEFT JOIN :"schema".runner_connections AS c ON c.runner_id = r.runner_id
+            CROSS JOIN unnest(r.refusing_builds || c.build) AS refusing (build)
+            WHERE r.job_id = of_job AND refusing.build IS NOT NULL);
+END
+$$;
+
+-- Returns whether the work of an open job may run again without using a try, after its runner was stopped or has refused
+-- the input. A refusal needs a runner that would take the work and has another build. Runners report both facts
+-- themselves, so an execution gets at most 20 such runs for work that has not succeeded since.
+CREATE FUNCTION :"schema".may_rerun(of_job uuid, is_refusal boolean) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    refusing text[] := :"schema".builds_after_refusal(of_job);
+BEGIN
+    IF is_refusal AND NOT EXISTS (
+        SELECT FROM :"schema".open_jobs AS o JOIN :"schema".runner_jobs AS r ON r.job_id = o.id
+        JOIN :"schema".connected_runners AS c ON c.build <> ALL (refusing)
+        WHERE o.id = of_job AND :runner_would_take(c, o, r) AND :runner_rank(c, o, r) < :worst_rank)
+    THEN
+        RETURN false;
+    END IF;
+    RETURN (SELECT count(DISTINCT coalesce(r.execution_epoch::text, r.job_id::text)) < 20
+            FROM :"schema".runner_jobs AS r
+            WHERE r.execution_id = (SELECT execution_id FROM :"schema".runner_jobs WHERE job_id = of_job) AND r.rerun
+              AND NOT EXISTS (SELECT FROM :"schema".runner_jobs AS later JOIN :"schema".ended_jobs AS e ON e.id = later.job_id
+                              WHERE (later.execution_id, later.work_key) = (r.execution_id, r.work_key)
+                                AND later.created_at > r.created_at AND e.state = 'done'));
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".left_to_other_runners, :"schema".supersede_sessions, :"schema".builds_to_avoid,
+    :"schema".builds_after_refusal, :"schema".may_rerun TO PUBLIC;

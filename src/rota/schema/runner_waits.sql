@@ -21,7 +21,7 @@ FROM (SELECT id, state, place, tenant, kind, NULL::timestamptz AS unserved_at
       WHERE u.unserved_at IS NOT NULL) AS s
 CROSS JOIN LATERAL (
     SELECT job_id, execution_id, execution_job, execution_epoch, runtime_digest, fontset_version, fontset_key, template,
-           output_bytes_max, required_labels, last_try, counts_backlog
+           output_bytes_max, required_labels, last_try, counts_backlog, refusing_builds
     FROM :"schema".runner_jobs WHERE job_id = s.id OFFSET 0
 ) AS r
 CROSS JOIN LATERAL (

@@ -93,6 +93,9 @@ CREATE TABLE :"schema".runner_jobs (
     last_try          boolean     NOT NULL DEFAULT false,  -- its engine will not repeat the work
     counts_backlog    boolean,  -- the calling task's due jobs count as demand; null: its gateway's release has no such option
     unserved_at       timestamptz,  -- when it ended without a runner; null again once its calling job asks anew or ends
+    refusing_builds   text[],  -- the builds that have refused its work, in this session or the earlier ones; null: none
+    rerun             boolean,  -- the result of may_rerun, if its input was refused or its runner was stopped
+    interrupted_op    text,  -- the op that was running when it was cancelled
     CONSTRAINT runner_jobs_pkey PRIMARY KEY (job_id),
     CONSTRAINT runner_jobs_key UNIQUE (idempotency_key)
 ) WITH (fillfactor = 80);
@@ -150,7 +153,8 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     declined          uuid[]  NOT NULL DEFAULT '{}',  -- the jobs that its gateway withholds from it
     takes_work        boolean NOT NULL,
     slots             integer NOT NULL,  -- in use, or reported as free
-    org_cap           integer  -- its gateway's limit on the pool slots of one organisation
+    org_cap           integer,  -- its gateway's limit on the pool slots of one organisation
+    build             text  -- the versions of its agent and its ffmpeg; null: its gateway's release does not store them
 );
 CREATE INDEX runner_connections_gateway ON :"schema".runner_connections (gateway_instance, target);
 

@@ -39,6 +39,7 @@ class FailedTry(Struct, frozen=True):
         ancestries: Its classes, to match against `retry_on` and `fail_on`.
         final: Whether another try cannot help.
         after_s: The delay that the step asked for, as with `rota.Retry`.
+        is_rerun: Whether the step is postponed to run on another runner. Its caller does not see the error.
     """
 
     error: str
@@ -47,6 +48,7 @@ class FailedTry(Struct, frozen=True):
     final: bool = False
     after_s: float | None = None
     end_reason: EndReason = EndReason.OTHER
+    is_rerun: bool = False
 
     @property
     def is_postponed(self) -> bool:

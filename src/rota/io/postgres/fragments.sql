@@ -337,17 +337,23 @@
 :runner_would_take(c, j, r) =
     ({c}.takes_work AND {r}.job_id <> ALL ({c}.declined) AND :runner_fits({c}, {j}, {r}))
 
--- Whether the runner c rests from anything, or that job's execution has failed anywhere. Otherwise its rank is 0.
+-- Whether the runner c rests from anything, or that job's work has failed or was refused anywhere. Otherwise its rank is 0.
 :may_be_avoided(c, r) =
     ({c}.runner_id IN (SELECT machine FROM :"schema".failing_machines WHERE pool = 'runner' AND resting_since IS NOT NULL)
-     OR EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id))
+     OR {r}.refusing_builds IS NOT NULL OR EXISTS (SELECT FROM :"schema".machine_failures WHERE work = {r}.execution_id))
 
--- The machine_rank of the runner c for that job. The first case only saves the call.
+-- The machine_rank of a resting machine on which the work has failed.
+:worst_rank =
+    4
+
+-- The machine_rank of the runner c for that job. If its build has refused the work, it is no better than the worst rank.
+-- The first case only saves the call.
 :runner_rank(c, j, r) =
     CASE WHEN NOT :may_be_avoided({c}, {r}) THEN 0
-         ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, {r}.last_try) END
+         ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, {r}.last_try)
+              + CASE WHEN {c}.build = ANY ({r}.refusing_builds) THEN :worst_rank ELSE 0 END END
 
--- Whether the runner c leaves that job to another, busy or not, because it is resting or the execution has failed on it.
+-- Whether the runner c leaves that job to another, busy or not, because that one has a better rank.
 :waits_for_other(c, j, r) =
     (SELECT own.rank > 0 AND EXISTS (SELECT FROM :"schema".connected_runners AS other
                                      WHERE :runner_would_take(other, {j}, {r}) AND :runner_rank(other, {j}, {r}) < own.rank)

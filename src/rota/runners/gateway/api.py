@@ -113,13 +113,18 @@ class Credits(Body, frozen=True):
 
 
 class Failure(Body, frozen=True):
-    """Why a job failed. The platform determines `class`; `claimedClass` is what the runner reported."""
+    """Why a job failed. The platform determines `class`; `claimedClass` is what the runner reported.
+
+    `rerun` is true if the work should run again without using a try: its runner was stopped, or a runner with another
+    build may accept its input.
+    """
 
     failure_class: str | None = msgspec.field(name="class", default=None)
     code: str | None = None
     message: str | None = None
     retryable: bool | None = None
     claimed_class: str | None = None
+    rerun: bool | None = None
 
 
 class JobBody(Body, frozen=True):

@@ -26,7 +26,7 @@ def job_body(job: RunnerJob) -> JobBody:
     failed = job.state in ("failed", "expired")
     failure = Failure(
         failure_class=job.failure_class, code=job.failure_code, message=job.error, retryable=job.failure_retryable,
-        claimed_class=job.claimed_class,
+        claimed_class=job.claimed_class, rerun=job.rerun or None,
     )  # fmt: skip
     return JobBody(
         job_id=job.id, state=job.protocol_state, target=job.target, org_id=job.org_id, job_type=job.job_type,

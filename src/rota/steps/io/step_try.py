@@ -472,10 +472,12 @@ class StepTry(Struct):
             raise error
         failed = services.describe(error)
         postpones = isinstance(error, Yield) if failed is None else failed.is_postponed
-        if failed is not None and is_outcome(error, self.call.raises, postpones=postpones) and not services.must_stop():
-            return await self._store_raised(error, failed, blocking=blocking)
-        if postpones and is_caught_by_name(error, self.place, services):
-            raise error
+        if failed is None or not failed.is_rerun:
+            is_stored = is_outcome(error, self.call.raises, postpones=postpones) and not services.must_stop()
+            if failed is not None and is_stored:
+                return await self._store_raised(error, failed, blocking=blocking)
+            if postpones and is_caught_by_name(error, self.place, services):
+                raise error
         if failed is None:
             # Like the other ways to postpone a step, this must pass through `except Exception`.
             raise Yielded if isinstance(error, Yield) else error

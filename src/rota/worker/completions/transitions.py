@@ -12,8 +12,9 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rota.errors import ExecRefused, NotNow, PayloadError, SessionError
+from rota.errors import ExecRefused, PayloadError
 from rota.formats.redaction import redact_whole
+from rota.interfaces.session_errors import is_bad_input
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue import outcomes
@@ -88,7 +89,7 @@ def report_of(error: BaseException) -> RunEnded:
     outcome = raised.raised_outcome(error) or raised.postponement(error)
     if outcome is None:
         # The same call would fail again.
-        final = isinstance(error, ExecRefused) or _is_bad_input(error) or final_error(error) is not None
+        final = isinstance(error, ExecRefused) or is_bad_input(error) or final_error(error) is not None
         return RunEnded(
             error=describe_error(error), failure=failure_of(error), final=final, ancestries=raised.ancestries(error)
         )
@@ -99,31 +100,6 @@ def report_of(error: BaseException) -> RunEnded:
     fails = isinstance(outcome, outcomes.Retry | outcomes.Fail)
     trace = format_traceback(error) if fails else None
     return structs.replace(outcome_message(outcome), traceback=trace, end_reason=raised.end_reason(error))
-
-
-def _is_bad_input(error: BaseException) -> bool:
-    """Returns whether an error comes only from session failures of the class `input`.
-
-    It looks into exception groups and follows `raise … from`. An error that merely occurred while such a failure was
-    being handled has a cause of its own.
-    """
-    pending, seen, found = [error], set[int](), False
-    while pending:
-        current = pending.pop()
-        if id(current) in seen:
-            continue
-        seen.add(id(current))
-        if isinstance(current, BaseExceptionGroup):
-            pending += current.exceptions
-        elif isinstance(current, SessionError):
-            if current.failure_class != "input":
-                return False
-            found = True
-        elif current.__cause__ is None or isinstance(current, NotNow):
-            return False
-        else:
-            pending.append(current.__cause__)
-    return found
 
 
 def settle(

@@ -188,9 +188,10 @@ class SessionChannel:
     async def _explain(self, lost: SessionLost) -> SessionError:
         """Returns the error for a lost session, refined with the outcome of its job if that can be read."""
         try:
-            return explained(lost, await self.with_keepalive(self.client.job(self.job_id, wait_s=OUTCOME_WAIT_S)))
+            job = await self.with_keepalive(self.client.job(self.job_id, wait_s=OUTCOME_WAIT_S))
         except (SessionError, JobNotFound):
             return lost
+        return explained(lost, job, self.request)
 
     async def transfer(self, op: str, args: Part, result: type[P]) -> P:
         """Runs an op that moves files for as long as the runner reports progress."""

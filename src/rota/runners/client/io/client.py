@@ -97,8 +97,12 @@ class Engine:
             if session is not None and is_suspension(error):
                 await self._close(opening, session, interrupted=True)
                 raise
-            # Do not await here: a handler that has been stopped must not continue.
-            self._release(opening, error)
+            try:
+                # This waits only after bad input, because a handler that has been stopped must not continue.
+                if session is not None:
+                    await self._endings.judge_refusal(session.job_id, error, request)
+            finally:
+                self._release(opening, error)
             raise
         await self._close(opening, session)
 

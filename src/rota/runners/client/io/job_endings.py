@@ -8,10 +8,14 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from rota.errors import ExecutionBusy, GatewayRefused, JobNotFound, OpFailed, ProgramFailed, RotaError, SessionError
+from rota.interfaces.session_errors import is_bad_input, session_causes
+from rota.interfaces.sessions import SessionRequest
 from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger, redact
+from rota.runners.client.ended_jobs import is_rerun
 from rota.runners.client.io.http import GatewayClient
+from rota.runners.client.io.keepalive import keepalive
 from rota.runners.client.responses import JobView
 
 JOB_END_TIMEOUT_S: Final = 30.0
@@ -50,6 +54,17 @@ class JobEndings:
         """
         self._spawn(self._finish(job_id, error, then))
 
+    async def judge_refusal(self, job_id: str, error: BaseException, request: SessionRequest) -> None:
+        """Fails the job if its input was refused, and marks the error if a runner with another build may accept it."""
+        if not (self._records_failures and is_bad_input(error) and request._may_rerun()):
+            return
+        causes = session_causes(error)
+        with keepalive(request.moved), contextlib.suppress(SessionError, JobNotFound):
+            if await self._record(job_id, causes[0]):
+                rerun = is_rerun(await self._client.job(job_id), request)
+                for cause in causes:
+                    cause._rerun = rerun
+
     def cancel_if_created(self, body: dict[str, Any]) -> None:
         """Cancels, in the background, the job that an interrupted request may have created."""
         self._spawn(self._cancel_if_created(body))
@@ -79,8 +94,8 @@ class JobEndings:
         finally:
             then(job)
 
-    async def _record(self, job_id: str, error: BaseException) -> None:
-        """Fails the job if a failed op ended its session. If the gateway refuses, the job is cancelled instead."""
+    async def _record(self, job_id: str, error: BaseException) -> bool:
+        """Fails the job if a failed op ended its session, and returns whether it did. Otherwise it needs a cancel."""
         if self._records_failures and isinstance(error, OpFailed | ProgramFailed) and error.failure_class is not None:
             # The gateway derives `platform` by itself.
             claimed = "input" if error.failure_class == "input" else "runner"
@@ -92,6 +107,8 @@ class JobEndings:
                     message=redact(str(error)),
                     retryable=error.retryable,
                 )
+                return True
+        return False
 
     async def _wait_until_ended(self, job_id: str) -> JobView | None:
         until = lease_clock() + JOB_END_TIMEOUT_S

@@ -165,7 +165,7 @@ class Opener:
                         "session.",
                         reason=job.state,
                     )
-                    raise explained(lost, job)
+                    raise explained(lost, job, request)
                 remaining_s = wait_s - waited_s()
                 if remaining_s <= 0:
                     return None

@@ -484,6 +484,7 @@ class Succeed:
     lease: Lease
     claims: JsonObject | None = None
     op_fault: str | None = None
+    refused: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -504,18 +505,23 @@ class EndCancelled:
 
     lease: Lease
     op_fault: str | None = None
+    refused: bool = False
+    interrupted_op: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Expire:
     """Store: treat the lease as expired. A one-shot job with tries left is requeued; a session job expires.
 
-    `failure_class` is None for a session that reached one of its limits, which is nobody's failure.
+    `failure_class` is None for a session that reached one of its limits, which is nobody's failure. The other
+    fields are those of `JobOutcome`.
     """
 
     lease: Lease
     reason: str
     failure_class: str | None = FailureClass.PLATFORM
+    op_fault: str | None = None
+    stopped: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -136,10 +136,19 @@ class LiveJobs:
         cancel: CancelReason | None = None,
         *,
         failure_class: str | None = FailureClass.PLATFORM,
+        op_fault: str | None = None,
+        stopped: bool = False,
     ) -> None:
         """Ends the job as if its lease had expired."""
-        self._out.emit(events.Expire(live.job.lease, reason, failure_class))
+        self._out.emit(events.Expire(live.job.lease, reason, failure_class, op_fault, stopped))
         self.cancel_and_forget(live, cancel, reason)
+
+
+def end_cancelled(live: LiveJob) -> events.EndCancelled:
+    """Returns the command that ends a cancelled job, with the facts about its ops."""
+    op = live.gate.op
+    interrupted_op = op.op if op is not None and op.sent else None
+    return events.EndCancelled(live.job.lease, live.op_fault, live.refused, interrupted_op)
 
 
 def class_of_fault(conn: RunnerConnection) -> FailureClass:

@@ -150,7 +150,7 @@ class Gateway:
     def _bye(self, conn: RunnerConnection, _message: messages.Bye) -> None:
         if conn.draining:  # the runner is shutting down and will not come back for its jobs
             for live in list(conn.jobs.values()):
-                self._jobs.expire(live, RUNNER_STOPPED, failure_class=class_of_fault(conn))
+                self._jobs.expire(live, RUNNER_STOPPED, failure_class=class_of_fault(conn), stopped=True)
         self._connections.close(conn, CloseCode.NORMAL, "goodbye")
 
     def _op_requested(self, event: events.OpRequested) -> None:

@@ -17,11 +17,11 @@ from rota.runners.gateway.core import events
 from rota.runners.gateway.core.assignment import Assignment
 from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.events import Lease
-from rota.runners.gateway.core.jobs import LiveJobs, class_of_fault
+from rota.runners.gateway.core.jobs import LiveJobs, class_of_fault, end_cancelled
 from rota.runners.gateway.core.ops import Ops
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
-from rota.runners.matching import failure_class, fault_of, is_permanent
+from rota.runners.matching import failure_class, fault_of, is_permanent, is_refusal
 from rota.runners.messages import OfJob
 from rota.runners.records import RUNNER_STOPPED
 from rota.runners.token import TokenKeys
@@ -129,8 +129,10 @@ class Reports:
         if op is None:
             return
         live.op_faults[op.op] = fault_of(message)
+        if op.op in ("ffmpeg", "ffprobe"):
+            live.refused = is_refusal(message)
         if live.gate.was_closed_by(op, message.result):
-            self._out.emit(events.Succeed(live.job.lease, op_fault=live.op_fault))
+            self._out.emit(events.Succeed(live.job.lease, op_fault=live.op_fault, refused=live.refused))
             self._jobs.forget(live, "the session is closed", by_runner=True)
         else:
             self._jobs.watch(live)
@@ -138,9 +140,9 @@ class Reports:
     def _complete(self, _link: RunnerConnection, live: LiveJob, message: messages.Complete) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING or message.outcome == Outcome.CANCELLED:
-            self._out.emit(events.EndCancelled(lease, live.op_fault))
+            self._out.emit(end_cancelled(live))
         elif message.outcome == Outcome.SUCCEEDED:
-            self._out.emit(events.Succeed(lease, message.result, live.op_fault))
+            self._out.emit(events.Succeed(lease, message.result, live.op_fault, live.refused))
         else:
             self._out.emit(
                 events.FailJob(
@@ -157,10 +159,10 @@ class Reports:
     def _fail(self, conn: RunnerConnection, live: LiveJob, message: messages.Fail) -> None:
         lease, reason = live.job.lease, f"the job failed with {message.code}"
         if live.state is State.CANCELLING:
-            self._out.emit(events.EndCancelled(lease, live.op_fault))
+            self._out.emit(end_cancelled(live))
         elif message.code == SESSION_LOST and conn.draining and class_of_fault(conn) is FailureClass.PLATFORM:
             reason = RUNNER_STOPPED  # its bye follows when its one-shot jobs have finished
-            self._out.emit(events.Expire(lease, reason, FailureClass.PLATFORM))
+            self._out.emit(events.Expire(lease, reason, FailureClass.PLATFORM, stopped=True))
         elif message.code == SESSION_LOST:
             self._out.emit(events.Expire(lease, GAVE_UP, FailureClass.RUNNER))
             reason = GAVE_UP

@@ -55,6 +55,7 @@ class LiveJob:
         left_at: When the runner's last connection to this replica closed.
         token: The last valid token and its expiry, cached because most messages repeat it.
         op_faults: For each type of op, the error of its last call, if another runner might have succeeded.
+        refused: Whether the last call of ffmpeg or ffprobe has refused its input.
     """
 
     job: Job
@@ -70,6 +71,7 @@ class LiveJob:
     left_at: float = -inf
     token: tuple[str, int] | None = None
     op_faults: dict[str, str | None] = field(default_factory=dict)
+    refused: bool = False
 
     @property
     def op_fault(self) -> str | None:

@@ -9,7 +9,7 @@ from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import DISABLED
 from rota.runners.gateway.core.assignment import Assignment
 from rota.runners.gateway.core.connections import Connections
-from rota.runners.gateway.core.jobs import LiveJobs, class_of_fault
+from rota.runners.gateway.core.jobs import LiveJobs, class_of_fault, end_cancelled
 from rota.runners.gateway.core.ops import Ops
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, State
@@ -105,7 +105,7 @@ class Termination:
         expiry_reason = live.gate.expiry_reason(now)
         if live.answer_by is not None and live.answer_by <= now:
             if live.state is State.CANCELLING:
-                self._out.emit(events.EndCancelled(live.job.lease, live.op_fault))
+                self._out.emit(end_cancelled(live))
                 self._jobs.cancel_and_forget(live, None, "the job was cancelled")
             else:
                 self._assignment.unanswered(live)
@@ -113,7 +113,11 @@ class Termination:
             self._jobs.cancel_and_forget(live, CancelReason.LEASE_LOST, None)
         elif expiry_reason is not None and live.state is State.RUNNING:
             self._jobs.expire(
-                live, expiry_reason, CancelReason.EXECUTION_ENDED, failure_class=_class_of_expiry(live, now)
+                live,
+                expiry_reason,
+                CancelReason.EXECUTION_ENDED,
+                failure_class=_class_of_expiry(live, now),
+                op_fault=_fault_at_expiry(live),
             )
         elif self._ops.is_gone(live) and live.gate.op is not None and not live.gate.op.sent:
             self._ops.seek(live)
@@ -128,3 +132,11 @@ def _class_of_expiry(live: LiveJob, now: float) -> FailureClass | None:
     if live.gate.op is None or now >= live.gate.ends_at:
         return None
     return FailureClass.PLATFORM if live.conn is None else class_of_fault(live.conn)
+
+
+def _fault_at_expiry(live: LiveJob) -> str | None:
+    """Returns why a session that has reached a limit counts as a failure of its runner, which may hang."""
+    op = live.gate.op
+    if op is not None and op.sent:
+        return f"The session timed out during the {op.op} op."
+    return live.op_fault

@@ -393,20 +393,25 @@ class GatewayDriver(Driver[events.Event]):
                     **({"outputTail": msgspec.to_builtins(progress.output_tail)} if progress.output_tail else {}),
                 }  # fmt: skip
                 write = lambda: self.store.progress(lease, fields)  # noqa: E731
-            case events.Succeed(_, claims, fault):
+            case events.Succeed(_, claims, fault, refused):
                 text = None if claims is None else msgspec.json.encode(claims).decode()
-                write = lambda: self.store.end([JobOutcome(lease, "done", result=text, op_fault=fault)])  # noqa: E731
+                end = JobOutcome(lease, "done", result=text, op_fault=fault, refused=refused)
+                write = lambda: self.store.end([end])  # noqa: E731
             case events.FailJob():
                 end = JobOutcome(
                     lease, "failed", command.message, failure_class=str(command.failure_class), code=command.code,
                     retryable=command.retryable, claimed_class=command.claimed_class or None,
                 )  # fmt: skip
                 write = lambda: self.store.end([end])  # noqa: E731
-            case events.EndCancelled(_, fault):
-                end = JobOutcome(lease, "cancelled", code="cancelled", op_fault=fault)
+            case events.EndCancelled(_, fault, refused, op):
+                end = JobOutcome(
+                    lease, "cancelled", code="cancelled", op_fault=fault, refused=refused, interrupted_op=op
+                )
                 write = lambda: self.store.end([end])  # noqa: E731
-            case events.Expire(_, reason, failure_class):
-                write = lambda: self.store.expire(lease, reason=reason, failure_class=failure_class)  # noqa: E731
+            case events.Expire(_, reason, failure_class, fault, stopped):
+                write = lambda: self.store.expire(  # noqa: E731
+                    lease, reason=reason, failure_class=failure_class, op_fault=fault, stopped=stopped
+                )
             case _:
                 raise AssertionError(f"unhandled command: {command}")
         self._writes.put(lease.job_id, lambda: self._write_with_retries(command.lease, write))

@@ -7,7 +7,7 @@ from rota.io.postgres.database import Database
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.core.state import Phase
 from rota.runners.gateway.io.tables import GatewayTables, json_text
-from rota.runners.matching import target_of, usable_job_types
+from rota.runners.matching import build_of, target_of, usable_job_types
 from rota.runners.records import version_key
 
 
@@ -60,4 +60,5 @@ class Presence(GatewayTables):
             "takes_work": conn.takes_work and self._gateway.draining is None,
             "slots": conn.offered_slots,
             "org_cap": self._org_cap,
+            "build": build_of(conn.capabilities),
         }

@@ -133,6 +133,9 @@ class RunnerStore(LeaseStore):
             [end.claimed_class for end in ordered],
             lapsed,
             [end.fault and redact(end.fault) for end in ordered],
+            [end.refused for end in ordered],
+            [end.stopped for end in ordered],
+            [end.interrupted_op for end in ordered],
             now,
         )
         return {row["id"]: row["state"] for row in rows}
@@ -241,6 +244,8 @@ class RunnerStore(LeaseStore):
         *,
         reason: str = "its runner is gone",
         failure_class: str | None = FailureClass.PLATFORM,
+        op_fault: str | None = None,
+        stopped: bool = False,
         now: datetime | None = None,
     ) -> dict[JobId, str]:
         """Treats a valid lease as expired, because its session is known to be over.
@@ -250,6 +255,8 @@ class RunnerStore(LeaseStore):
             reason: Why the session ended.
             failure_class: Whose fault that is, if anyone's. It is the platform's, not the runner's, if the lease has
                 missed two renewals: a runner must stop a session shortly before its lease expires.
+            op_fault: See `JobOutcome`.
+            stopped: See `JobOutcome`.
 
         Returns:
             The job's new state by id, or an empty dict if nothing changed.
@@ -269,7 +276,8 @@ class RunnerStore(LeaseStore):
             charged = failure_class != FailureClass.PLATFORM
             return await self.release([replace(decision, reason=reason, charged=charged)], now=now)
         if decision.state != "cancelled":
-            decision = replace(decision, error=f"The session ended: {reason}.", failure_class=failure_class)
+            error = f"The session ended: {reason}."
+            decision = replace(decision, error=error, failure_class=failure_class, op_fault=op_fault, stopped=stopped)
         return await self.end([decision], now=now)
 
     async def session(self, session_id: UUID, *, now: datetime | None = None) -> SessionRow | None:

@@ -561,6 +561,7 @@ class Context(StepCalls):
             self._command_log = CommandLog(host.store_log)
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None
         defaults["_last_try"] = self._attempt().is_last
+        defaults["_may_rerun"] = self._may_rerun
         defaults["log_output"] = self._command_log.add
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
         defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)
@@ -576,6 +577,11 @@ class Context(StepCalls):
             service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)),
             _attempt=self._attempt(), **merged,
         )  # fmt: skip
+
+    def _may_rerun(self) -> bool:
+        """Returns whether the job, and the running step if there is one, may run again after a failure."""
+        step = None if self._host.steps is None else self._host.steps.current
+        return self.job.max_tries > 1 and (step is None or step._max_tries != 1)
 
     def _attempt(self) -> Attempt:
         job, step = self.job, None if self._host.steps is None else self._host.steps.current

@@ -68,7 +68,7 @@ def test_a_draining_runner_gets_no_jobs_and_its_bye_expires_the_rest() -> None:
     gateway.receive(messages.Drain(reason="sigterm"))
     assert of(events.Claim, gateway.receive(messages.Ready(free_slots=2))) == []
     commands = gateway.receive(messages.Bye(reason="drained"))
-    assert of(events.Expire, commands) == [events.Expire(Lease(JOB, 1), "the runner ended")]
+    assert of(events.Expire, commands) == [events.Expire(Lease(JOB, 1), "the runner ended", stopped=True)]
     assert closes(commands) == [1000]
 
 

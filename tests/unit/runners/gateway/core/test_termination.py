@@ -75,7 +75,7 @@ def test_a_cancel_fails_the_pending_op_immediately_and_ends_the_job_after_the_gr
     assert [(c.status, c.code) for c in gateway.request_op(2)] == [(410, "session_lost")]
     assert gateway.answer(proof) == []
     assert of(events.EndCancelled, gateway.wait(9.9)) == []
-    assert of(events.EndCancelled, gateway.wait(0.2)) == [events.EndCancelled(Lease(JOB, 1))]
+    assert of(events.EndCancelled, gateway.wait(0.2)) == [events.EndCancelled(Lease(JOB, 1), interrupted_op="stat")]
     late = gateway.receive(messages.Complete(**proof, outcome="succeeded"), job_id=JOB)
     assert [type(command) for command in late] == [events.Send], "the late result is discarded"
 

@@ -17,7 +17,7 @@ WITH clock AS MATERIALIZED (
 ), waits AS MATERIALIZED (
     -- A session that requires labels or avoids a runner says nothing about the other jobs of its tenant.
     SELECT j.caller_id, j.caller_tenant, j.caller_priority, j.is_for_tenant, j.place, j.state, j.counts_backlog,
-           j.required_labels = '{}'
+           j.required_labels = '{}' AND j.refusing_builds IS NULL
            AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = j.execution_id) AS is_typical,
            EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, clock.now)) AS can_start,
            j.state = 'queued' AND EXISTS (

@@ -9,4 +9,4 @@ ON CONFLICT (runner_id) DO UPDATE
 SET gateway_instance = EXCLUDED.gateway_instance, job_types = EXCLUDED.job_types, labels = EXCLUDED.labels,
     runtime_digest = EXCLUDED.runtime_digest, fontset_key = EXCLUDED.fontset_key, templates = EXCLUDED.templates,
     output_bytes_max = EXCLUDED.output_bytes_max, takes_work = EXCLUDED.takes_work, slots = EXCLUDED.slots,
-    org_cap = EXCLUDED.org_cap, declined = EXCLUDED.declined
+    org_cap = EXCLUDED.org_cap, declined = EXCLUDED.declined, build = EXCLUDED.build

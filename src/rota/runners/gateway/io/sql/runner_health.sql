@@ -34,5 +34,5 @@ SELECT coalesce((SELECT jsonb_agg(jsonb_build_object('instance', g.instance, 'ad
         WHERE m.resting_since IS NOT NULL
            OR (SELECT count(DISTINCT f.work) FROM :"schema".machine_failures AS f
                WHERE (f.pool, f.service, f.machine) = (m.pool, m.service, m.machine)
-                 AND f.failed_at >= m.failing_since) >= 3 ORDER BY 1) AS failing
+                 AND f.blamed AND f.failed_at >= m.failing_since) >= 3 ORDER BY 1) AS failing
 FROM clock
