@@ -34,13 +34,23 @@ BEGIN
 END
 $$;
 
+-- Returns whether a run of a worker's job has timed out or stalled, or one of its steps has timed out since `since`.
+CREATE FUNCTION :"schema".has_timed_out(caller uuid, run bigint, since timestamptz) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    timeouts CONSTANT text[] := '{rota.errors.JobTimeout, TimeoutError, Stalled}';
+BEGIN
+    RETURN EXISTS (SELECT FROM :"schema".tries AS t WHERE t.job_id = caller AND t.epoch = run AND t.error_class = ANY (timeouts))
+        OR EXISTS (SELECT FROM :"schema".steps AS s
+                   WHERE s.job_id = caller AND s.state = 'waiting' AND s.due_at >= since AND s.error_class = ANY (timeouts));
+END
+$$;
+
 -- Deals with the earlier sessions of a worker's job that asks for another. None of them stands for the job any more.
 -- A retry avoids the runner on which the same work was interrupted, because that runner may hang. It is blamed only if
 -- an op was running when the job or a step timed out, and so not for a deployment, a crash or a cancel.
 CREATE FUNCTION :"schema".supersede_sessions(caller uuid, caller_tries integer, job_type text, of_work text, at timestamptz)
     RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    timeouts CONSTANT text[] := '{rota.errors.JobTimeout, TimeoutError, Stalled}';
     previous record;
 BEGIN
     UPDATE :"schema".runner_jobs SET unserved_at = NULL WHERE execution_id = caller::text AND (unserved_at IS NULL) IS FALSE;
@@ -51,12 +61,7 @@ BEGIN
     IF previous.accepted_at IS NULL OR previous.cancel_reason IS NULL THEN
         RETURN;
     END IF;
-    IF previous.interrupted_op IS NOT NULL AND (
-        EXISTS (SELECT FROM :"schema".tries AS t
-                WHERE t.job_id = caller AND t.epoch = previous.execution_epoch AND t.error_class = ANY (timeouts))
-        OR EXISTS (SELECT FROM :"schema".steps AS s
-                   WHERE s.job_id = caller AND s.state = 'waiting' AND s.due_at >= previous.accepted_at
-                     AND s.error_class = ANY (timeouts)))
+    IF previous.interrupted_op IS NOT NULL AND :"schema".has_timed_out(caller, previous.execution_epoch, previous.accepted_at)
     THEN
         PERFORM :"schema".machine_failed('runner', job_type, previous.runner_id, caller::text, of_work,
                                          format('The job timed out during the %s op.', previous.interrupted_op), at);
@@ -118,4 +123,4 @@ BEGIN
 END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".left_to_other_runners, :"schema".supersede_sessions, :"schema".builds_to_avoid,
-    :"schema".builds_after_refusal, :"schema".may_rerun TO PUBLIC;
+    :"schema".builds_after_refusal, :"schema".may_rerun, :"schema".has_timed_out TO PUBLIC;

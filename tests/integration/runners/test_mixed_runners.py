@@ -76,7 +76,7 @@ class Pool:
         self.fabric, self.app, self.database, self.credential = fabric, app, database, credential
 
     def worker(self):
-        environ = self.fabric.environ | {"ROTA_GATEWAY_URL": self.fabric.settings.gateway_url}
+        environ = self.fabric.environ | {"ROTA_GATEWAY_URL": self.fabric.settings.gateway_url, "ROTA_STOP_GRACE_S": "0"}
         command = [*ROTA, "worker", "encoding:app"]
         return self.fabric.stack.enter_context(running(command, folder=self.fabric.folder, environ=environ))
 
@@ -223,7 +223,6 @@ async def test_a_hang_counts_however_it_is_ended_but_a_deployment_does_not(migra
         job = await pool.app.enqueue("plain", {"argv": slow})
         await pool.until("count(progress) = 1 FROM rota.open_jobs WHERE place <> 'worker'")
         worker.signal(signal.SIGTERM)
-        worker.signal(signal.SIGINT)
         pool.worker()
         await pool.until(f"count(accepted_at) = 2 FROM rota.runner_jobs WHERE execution_id = '{job.id}'")
         assert await pool.database.fetch("SELECT FROM rota.failing_machines WHERE machine = 'pool:good'") == []
