@@ -1,10 +1,8 @@
 -- Records what tells a failure of a machine from a failure of its input.
 -- oldest program: 74
--- routines: f60c844750
+-- routines: acf0526fec
 
 ALTER TABLE :"schema".failing_machines ADD COLUMN refused_at timestamptz;
--- routines: 34d09cce3c
--- routines: eb3865a926
 ALTER TABLE :"schema".runner_jobs ADD COLUMN refusing_builds text[], ADD COLUMN rerun boolean, ADD COLUMN interrupted_op text;
 ALTER TABLE :"schema".runner_connections ADD COLUMN build text;
 ALTER TABLE :"schema".machine_failures ADD COLUMN blamed boolean NOT NULL DEFAULT true;
