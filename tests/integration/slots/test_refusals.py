@@ -165,7 +165,8 @@ async def test_a_server_that_refuses_rests_and_returns_through_a_last_try(migrat
 
 
 @pytest.mark.ci
-async def test_an_unchecked_command_that_a_shutdown_stops_runs_elsewhere(migrated_dsn):
+async def test_an_unchecked_command_that_a_shutdown_stops_runs_elsewhere(migrated_dsn, monkeypatch):
+    monkeypatch.setattr(client, "STOPPED_WAIT_S", 0.01)
     async with (
         server("bad", script="sleep 600") as bad,
         server("good") as good,

@@ -581,10 +581,10 @@ class Demand:
         if entry.is_cancelled:
             del self._entries[refusal.job_id]
             return [refusal]
-        entry.refused_by.add(connection)
+        if not self._connections[connection].draining:  # Otherwise the call may wait for its restart.
+            entry.refused_by.add(connection)
         entry.parked.discard(connection)
-        # A server that has refused only for now may run the call later, whatever the others answer.
-        if not (isinstance(entry.refusal, Settle) and entry.refusal.receipt.retryable):
+        if self._outweighs(refusal, entry, connection):
             entry.refusal = refusal
         if entry.placed is None:
             return self._park(entry)
@@ -592,6 +592,12 @@ class Demand:
         if entry.give_up_at is not None:
             entry.give_up_at += self._now - entry.placed_at
         return [Requeue(refusal.job_id), *self._park(entry)]
+
+    def _outweighs(self, refusal: Settle | Refuse, entry: _Entry, connection: int) -> bool:
+        """Returns whether the caller should get this refusal and not the one before it."""
+        if entry.refusal is None or _is_temporary(refusal):
+            return True
+        return not (_is_temporary(entry.refusal) or self._rests_for(entry.want, self.machines[connection]))
 
     def _refused(self, event: Refused) -> list[Command]:
         entry = self._entries.get(event.job_id)
@@ -640,6 +646,11 @@ class Demand:
     def _placed_on(self, connection: int, job_id: str) -> _Entry | None:
         entry = self._entries.get(job_id)
         return entry if entry is not None and entry.placed == connection else None
+
+
+def _is_temporary(refusal: Settle | Refuse) -> bool:
+    """Returns whether the server may run the call later, whatever the others answer."""
+    return isinstance(refusal, Settle) and refusal.receipt.retryable
 
 
 def _worse(ranks: Mapping[int, int]) -> set[int]:

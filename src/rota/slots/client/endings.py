@@ -23,14 +23,12 @@ class CallFacts(Struct, frozen=True, kw_only=True):
     """What the client knows about a call that has not succeeded.
 
     Attributes:
-        check: The call's option.
         is_trial: Whether it was the trial of a resting server.
         may_repeat: Whether it belongs to a job that may run more than once.
         can_resend: Whether its input can be read again, and none of its output has been passed on.
         has_other_server: Whether a server is connected on which its job has not failed.
     """
 
-    check: bool
     is_trial: bool
     may_repeat: bool
     can_resend: bool
@@ -39,20 +37,13 @@ class CallFacts(Struct, frozen=True, kw_only=True):
 
 def ending_of(receipt: Receipt, call: CallFacts) -> Ending:
     """Returns what happens with the receipt of a call that has not succeeded."""
-    if not _belongs_elsewhere(receipt, call):
+    if receipt.ended_by == EndedBy.STOPPED:
+        return Ending.HAND_BACK if call.may_repeat else Ending.DELIVER
+    is_failed_trial = call.is_trial and call.may_repeat
+    if receipt.ended_by != EndedBy.REFUSED and not is_failed_trial:
         return Ending.DELIVER
     if call.can_resend:
         return Ending.MOVE
     if call.may_repeat and call.has_other_server:
         return Ending.HAND_BACK
     return Ending.DELIVER
-
-
-def _belongs_elsewhere(receipt: Receipt, call: CallFacts) -> bool:
-    if receipt.ended_by == EndedBy.REFUSED:
-        return True
-    if not call.may_repeat:
-        return False  # The command has started.
-    if receipt.ended_by == EndedBy.STOPPED:
-        return not call.check  # With `check`, the receipt raises `ExecStopped`.
-    return call.is_trial

@@ -5,23 +5,21 @@ import pytest
 from rota.slots.client.endings import CallFacts, Ending, ending_of
 from rota.slots.messages import Receipt
 
-USUAL = {"check": True, "is_trial": False, "may_repeat": True, "can_resend": True, "has_other_server": True}
+USUAL = {"is_trial": False, "may_repeat": True, "can_resend": True, "has_other_server": True}
 
 
 @pytest.mark.parametrize(
     ("ended_by", "facts", "ending"),
     [
         ("exit", {}, Ending.DELIVER),
-        ("exit", {"check": False}, Ending.DELIVER),
         ("refused", {"may_repeat": False, "has_other_server": False}, Ending.MOVE),
         ("refused", {"can_resend": False}, Ending.HAND_BACK),
         ("refused", {"can_resend": False, "has_other_server": False}, Ending.DELIVER),
         ("refused", {"can_resend": False, "may_repeat": False}, Ending.DELIVER),
-        ("stopped", {}, Ending.DELIVER),
-        ("stopped", {"check": False}, Ending.MOVE),
-        ("stopped", {"check": False, "may_repeat": False}, Ending.DELIVER),
+        ("stopped", {"has_other_server": False}, Ending.HAND_BACK),
+        ("stopped", {"may_repeat": False}, Ending.DELIVER),
         ("exit", {"is_trial": True}, Ending.MOVE),
-        ("stall", {"is_trial": True, "check": False, "can_resend": False}, Ending.HAND_BACK),
+        ("stall", {"is_trial": True, "can_resend": False}, Ending.HAND_BACK),
         ("exit", {"is_trial": True, "may_repeat": False}, Ending.DELIVER),
     ],
 )

@@ -81,12 +81,22 @@ def test_a_refused_call_waits_for_a_server_that_restarts(returns):
         assert harness(Ticked()) == [Settle("j", REFUSAL)]
 
 
+def test_a_server_that_refuses_because_it_stops_is_asked_again_after_its_restart():
+    harness = with_servers(1)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    harness.hello(1, address=1, draining=True)
+    harness(CallEnded(1, "j", FULL, may_move=True))
+    assert harness(Searched("j")) == harness(Dropped(1)) == []
+    assert harness.hello(2, address=1) == [Send(2, WANT)]
+
+
 def test_only_the_wait_for_a_slot_counts_towards_its_limit():
     harness = with_servers(2)
     harness.wants("j", give_up_at=harness.now + 10)
     harness(Offered(1, "j"))
     harness.now += 60
-    harness(CallEnded(1, "j", Receipt(ended_by="stopped"), may_move=True))
+    harness(CallEnded(1, "j", Receipt(ended_by="stall"), may_move=True))
     assert harness(Ticked()) == []
     harness.now += 10
     assert harness(Ticked()) == [Send(2, Unwant("j")), GiveUp("j", offered=True)]

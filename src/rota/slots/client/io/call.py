@@ -84,6 +84,7 @@ class ExecRun:
         self._stop = stop
         self._locate = locate
         self._has_slot = asyncio.Event()
+        self._left_slot = asyncio.Event()
         self._ended = asyncio.Event()
         self._source: Pipe | None = None
         self._sink: Pipe | None = None
@@ -182,6 +183,7 @@ class ExecRun:
         self._sink = pipes.sink() if call.output else None
         inputs, outputs = ({}, {}) if self._files is None else self._files.open(pipes, host)
         self._placed = True
+        self._left_slot.clear()
         self._has_slot.set()
         stdin, stdout = (None if pipe is None else pipe.url(host) for pipe in (self._source, self._sink))
         return structs.replace(self.work, stdin=stdin, stdout=stdout, inputs=inputs, outputs=outputs)
@@ -190,6 +192,7 @@ class ExecRun:
         """Returns the call to the waiting state, because its offer had expired or it needs another server."""
         self.machine = ""
         self._has_slot.clear()
+        self._left_slot.set()
         self._discard()
         self._source, self._sink, self._placed = None, None, False
 
@@ -235,6 +238,7 @@ class ExecRun:
 
     def _end(self) -> None:
         self._ended.set()
+        self._left_slot.set()
         self._has_slot.set()
         self._discard_unused()
 
@@ -264,15 +268,15 @@ class ExecRun:
         self.reading = True
         pipe_error: PipeError | None = None
         while True:
-            await self.started()
-            sink = self._sink
+            sink = await self._next_sink()
+            if sink is None:
+                break
             try:
-                if sink is not None:
-                    async for chunk in sink:
-                        count += len(chunk)
-                        digest.update(chunk)
-                        self.call.moved()
-                        yield chunk
+                async for chunk in sink:
+                    count += len(chunk)
+                    digest.update(chunk)
+                    self.call.moved()
+                    yield chunk
             except PipeError as error:
                 if self._sink is not sink:
                     # The call is waiting for a slot again.
@@ -302,6 +306,14 @@ class ExecRun:
             raise self._failure(self._receipt, note=" Its output is incomplete.")
         if withheld:
             yield withheld
+
+    async def _next_sink(self) -> Pipe | None:
+        """Waits for a slot, and returns the pipe for the output. Without one, it waits until the call has ended."""
+        await self.started()
+        while self._sink is None and not self.has_ended:
+            await self._left_slot.wait()
+            await self.started()
+        return self._sink
 
     async def _wait_for_end(self, pipe_error: PipeError | None) -> None:
         try:

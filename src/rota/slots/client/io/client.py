@@ -533,7 +533,9 @@ class SlotClient:
             run.verdicts.append(Verdict(run.machine, str(error), refused=receipt.ended_by == EndedBy.REFUSED))
         ending = self._ending_of(run, receipt)
         if ending is Ending.HAND_BACK:
-            run.fail(ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S))
+            if not isinstance(error, ExecStopped):
+                error = ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S)
+            run.fail(error)
         self._apply(demand.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
 
     def _ending_of(self, run: ExecRun, receipt: Receipt) -> Ending:
@@ -542,7 +544,6 @@ class SlotClient:
         call = run.call
         failed_on = self._health.failed_on(call) | {verdict.machine for verdict in run.verdicts} | {run.machine}
         facts = CallFacts(
-            check=call.check,
             is_trial=run.machine == run.trial,
             may_repeat=call._attempt.may_repeat,
             can_resend=run.can_resend(receipt),
