@@ -74,13 +74,18 @@ END
 $$;
 
 -- Returns the builds that a new session of this work avoids. They start afresh after a final refusal or rota.Again.
-CREATE FUNCTION :"schema".builds_to_avoid(execution text, of_work text) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+-- New work takes over those of a session that has ended an earlier run, because a name or spec may differ in each run.
+CREATE FUNCTION :"schema".builds_to_avoid(execution text, run bigint, of_work text) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
 DECLARE
     previous record;
 BEGIN
-    SELECT r.* INTO previous FROM :"schema".runner_jobs AS r
-    WHERE r.execution_id = execution AND r.work_key = of_work ORDER BY r.created_at DESC LIMIT 1;
+    SELECT r.work_key, r.refusing_builds, r.failure_class, r.rerun, r.execution_job, r.execution_epoch
+    INTO previous FROM :"schema".runner_jobs AS r
+    WHERE r.execution_id = execution ORDER BY (r.work_key = of_work) IS TRUE DESC, r.created_at DESC LIMIT 1;
     IF previous.refusing_builds IS NULL OR previous.failure_class = 'input' AND previous.rerun IS NOT TRUE THEN
+        RETURN NULL;
+    END IF;
+    IF (previous.work_key = of_work OR previous.rerun AND previous.execution_epoch < run) IS NOT TRUE THEN
         RETURN NULL;
     END IF;
     IF EXISTS (SELECT FROM :"schema".open_jobs WHERE id = previous.execution_job AND again_epoch >= previous.execution_epoch) THEN

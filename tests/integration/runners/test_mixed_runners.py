@@ -52,6 +52,22 @@ async def in_step(ctx, payload):
         return "refused"
     return ctx.job.tries
 
+@app.job("beside_a_step")
+async def beside_a_step(ctx, payload):
+    repeated = asyncio.Semaphore(0)
+    async def work():
+        repeated.release()
+        await encode(ctx, **payload)
+    async def other():
+        await repeated.acquire()
+        await repeated.acquire()
+    await asyncio.gather(ctx.step("encode", work), ctx.step("other", other))
+
+@app.job("renamed")
+async def renamed(ctx, payload):
+    async with ctx.session("video.compile", name=f"run-{ctx.job.lease.epoch}") as session:
+        await session.ffmpeg(**payload)
+
 @app.job("timed", retry=rota.Fixed(0.01), timeout_s=5)
 async def timed(ctx, payload):
     await encode(ctx, **payload)
@@ -144,6 +160,12 @@ async def test_a_stop_uses_no_try_and_bad_input_fails_once_each_build_has_refuse
             assert len(runners) == len(set(runners)) == builds and credits == 1
             await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id")
         assert await pool.result(await pool.app.enqueue("in_step", {"argv": BAD})) == "refused"
+        for task, price in (("beside_a_step", 1), ("renamed", 2)):
+            job = await pool.app.enqueue(task, {"argv": BAD})
+            with pytest.raises(rota.JobFailed, match="ProgramFailed"):
+                await pool.result(job)
+            runners, credits = await pool.sessions(job)
+            assert sorted(runners) == ["one", "two"] and credits == price
         assert await pool.database.fetch("SELECT FROM rota.failing_machines") == []
 
 

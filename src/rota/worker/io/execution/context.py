@@ -37,7 +37,7 @@ from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.round_trip import PayloadType
 from rota.queue.progress import Progress
 from rota.steps.io.command_owners import RunOwners
-from rota.steps.io.step_try import step_should_stop
+from rota.steps.io.step_try import CurrentStep, step_should_stop
 from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.batch_results import BatchResults
 from rota.worker.io.execution.borrowed import BorrowedConnection
@@ -71,6 +71,8 @@ FACTS_BYTES_MAX: Final = 64 * 1024
 """The most JSON in one progress report. Each change writes all of it again."""
 FRACTION_ROUNDING: Final = 1e-6
 """A fraction that is this little outside its range gets no warning: a sum of parts is seldom exactly 1."""
+RERUNS_IN_RUN_MAX: Final = 20
+"""How often a step may repeat its session without using a try in one run. The gateway limits only the runs."""
 
 
 class OptionalAwait:
@@ -99,7 +101,7 @@ class Context(StepCalls):
         payload: The decoded payload, which is also the second argument of an `@app.job` function.
     """
 
-    __slots__ = ("_command_log", "_owners", "payload")
+    __slots__ = ("_command_log", "_owners", "_session_tries", "payload")
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         # `host` is not keyword-only: calling a class with a keyword builds a dict, and this runs for every job.
@@ -561,12 +563,15 @@ class Context(StepCalls):
             self._command_log = CommandLog(host.store_log)
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None
         defaults["_last_try"] = self._attempt().is_last
-        defaults["_may_rerun"] = self._may_rerun
+        repeats = 0 if step is None else self._repeats_in_run(step)
+        defaults["_may_rerun"] = lambda: repeats < RERUNS_IN_RUN_MAX and self._may_rerun()
+        # A repeated step numbers its sessions afresh, as it would in a new run, so that they are the same work.
+        iteration = f"{job.lease.epoch}.{repeats}" if repeats else str(job.lease.epoch)
         defaults["log_output"] = self._command_log.add
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
         defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)
         return session_request(
-            job_type, target, tenant or job.tenant, execution_id=str(job.id), iteration=str(job.lease.epoch),
+            job_type, target, tenant or job.tenant, execution_id=str(job.id), iteration=iteration,
             moved=lambda: _ignore(host.progressed(None)), **{**defaults, **options, **host.session_fields()},
         )  # fmt: skip
 
@@ -577,6 +582,16 @@ class Context(StepCalls):
             service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)),
             _attempt=self._attempt(), **merged,
         )  # fmt: skip
+
+    def _repeats_in_run(self, step: CurrentStep) -> int:
+        """Returns how many earlier tries of a step have opened a session in this run of the job."""
+        if not hasattr(self, "_session_tries"):
+            self._session_tries: dict[str, tuple[CurrentStep, int]] = {}
+        latest, repeats = self._session_tries.get(step.key, (step, 0))
+        if latest is not step:
+            repeats += 1
+        self._session_tries[step.key] = step, repeats
+        return repeats
 
     def _may_rerun(self) -> bool:
         """Returns whether the job, and the running step if there is one, may run again after a failure."""

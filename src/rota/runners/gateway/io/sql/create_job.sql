@@ -28,7 +28,7 @@ WITH clock AS MATERIALIZED (
     SELECT $1, $2, $8, (SELECT execution.id FROM execution), (SELECT execution.lease_epoch FROM execution), $9, $10,
            CASE WHEN cardinality($23::text[]) = 0 THEN $11::numeric[] ELSE 1e9 || $11::numeric[] END,
            $12, $13, $14, $15, clock.now, $18, $19, $20::integer, clock.now + make_interval(secs => $20::integer),
-           $21, $22, $23, $24::text[], $25, $26, :"schema".builds_to_avoid($8, $22)
+           $21, $22, $23, $24::text[], $25, $26, :"schema".builds_to_avoid($8, (SELECT execution.lease_epoch FROM execution), $22)
     FROM clock WHERE NOT EXISTS (SELECT FROM :"schema".disabled_organisations AS d WHERE d.org_id = $4)
     ON CONFLICT (idempotency_key) DO NOTHING
     RETURNING r.job_id
