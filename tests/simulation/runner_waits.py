@@ -2,9 +2,10 @@
 
 The planner is real. The gateway and the search of look_ahead.sql are models. These invariants must hold:
 
-- idle: no job waits beside an idle runner that could take it, while a worker has a slot that no job is using.
+- idle: no job waits beside an idle runner that could take it, while a worker has a slot that no job is using,
+  and room for another job or a job that it may requeue.
 - limits: a worker runs no more jobs than the task's limit, and holds at most twice as many.
-- repeats: no job is requeued that must not start again, or that has a runner.
+- repeats: no job is requeued that must not start again, or whose runner is connected.
 - progress: every job ends.
 """
 
@@ -15,6 +16,7 @@ from random import Random
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.pause import NOTHING_PAUSED
+from rota.queue.prospects import Prospects
 from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.held import Wait
@@ -45,10 +47,8 @@ class Worker(ClaimDriver):
     def tick(self):
         self.handle(events.BecameDue([KIND.name]))
         if wanted := self.planner.look_ahead.wanted(KIND.name):
-            for job in self.planner.look_ahead.choose(
-                KIND.name, self.pool.search()[:wanted], unassigned=self.pool.sessions
-            ):
-                if job.id == self.pool.only_once or job.id not in self.pool.sessions:
+            for job in self.planner.look_ahead.choose(KIND.name, self.pool.search(wanted)):
+                if job.id == self.pool.only_once or job.tenant in self.pool.free:
                     raise InvariantViolation(f"repeats: {job.id} is requeued")
                 del self.pool.sessions[job.id]
                 self.pool.queue[job.id] = job
@@ -119,16 +119,22 @@ class Pool:
                 del self.sessions[job.id]
                 self.world.after(self.world.random.uniform(0, 0.5), partial(worker.assigned, job))
 
-    def search(self):
+    def search(self, most):
         """As with labels, a job's needs are unknown until it has asked for a session."""
-        return [one for one, job in sorted(self.queue.items()) if one not in self.known or self.free[job.tenant]]
+        found = [one for one, job in sorted(self.queue.items()) if one not in self.known or self.free[job.tenant]]
+        absent = [one for one, (_, job) in self.sessions.items() if job.tenant not in self.free]
+        return Prospects(found[:most], can_start=found, without_runner=absent)
+
+    def has_slot(self, worker):
+        later = [wait.job for wait in worker.waits.values()][KIND.limit :]
+        can_make_room = any(job.tenant not in self.free and job.id != self.only_once for job in later)
+        return len(worker.working) < KIND.limit and (len(worker.runs) < 2 * KIND.limit or can_make_room)
 
     def tick(self):
         self.assign()
         for worker in self.workers:
             worker.tick()
-        # A job that cannot be requeued may keep its room in the worker while it waits.
-        has_slot = any(len(one.working | (one.runs.keys() & {self.only_once})) < KIND.limit for one in self.workers)
+        has_slot = any(map(self.has_slot, self.workers))
         idle = {job.tenant for job in self.queue.values() if self.free[job.tenant] and has_slot}
         # The time starts again whenever the workers learn the needs of a job, or start one of this tenant.
         keys = [(tenant, len(self.known), sum(job.tenant == tenant for job in self.queue.values())) for tenant in idle]

@@ -72,3 +72,17 @@ BEGIN
 END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".wake_session_callers TO PUBLIC;
+
+-- Whether one of these runners has accepted a session of a task that was created after the given session. Only the
+-- latest 1,000 sessions count. A worker may not read runner_jobs itself.
+CREATE FUNCTION :"schema".has_session_since(task text, session uuid, runner_ids text[]) RETURNS boolean
+    LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+    SELECT EXISTS (
+        SELECT FROM (SELECT execution_job, runner_id, accepted_at FROM :"schema".runner_jobs
+                     WHERE job_id > session ORDER BY job_id DESC LIMIT 1000) AS r
+        WHERE CASE WHEN r.accepted_at IS NOT NULL AND r.runner_id = ANY (runner_ids)
+                   THEN task IN (SELECT kind FROM :"schema".open_jobs WHERE id = r.execution_job
+                                 UNION ALL
+                                 SELECT kind FROM :"schema".ended_jobs WHERE id = r.execution_job) END)
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".has_session_since TO PUBLIC;

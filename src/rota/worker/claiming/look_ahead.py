@@ -4,11 +4,12 @@ Such a job still counts against its task's limit for ordinary claims, whose jobs
 to a job further back in the queue for which a runner may be free. See docs/adr/0032-waiting-for-runners.md.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest
+from rota.queue.prospects import Prospects
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.events import Claim
 from rota.worker.claiming.held import Wait
@@ -41,17 +42,19 @@ class LookAhead:
         """Returns the tenants whose further jobs would wait like the ones here."""
         return sorted({wait.job.tenant for wait in self._waits_of(kind) if wait.runner_only and wait.job.tenant})
 
-    def choose(self, kind: str, job_ids: Sequence[JobId], *, unassigned: Container[JobId]) -> list[ClaimedJob]:
+    def choose(self, kind: str, found: Prospects) -> list[ClaimedJob]:
         """Notes the jobs to claim next. Returns the waiting jobs that must return to the queue to make room for them.
 
-        These are never among the first that have filled the limit, which keep their turn at the gateway. They are
-        among the `unassigned`, because a job can learn seconds late that it has a runner.
+        Such a job repeats its code, so it makes room only if its runner is absent, and only for a job that can start.
+        It is never among the first that have filled the limit, which keep their turn at the gateway.
         """
-        self._chosen[kind] = job_ids
-        lacking = max(0, min(len(job_ids), self.wanted(kind)) - self._may_hold(kind))
+        can_start = [job_id for job_id in found.job_ids if job_id in found.can_start]
+        others = [job_id for job_id in found.job_ids if job_id not in found.can_start]
+        self._chosen[kind] = can_start + others
+        lacking = max(0, min(len(can_start), self.wanted(kind)) - self._may_hold(kind))
         later = self._waits_of(kind)[self._slots.kinds[kind].limit :]
         jobs = [wait.job for wait in reversed(later) if wait.may_requeue and not self._is_over(wait)]
-        return [job for job in jobs if job.id in unassigned][:lacking]
+        return [job for job in jobs if job.id in found.without_runner][:lacking]
 
     def claim(self) -> Claim | None:
         """Returns a claim for the chosen jobs of one kind, if there is room for any."""

@@ -271,6 +271,7 @@ class Stop:
     loss: Loss | None = None
     cancel_asked: bool = False
     given_back: bool = False
+    give_back_reason: str | None = None
     over: bool = False
     """The lease has expired by the worker's clock."""
     started: bool = True
@@ -297,7 +298,7 @@ def stopped(job: ClaimedJob, *, kind: KindSettings, why: Stop, random: Random) -
         failure = Failure("HeartbeatFailed", traceback=why.traceback)
         return failed_try(job, kind=kind, error=UNWRITTEN, failure=failure, random=random, how=how)
     if why.given_back:
-        return give_back(job)
+        return structs.replace(give_back(job), reason=why.give_back_reason)
     failure = Failure("asyncio.exceptions.CancelledError", traceback=why.traceback)
     return failed_try(job, kind=kind, error="The task was cancelled by its own code", failure=failure, random=random)
 

@@ -32,6 +32,7 @@ from rota.queue.job import (
 )
 from rota.queue.limits import NO_LIMITS
 from rota.queue.payloads.noted import NotedJson
+from rota.queue.prospects import Prospects
 
 RESULT_LENGTH_MAX: Final = 10_000
 """A longer result would delay the claim that writes it."""
@@ -141,10 +142,14 @@ class Claims(StorePart):
         )
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
-    async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> tuple[list[JobId], list[JobId]]:
-        """Returns due jobs for which a runner may be free, and the running ones that have none. See look_ahead.sql."""
+    async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> Prospects:
+        """Returns due jobs for which a runner may be free. See look_ahead.sql."""
         rows = await self._sql.fetch("look_ahead.sql", kind, most, skip, *self._served, None)
-        return [row["id"] for row in rows], rows[0]["unassigned"] if rows else []
+        return Prospects(
+            job_ids=[row["id"] for row in rows],
+            can_start={row["id"] for row in rows if row["can_start"]},
+            without_runner=set(rows[0]["without_runner"] if rows else ()),
+        )
 
     async def _claim_chosen(self, request: ClaimRequest, ids: Sequence[JobId], *, holder: Holder) -> list[ClaimedJob]:
         """Like `claim_turns`, for those of these jobs that may start."""

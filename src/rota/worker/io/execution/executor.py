@@ -268,12 +268,12 @@ class Executor:
         """Waits until no job is running."""
         await self._idle.wait()
 
-    def give_back(self, jobs: Iterable[ClaimedJob]) -> None:
+    def give_back(self, jobs: Iterable[ClaimedJob], reason: str | None = None) -> None:
         """Stops these jobs. Those that do not complete anyway are requeued without counting a try."""
         for job in jobs:
             run = self._running.get(job.id)
             if run is not None:
-                run.given_back = True
+                run.given_back, run.give_back_reason = True, reason
                 run.stop()
 
     def give_back_all(self) -> None:
@@ -722,6 +722,7 @@ class Executor:
                 loss=run.loss,
                 cancel_asked=run.cancel_asked,
                 given_back=run.given_back,
+                give_back_reason=run.give_back_reason,
                 over=lease_clock() >= run.held.deadline - run.held.stop_margin_s,
                 started=run.started,
                 killed=run.killed,

@@ -148,8 +148,9 @@ class JobRun(Host):
         held: Its lease, with the deadline.
         loss: Why the lease requires the job to stop, or None.
         cancel_asked: Whether the job was cancelled.
-        given_back: Whether the worker is shutting down and wants the job back in the queue.
+        given_back: Whether the worker wants the job back in the queue, as at a shutdown.
         stop_requested: Whether one of these three applies. It is set after them.
+        give_back_reason: What the job's history says about `given_back`.
         in_thread: Whether the handler runs in a thread.
         child: The child process that runs the handler, if any.
         calls: The exec calls in progress on behalf of the child process.
@@ -171,6 +172,7 @@ class JobRun(Host):
         "calls",
         "cancel_asked",
         "child",
+        "give_back_reason",
         "given_back",
         "has_waited",
         "held",
@@ -196,6 +198,7 @@ class JobRun(Host):
         self.loss: Loss | None = None
         self.cancel_asked = False
         self.given_back = False
+        self.give_back_reason: str | None = None
         self.stop_requested = False
         self.in_thread = False
         self.child: ChildProcess | None = None

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from rota.interfaces.sessions import RunnerWait
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
+from rota.io.logs.log import get_logger
 from rota.model.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
@@ -25,13 +26,16 @@ LEND_AFTER_S: Final = 0.25
 SEARCH_EVERY_S: Final = 0.25
 SEARCH_REST: Final = 5
 """A search reads a task's whole backlog, so the next one waits this many times as long as it took."""
+MADE_ROOM: Final = "No connected runner could take its session, and the worker needed room for a job that could start."
+
+log = get_logger("rota.worker")
 
 
 class RunnerWaits:
     """The runs of one worker that wait for a runner.
 
     Args:
-        requeue: Stops jobs and requeues them without counting a try.
+        requeue: Stops jobs and requeues them without counting a try, for the given reason.
 
     Attributes:
         planner: The claim planner. Set it before the first job starts.
@@ -41,7 +45,7 @@ class RunnerWaits:
     planner: Planner
     to_planner: Callable[[events.Event], None]
 
-    def __init__(self, store: Store, requeue: Callable[[Iterable[ClaimedJob]], None]) -> None:
+    def __init__(self, store: Store, requeue: Callable[[Iterable[ClaimedJob], str], None]) -> None:
         self._store = store
         self._requeue = requeue
         self._resumed: dict[Lease, asyncio.Event] = {}
@@ -99,11 +103,16 @@ class RunnerWaits:
             for kind in {wait.job.kind for wait in waits.values()}:
                 if wanted := look_ahead.wanted(kind):
                     skip = look_ahead.runner_only_tenants(kind)
-                    found, unassigned = await self._store._look_ahead(kind, wanted, skip=skip)
-                    self._requeue(look_ahead.choose(kind, found, unassigned=unassigned))
+                    found = await self._store._look_ahead(kind, wanted, skip=skip)
+                    self._make_room(look_ahead.choose(kind, found))
             self.to_planner(events.JobsChosen())
             backoff.reset()
             await asyncio.sleep(max(SEARCH_EVERY_S, SEARCH_REST * (lease_clock() - began)))
+
+    def _make_room(self, jobs: list[ClaimedJob]) -> None:
+        for job in jobs:
+            log.warning("job requeued: its runner is absent", job_id=str(job.id), kind=job.kind)
+        self._requeue(jobs, MADE_ROOM)
 
     def _report(self, event: events.Event) -> None:
         # The planner may start other jobs, which must not inherit the context variables of this one.
@@ -118,7 +127,7 @@ class RunnerWaits:
             run.timeout.pause()
 
     async def _take_back(self, run: "JobRun", wait: Wait, hold_s: float) -> None:
-        """Waits for a slot. After `hold_s`, the job is requeued, or exceeds the limit if it must not start again."""
+        """Waits for a slot. After `hold_s`, the job exceeds the limit, so that its open session does not expire."""
         resumed = self._resumed[run.job.lease]
         self._report(events.SlotWanted(wait))
         if run.timeout is not None:
@@ -126,6 +135,3 @@ class RunnerWaits:
         with suppress(TimeoutError):
             async with asyncio.timeout(hold_s):
                 await resumed.wait()
-        if not resumed.is_set() and wait.may_requeue:
-            self._requeue([run.job])
-            await resumed.wait()

@@ -1,25 +1,30 @@
 -- Finds due jobs of one kind for which a runner may be free, while the jobs before them wait for theirs.
 -- A job that has asked for a session before is found if an idle runner would take that session. Any other job has to
--- start before its needs are known. It is found if a runner that its tenant may use is idle, or if nothing waits for
--- the pool, which may have to be started. It is passed over if its tenant has a line: sessions of at least its
--- priority that wait for a busy runner or the tenant's cap, or 20 that wait for an absent runner.
+-- start before its needs are known:
+-- - It needs an idle runner that its tenant may use, or a pool for which nothing waits, which may have to be started.
+-- - It is passed over if its tenant has a line: sessions of at least its priority that wait for a busy runner or the
+--   tenant's cap, or 20 that wait for an absent runner.
+-- - If jobs like it are stuck, it is assumed to get stuck too, and only samples are found. That ends once a job of the
+--   kind has passed them.
 -- Parameters: $1 kind text, $2 limit integer, $3 further tenants that have a line text[], $4 queues and $5 guests as
 --   in claim.sql, $6 now timestamptz or null.
--- Rows: id, and in each the kind's jobs whose sessions have no runner yet, unassigned uuid[].
---   Tenants take turns, and those without waiting sessions go first. The last job of the others is tried early,
---   because it takes minutes to learn the needs of a long backlog.
+-- Rows: id, can_start (whether an idle runner is known to suit it or jobs like it), and in each row the kind's jobs
+--   whose sessions fit no connected runner, without_runner uuid[]. Tenants take turns, and those without waiting
+--   sessions go first. The newest job of the others is tried early, because it takes minutes to learn the needs of a
+--   long backlog.
 -- Locks: none.
--- Index: open_jobs_next, open_jobs_runner_next, and those of the view session_callers.
+-- Index: open_jobs_next, open_jobs_lease, open_jobs_runner_next, and those of the view session_callers.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($6::timestamptz, now()) AS now
 ), idle AS MATERIALIZED (
     :idle_runners((SELECT now FROM clock))
 ), waits AS MATERIALIZED (
     -- A session that requires labels or avoids a runner says nothing about the other jobs of its tenant.
-    SELECT j.caller_id, j.caller_tenant, j.caller_priority, j.is_for_tenant, j.place, j.state, j.counts_backlog,
+    SELECT j.job_id, j.caller_id, j.caller_tenant, j.caller_priority, j.is_for_tenant, j.place, j.state, j.counts_backlog,
            j.required_labels = '{}' AND j.refusing_builds IS NULL
            AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = j.execution_id) AS is_typical,
            EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, clock.now)) AS can_start,
+           NOT EXISTS (SELECT FROM idle AS c WHERE :runner_fits(c, j, j)) AS is_stuck,
            j.state = 'queued' AND EXISTS (
                SELECT FROM :"schema".connected_runners AS c WHERE c.takes_work AND :runner_fits(c, j, j)) AS has_runner
     FROM :"schema".session_callers AS j CROSS JOIN clock
@@ -31,30 +36,55 @@ WITH clock AS MATERIALIZED (
 ), pool AS MATERIALIZED (
     SELECT EXISTS (SELECT FROM idle WHERE target = 'CloudPool') AS is_idle,
            EXISTS (SELECT FROM waits WHERE is_typical AND place = 'CloudPool' AND state = 'queued') AS is_awaited
+), stuck AS MATERIALIZED (
+    SELECT caller_tenant, place FROM waits
+    WHERE is_stuck AND NOT (SELECT :"schema".has_session_since(
+        $1, (SELECT job_id FROM waits WHERE is_stuck ORDER BY job_id LIMIT 1), ARRAY(SELECT runner_id FROM idle)))
+), started AS MATERIALIZED (
+    SELECT jsonb_object_agg(tenant, newest) AS newest, jsonb_object_agg(tenant, priority) AS priority
+    FROM (SELECT tenant, max(id::text COLLATE "C") AS newest, max(priority) AS priority
+          FROM (SELECT caller_tenant, caller_id, caller_priority FROM waits
+                UNION ALL
+                SELECT coalesce(tenant, ''), id, priority FROM :"schema".open_jobs
+                WHERE state = 'leased' AND place = 'worker' AND :unindexed(kind) = $1) AS jobs(tenant, id, priority)
+          GROUP BY tenant) AS of_tenant
+), candidates AS (
+    SELECT o.id, coalesce(o.tenant, '') AS tenant, o.priority, o.run_after, o.lease_epoch, job.*,
+           row_number() OVER (PARTITION BY o.tenant ORDER BY o.priority DESC, o.run_after, o.id) AS turn,
+           o.id::text = max(o.id::text COLLATE "C") OVER (PARTITION BY o.tenant) AS is_newest
+    FROM :"schema".open_jobs AS o CROSS JOIN LATERAL (
+        SELECT (o.id IN (SELECT caller_id FROM waits)) IS TRUE AS has_asked,
+               o.id IN (SELECT caller_id FROM waits WHERE can_start) AS session_can_start,
+               (o.priority <= ((SELECT jsonb_object_agg(caller_tenant, priority) FROM tenants WHERE has_line)
+                               -> coalesce(o.tenant, ''))::integer) IS TRUE AS is_behind_line,
+               -- The pool's, the tenant's own, or any if the tenant's jobs open sessions for other tenants.
+               ((SELECT is_idle FROM pool) OR o.tenant IN (SELECT org_id FROM idle)
+                   OR coalesce(o.tenant, '') IN (SELECT caller_tenant FROM tenants WHERE NOT is_for_tenant)
+                      AND EXISTS (SELECT FROM idle)) IS TRUE AS has_idle_runner,
+               coalesce(o.tenant, '') NOT IN (SELECT caller_tenant FROM tenants)
+                   AND NOT (SELECT is_awaited FROM pool) AS may_start_pool,
+               -- Those of its tenant, or those in the pool unless the tenant has an idle runner of its own.
+               coalesce(o.tenant, '') IN (SELECT caller_tenant FROM stuck)
+                   OR EXISTS (SELECT FROM stuck WHERE place = 'CloudPool')
+                      AND (o.tenant IN (SELECT org_id FROM idle)) IS NOT TRUE AS is_like_stuck_jobs
+    ) AS job
+    -- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
+    WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
+      AND (EXISTS (SELECT FROM idle) OR NOT (SELECT is_awaited FROM pool))
+      AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $1 AND o.run_after <= (SELECT now FROM clock)
+      AND (job.session_can_start
+           OR NOT job.has_asked AND NOT job.is_behind_line AND (job.has_idle_runner OR job.may_start_pool))
+      AND :may_claim($4, $5, (SELECT now FROM clock))
 )
-SELECT o.id, ARRAY(SELECT caller_id FROM waits WHERE state = 'queued') AS unassigned
-FROM :"schema".open_jobs AS o CROSS JOIN LATERAL (
-    SELECT (o.id IN (SELECT caller_id FROM waits)) IS TRUE AS has_asked,
-           o.id IN (SELECT caller_id FROM waits WHERE can_start) AS session_can_start,
-           (o.priority <= ((SELECT jsonb_object_agg(caller_tenant, priority) FROM tenants WHERE has_line)
-                           -> coalesce(o.tenant, ''))::integer) IS TRUE AS is_behind_line,
-           -- The pool's, the tenant's own, or any if the tenant's jobs open sessions for other tenants.
-           (SELECT is_idle FROM pool) OR o.tenant IN (SELECT org_id FROM idle)
-               OR coalesce(o.tenant, '') IN (SELECT caller_tenant FROM tenants WHERE NOT is_for_tenant)
-                  AND EXISTS (SELECT FROM idle) AS has_idle_runner,
-           coalesce(o.tenant, '') NOT IN (SELECT caller_tenant FROM tenants)
-               AND NOT (SELECT is_awaited FROM pool) AS may_start_pool
+SELECT c.id, c.session_can_start OR c.has_idle_runner AND NOT c.is_like_stuck_jobs AS can_start,
+       ARRAY(SELECT caller_id FROM waits WHERE state = 'queued' AND NOT has_runner) AS without_runner
+FROM candidates AS c CROSS JOIN LATERAL (
+    -- A sample differs from all jobs of its tenant that have started: it is more urgent, or newer.
+    SELECT c.turn = 1 AND (c.priority <= ((SELECT priority FROM started) -> c.tenant)::integer) IS NOT TRUE
+           OR c.is_newest AND c.id::text COLLATE "C" > (SELECT newest FROM started) ->> c.tenant AS is_sample,
+           c.tenant IN (SELECT caller_tenant FROM waits) AS tenant_waits
 ) AS job
--- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
-WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
-  AND (EXISTS (SELECT FROM idle) OR NOT (SELECT is_awaited FROM pool))
-  AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $1 AND o.run_after <= (SELECT now FROM clock)
-  AND (job.session_can_start
-       OR NOT job.has_asked AND NOT job.is_behind_line AND (job.has_idle_runner OR job.may_start_pool))
-  AND :may_claim($4, $5, (SELECT now FROM clock))
-WINDOW of_tenant AS (PARTITION BY o.tenant ORDER BY o.priority DESC, o.run_after, o.id)
-ORDER BY CASE WHEN lead(o.id) OVER of_tenant IS NULL AND o.lease_epoch = 0
-                   AND coalesce(o.tenant, '') IN (SELECT caller_tenant FROM waits) THEN 1
-              ELSE row_number() OVER of_tenant END,
-         coalesce(o.tenant, '') IN (SELECT caller_tenant FROM waits), o.priority DESC, o.run_after, o.id
+WHERE c.session_can_start OR NOT c.is_like_stuck_jobs OR job.is_sample
+ORDER BY CASE WHEN c.is_newest AND c.lease_epoch = 0 AND job.tenant_waits THEN 1 ELSE c.turn END,
+         job.tenant_waits, c.priority DESC, c.run_after, c.id
 LIMIT $2
