@@ -3,7 +3,8 @@
 import pytest
 
 from rota.errors import JobTimeout
-from rota.runners.records import RUNNER_STOPPED, JobOutcome
+from rota.queue.io.machines import MachineStore
+from rota.runners.records import RUNNER_STOPPED, JobOutcome, RestingRunner
 from rota.worker.completions.tracebacks import class_name
 from tests.conformance.test_runner_store import fleet  # noqa: F401
 
@@ -227,3 +228,14 @@ async def test_a_last_try_is_never_a_trial(fleet):
     await fleet.add(last_try=True)
     fleet.advance(31)
     assert await fleet.claim("bad") == []
+
+
+async def test_a_resting_runner_is_reported_only_while_it_is_connected(fleet):
+    await rest(fleet)
+    machines = MachineStore(fleet.store.database)
+    assert await machines.resting() == await fleet.store.resting() == []
+    await connect(fleet, "bad")
+    assert [row.machine for row in await machines.resting()] == ["bad"]
+    assert await fleet.store.resting() == [], "it takes the jobs of other tenants"
+    await fleet.store.database.fetch("UPDATE rota.failing_machines SET only_tenant = NULL")
+    assert await fleet.store.resting() == [RestingRunner("bad", "CloudPool", 1)]

@@ -94,6 +94,7 @@ def new_worker(
             prefetch=settings.prefetch,
             declared=_declared_by(app),
             consumer=consumer,
+            exec_machines=partial(_exec_machines, clients._compute),
         ),
         commands=lambda: clients.exec_servers,
         sessions=lambda: clients.sessions,
@@ -130,6 +131,15 @@ def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
     servers = compute.exec_servers.replacement or (None if loop is None else compute.exec_servers.own.of(loop))
     return None if servers is None else servers.tally()
+
+
+def _exec_machines(compute: ComputeClients) -> tuple[str, ...]:
+    """Returns the names of the exec servers that this process is connected to, in any of its event loops."""
+    names = set[str]()
+    for client in (compute.exec_servers.replacement, *compute.exec_servers.own.instances()):
+        # The object that was passed to `use_exec_servers` need not have this method.
+        names.update(getattr(client, "machines", list)())
+    return tuple(sorted(names))
 
 
 def _bind_to_exec_servers(app: Declarations, clients: _Clients, worker: Worker) -> None:

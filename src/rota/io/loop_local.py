@@ -71,6 +71,10 @@ class LoopLocal(Generic[T]):
         entry = self._entries.get(loop)
         return None if entry is None else entry[0]
 
+    def instances(self) -> list[T]:
+        """Returns the instances of all loops."""
+        return [instance for instance, _ in list(self._entries.values())]
+
     async def stop(self) -> None:
         """Stops and forgets the instance of the running loop. Those of other loops are not affected."""
         if (entry := self._entries.get(asyncio.get_running_loop())) is not None:

@@ -397,6 +397,15 @@ class Depth:
 
 
 @dataclass(frozen=True, slots=True)
+class RestingRunner:
+    """A connected runner that rests for all tenants, with the slots that it does not use."""
+
+    runner_id: str
+    target: str
+    free_slots: int
+
+
+@dataclass(frozen=True, slots=True)
 class AuditNote:
     """An event to add to an organisation's audit trail, or to the pool's if `org_id` is None."""
 

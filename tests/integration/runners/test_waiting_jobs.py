@@ -17,8 +17,6 @@ from rota.runners.gateway.io.devices import Devices
 from tests.integration.programs import ROTA, run
 from tests.integration.runners.runner_fabric import ORG, TOKEN, fabric_of
 
-pytestmark = pytest.mark.ci
-
 
 async def until(condition):
     async with asyncio.timeout(45):
@@ -99,6 +97,7 @@ async def why(site, job_id):
     return report | {"codes": {gate["code"] for gate in report["gates"]}}
 
 
+@pytest.mark.ci
 async def test_a_desktop_that_is_off_blocks_no_other_tenant(migrated_dsn, tmp_path, monkeypatch):
     async with site_of(migrated_dsn, tmp_path) as site:
         await site.fabric.pool_runner(site.devices, ROTA_RUNNER_SLOTS="12")
@@ -114,14 +113,15 @@ async def test_a_desktop_that_is_off_blocks_no_other_tenant(migrated_dsn, tmp_pa
         await until(lambda: len(site.open) == 10)
         assert site.starts == dict.fromkeys(own[:10] + others[:10], 1)
 
-        # The jobs that get the desktop find no slot in the worker, and return to the queue.
+        # The jobs that get the desktop find no slot in the worker, and continue without one.
         await site.fabric.desktop(site.devices, ROTA_RUNNER_SLOTS="10")
-        await until(lambda: len(site.held) == 10)
+        await until(lambda: site.done >= set(own[:10]))
         site.release.set()
         await site.has("place = 'worker' AND state = 'done' AND tries = 1", 23)
-        assert (site.most_open, site.most_held) == (10, 20)
+        assert site.most_held == 20 and set(site.starts.values()) == {1}
 
 
+@pytest.mark.ci
 async def test_a_tenant_at_its_cap_blocks_no_other(migrated_dsn, tmp_path):
     async with site_of(migrated_dsn, tmp_path, {"ROTA_GATEWAY_ORG_SLOTS": "2"}, tenant_limit=15) as site:
         await site.fabric.pool_runner(site.devices, ROTA_RUNNER_SLOTS="4")
@@ -149,30 +149,57 @@ async def test_a_claim_of_chosen_jobs_keeps_the_limits_and_pauses(migrated_dsn):
         await app.stop()
 
 
-async def test_a_worker_looks_past_more_jobs_than_it_may_hold(migrated_dsn, tmp_path):
+@pytest.mark.parametrize("is_absent", [True, pytest.param(False, marks=pytest.mark.ci)])
+async def test_a_full_worker_makes_room_only_if_a_runner_is_absent(migrated_dsn, tmp_path, is_absent, caplog):
     async with site_of(migrated_dsn, tmp_path) as site:
         await site.fabric.pool_runner(site.devices)
-        first = await site.add(10, require_labels="region=eu")
+        if not is_absent:
+            await site.fabric.pool_runner(site.devices, "gpu", ROTA_RUNNER_SLOTS="1", ROTA_RUNNER_LABELS="gpu")
+            await site.add(1, hold=True, require_labels="gpu")
+            await until(lambda: site.open)
+        first = await site.add(10, require_labels="gpu")
         await until(lambda: len(site.waits) == 10)
-        await site.add(1, require_labels="region=eu")
-        await site.has(WAITING, 11)
-        only_once = await site.add(9, require_labels="region=eu", job={"max_tries": 1})
-        await site.has(WAITING, 20)
+        only_once = await site.add(1, require_labels="gpu", job={"max_tries": 1})
+        await until(lambda: len(site.waits) == 11)
+        await site.add(15, require_labels="gpu")
+        (hidden,) = await site.add(1)
+        await site.add(15, require_labels="gpu")
+        await site.add(1)
+        if is_absent:
+            await until(lambda: hidden in site.done)
+            assert site.held >= {*first, *only_once}
+            requeued = site.starts.keys() - site.held - site.done
+            assert all(f"job requeued: its runner is absent job_id='{one}'" in caplog.text for one in requeued)
+            await until(lambda: shows(site, min(requeued), "needed room for a job that could start"))
+            await site.fabric.pool_runner(site.devices, "gpu", ROTA_RUNNER_SLOTS="4", ROTA_RUNNER_LABELS="gpu")
+        else:
+            await until(lambda: len(site.held) == 20)
+            await asyncio.sleep(1)
+            site.release.set()
+        await site.has("place = 'worker' AND (state <> 'done' OR tries > 1)", 0)
+        assert site.most_held == 20
+        assert (set(site.starts.values()) == {1}) != is_absent
+
+
+async def shows(site, job_id, text):
+    command = [*ROTA, "jobs", "show", str(job_id), "--json"]
+    return text in (await asyncio.to_thread(run, command, folder=site.fabric.folder, environ=site.fabric.environ)).out
+
+
+@pytest.mark.ci
+async def test_the_demand_is_divided_by_labels(migrated_dsn, tmp_path):
+    async with site_of(migrated_dsn, tmp_path) as site:
         await site.add(2, require_labels="region=eu")
-        await until(lambda: len(site.starts) == 22)
         await site.add(1, require_labels="region=us")
-        await until(lambda: len(site.starts) == 23)
-        other = await site.add(1)
-        await site.has("place = 'worker' AND state = 'done'", 1)
-        assert site.done == set(other) and site.most_held == 20 and set(site.starts.values()) == {1}
-        assert site.held == {*first, *only_once}
+        await site.has(WAITING, 3)
         assert (await site.scaling())["byLabels"] == [
-            {"labels": ["region=eu"], "queued": 22, "running": 0},
+            {"labels": ["region=eu"], "queued": 2, "running": 0},
             {"labels": ["region=us"], "queued": 1, "running": 0},
         ]
 
 
 @pytest.mark.parametrize(("options", "queued"), [({}, 40), ({"limit": 10}, 10)])
+@pytest.mark.ci
 async def test_the_backlog_is_demand_unless_a_stated_limit_holds_it(migrated_dsn, tmp_path, options, queued):
     async with site_of(migrated_dsn, tmp_path, **options) as site:
         await site.add(40)
@@ -181,6 +208,7 @@ async def test_the_backlog_is_demand_unless_a_stated_limit_holds_it(migrated_dsn
         assert len(site.starts) == 10
 
 
+@pytest.mark.ci
 async def test_a_job_that_found_no_runner_stays_demand_and_starts_with_the_next(migrated_dsn, tmp_path):
     async with site_of(migrated_dsn, tmp_path) as site:
         jobs = [(await site.add(1, how=how, wait_s=2))[0] for how in ("snooze", "step", "", "")]
@@ -192,3 +220,25 @@ async def test_a_job_that_found_no_runner_stays_demand_and_starts_with_the_next(
         await site.has("place = 'worker' AND state = 'done'", 2)
         assert (await site.scaling())["queued"] == 1
         assert site.starts[jobs[0]] == 1, "a delay that the task has chosen stays"
+
+
+async def test_the_slots_of_a_resting_runner_are_not_free(migrated_dsn, tmp_path):
+    async with site_of(migrated_dsn, tmp_path, {"ROTA_GATEWAY_BUFFER_SLOTS": "1"}) as site:
+        await site.fabric.pool_runner(site.devices, "bad", ROTA_RUNNER_SLOTS="2")
+        database = await site.app.database()
+
+        async def slots():
+            scaling = await site.scaling()
+            return scaling["freeSlotsCloudPool"], scaling["desiredCloudPoolSlots"]
+
+        await until(lambda: database.fetch("SELECT FROM rota.connected_runners WHERE free_slots = 2"))
+        await until(lambda: is_equal(slots(), (2, 1)))
+        await database.fetch(
+            "INSERT INTO rota.failing_machines (pool, service, machine, failing_since, failed_at, last_error, "
+            "resting_since) VALUES ('runner', 'video.compile', 'pool:bad', now(), now(), 'broken', now())"
+        )
+        await until(lambda: is_equal(slots(), (0, 3)))
+
+
+async def is_equal(found, expected):
+    return await found == expected

@@ -178,7 +178,7 @@ async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrat
                 jobs = [await app.enqueue("read") for _ in range(6)]
                 await until(lambda: app.exec_servers._demand.selective() == {"read": 6})
             assert await results(jobs) == {"good"}
-            assert [row.machine for row in await store.resting()] == [servers[0].broker.name]
+            assert [row.machine for row in await store.failing() if row.resting_since] == [servers[0].broker.name]
             assert await run("once", "step_once") == ({"good"}, 6)
             assert app.exec_servers.standing({"read": ["read"]}).kinds["read"].slots == 1
             assert await run("read", "read", "read") == ({"good"}, 7)

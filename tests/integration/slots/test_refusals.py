@@ -157,11 +157,11 @@ async def test_a_server_that_refuses_rests_and_returns_through_a_last_try(migrat
                 jobs = [await app.enqueue(echo, TEXT) for _ in range(3)]
                 await until(lambda: app.exec_servers._demand.selective() == {"echo": 3})
             assert {await app.result(job, timeout_s=WAIT_S) for job in jobs} == {"hi"}
-            assert [row.machine for row in await store.resting()] == [bad.broker.name]
+            assert [row.machine for row in await store.failing() if row.resting_since] == [bad.broker.name]
             for args, result, resting in [(TEXT, "hi", 1), ({}, "x", 0)]:
                 await bench.conn.execute("UPDATE rota.failing_machines SET trial_at = now()")
                 assert await app.result(await app.enqueue(echo, args), timeout_s=WAIT_S) == result
-                assert len(await store.resting()) == resting
+                assert sum(bool(row.resting_since) for row in await store.failing()) == resting
 
 
 @pytest.mark.ci

@@ -370,10 +370,14 @@
               AND NOT EXISTS (SELECT FROM :"schema".pauses_of({j}.kind, {j}.tenant, {now}))
               AND NOT :waits_for_other({c}, {j}, {j}) END
 
+-- Whether the runner c rests from any job type for all tenants.
+:is_resting(c) =
+    {c}.runner_id IN (SELECT machine FROM :"schema".failing_machines
+                      WHERE pool = 'runner' AND resting_since IS NOT NULL AND only_tenant IS NULL)
+
 -- The connected runners that do not rest, and have a free slot that no waiting session is about to get.
 :idle_runners(now) =
     WITH queued AS MATERIALIZED (SELECT * FROM :"schema".session_callers WHERE state = 'queued')
     SELECT c.* FROM :"schema".connected_runners AS c
     WHERE c.takes_work AND c.free_slots > 0 AND NOT EXISTS (SELECT FROM queued AS q WHERE :would_start(c, q, {now}))
-      AND c.runner_id NOT IN (SELECT machine FROM :"schema".failing_machines
-                              WHERE pool = 'runner' AND resting_since IS NOT NULL AND only_tenant IS NULL)
+      AND NOT :is_resting(c)

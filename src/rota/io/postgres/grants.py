@@ -28,7 +28,7 @@ class Use(StrEnum):
 _WRITE: Final = "SELECT, INSERT, UPDATE, DELETE ON"
 _CALL: Final = "EXECUTE ON FUNCTION"
 _SUMMARIES: Final = "rollup ended_counts ended_changes ended_series queued_counts error_counts error_totals job_errors"
-_MONITORING: Final = "roll_up count_queued demand workers_needed has_dependency_changes unmet_needs"
+_MONITORING: Final = "roll_up count_queued demand workers_needed has_dependency_changes unmet_needs machine_has_left"
 
 _EVERY_USE: Final = {"SELECT ON": "migrations rollup_watermark sanitized_copy", _CALL: "complete_grants"}
 _PRIVILEGES: Final = {
@@ -52,7 +52,7 @@ _PRIVILEGES: Final = {
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs declared_kinds connected_runners session_callers {_SUMMARIES}",
         "INSERT ON": "pending_successes",
-        _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of {_MONITORING}",
+        _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since {_MONITORING}",
     },
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys

@@ -30,6 +30,7 @@ class ServerFacts:
         follows_overrides: True for every worker. Without it, release 0.4.0 warns that `rota limit` is ignored.
         guest_kinds: The kinds that it runs only for the jobs that name one of its queues.
         connections: How many database connections it can need, or 0 behind a pooler.
+        exec_machines: The names of the exec servers that it is connected to.
     """
 
     cpus: int = 0
@@ -42,6 +43,7 @@ class ServerFacts:
     follows_overrides: bool = False
     guest_kinds: tuple[str, ...] = ()
     connections: int = 0
+    exec_machines: tuple[str, ...] = ()
 
     def concurrency_used(self, running: Mapping[str, int]) -> int:
         """Returns how much of the worker's concurrency these running jobs use."""
@@ -100,10 +102,10 @@ def change_key(facts: ServerFacts, running: Mapping[str, int] | None = None) -> 
     """Returns the parts of a report whose change warrants an early update. Times are left out: they always change."""
     concurrency = 0 < facts.concurrency <= facts.concurrency_used(running or {}), facts.concurrency_lent
     if facts.exec is None:
-        return concurrency
+        return concurrency, facts.exec_machines
     calls = [(call.name, call.runs, call.place and (call.place.ahead, call.place.running)) for call in facts.exec.calls]
     servers = facts.exec.connected, dict(facts.exec.kinds), calls, facts.exec.parked, list(facts.exec.times)
-    return servers, concurrency
+    return servers, concurrency, facts.exec_machines
 
 
 def competing_kinds(kind: str, reports: Iterable[ServerFacts]) -> list[str]:

@@ -8,6 +8,7 @@ from typing import Any
 from rota.io.logs.redaction import redacted
 from rota.io.postgres.database import Database
 from rota.model.machines import FailingMachine
+from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.statements import queue_statements
 from rota.queue.payloads.codec import cut_text
 
@@ -47,10 +48,10 @@ class MachineStore:
         return [FailingMachine(**row) for row in await self._fetch("failing_machines.sql", None)]
 
     async def resting(self) -> list[FailingMachine]:
-        """Returns the machines that rest. A role without the grant gets none."""
+        """Returns the machines that rest and have not left their pool. A role without the grant gets none."""
         if not (await self._fetch("may_read_machines.sql"))[0]["allowed"]:
             return []
-        return [row for row in await self.failing() if row.resting_since is not None]
+        return [FailingMachine(**row) for row in await self._fetch("resting_machines.sql", LIVE_S)]
 
     async def resume(self, machine: str) -> list[str]:
         """Ends the rest of a machine, and returns the services that it rested from."""

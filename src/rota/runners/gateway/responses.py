@@ -75,11 +75,19 @@ def runner_bodies(
     )  # fmt: skip
 
 
-def scaling(depths: Iterable[Depth], stats: GatewayStats, *, buffer: int) -> Scaling:
-    """Returns the autoscaling figures. The desired slots are the pool's queued and running jobs plus `buffer`."""
+def scaling(
+    depths: Iterable[Depth], stats: GatewayStats, *, buffer: int, resting: Iterable[records.RestingRunner] = ()
+) -> Scaling:
+    """Returns the autoscaling figures. The desired slots are the pool's queued and running jobs plus `buffer`.
+
+    An autoscaler takes the unused slots of a resting runner for capacity. They are added, unless no slot is needed.
+    """
     pool = [depth for depth in depths if depth.target == records.POOL]
     queued = sum(depth.jobs for depth in pool if depth.state == "queued")
     running = sum(depth.jobs for depth in pool if depth.state == "leased")
+    desired = queued + running + buffer
+    if desired:
+        desired += sum(runner.free_slots for runner in resting if runner.target == records.POOL)
     counts = Counter[tuple[tuple[str, ...], str]]()
     for depth in pool:
         counts[depth.labels, depth.state] += depth.jobs
@@ -88,7 +96,7 @@ def scaling(depths: Iterable[Depth], stats: GatewayStats, *, buffer: int) -> Sca
         for labels in sorted({depth.labels for depth in pool if depth.labels})
     )
     return Scaling(
-        desired_cloud_pool_slots=queued + running + buffer, queued=queued, running=running, buffer=buffer,
+        desired_cloud_pool_slots=desired, queued=queued, running=running, buffer=buffer,
         connected_cloud_pool=stats.connected_cloud_pool, available_cloud_pool=stats.available_cloud_pool,
         free_slots_cloud_pool=stats.free_slots_cloud_pool, free_slots_org_runner=stats.free_slots_org_runner,
         runners_without_job_types=stats.runners_without_job_types, draining_runners=stats.draining_runners,

@@ -6,3 +6,4 @@ ALTER TABLE :"schema".failing_machines ADD COLUMN refused_at timestamptz;
 ALTER TABLE :"schema".runner_jobs ADD COLUMN refusing_builds text[], ADD COLUMN rerun boolean, ADD COLUMN interrupted_op text;
 ALTER TABLE :"schema".runner_connections ADD COLUMN build text;
 ALTER TABLE :"schema".machine_failures ADD COLUMN blamed boolean NOT NULL DEFAULT true;
+-- routines: 4b34b6a244

@@ -167,6 +167,7 @@ class WorkerOptions:
     served: Served = ALL_QUEUES
     process_pool: bool = False
     consumer: Consumer | None = None
+    exec_machines: Callable[[], tuple[str, ...]] = tuple
     """Runs the jobs in place of their handlers."""
 
 
@@ -744,6 +745,7 @@ class Worker:
             None if self._exec_capacity is None else self._exec_capacity(),
             concurrency, tuple(sorted(self._slots.budget.kinds)), self._slots.lent_places, follows_overrides=True,
             guest_kinds=self._store.served.guests or (), connections=self._connections_max(),
+            exec_machines=self._options.exec_machines(),
         )  # fmt: skip
 
     def _connections_max(self) -> int:

@@ -14,7 +14,7 @@ from rota.runners import records
 from rota.runners.gateway import api, responses, routing
 from rota.runners.gateway.core.state import GatewayStats
 from rota.runners.gateway.openapi import document
-from rota.runners.records import Depth, SessionRow, idempotency_key, version_key
+from rota.runners.records import Depth, RestingRunner, SessionRow, idempotency_key, version_key
 
 JOB = UUID(int=7)
 NOW = datetime(2026, 1, 2, tzinfo=UTC)
@@ -99,3 +99,10 @@ def test_every_openapi_route_has_a_summary_and_responses() -> None:
         for name, route in path.items():
             if name != "parameters":
                 assert route["summary"] and route["responses"]
+
+
+@pytest.mark.parametrize(("queued", "desired"), [(0, 0), (1, 3)])
+def test_the_unused_slots_of_resting_pool_runners_are_desired_again_while_there_is_work(queued, desired):
+    resting = [RestingRunner("pool:bad", "CloudPool", 2), RestingRunner("desk", "OrgRunner", 4)]
+    depths = [Depth("CloudPool", "video.compile", "queued", queued)]
+    assert responses.scaling(depths, GatewayStats(), buffer=0, resting=resting).desired_cloud_pool_slots == desired

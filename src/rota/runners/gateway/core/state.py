@@ -4,7 +4,8 @@
 """
 
 from collections import OrderedDict, deque
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from math import inf
 from typing import Final
@@ -14,6 +15,7 @@ from rota.runners.gateway.core.events import Demand, Identity, Job
 from rota.runners.gateway.core.op_gate import OpGate
 from rota.runners.matching import RunnerKind, Target, target_of, usable_job_types
 from rota.runners.messages import Capabilities, Hello, RunnerHeartbeat
+from rota.runners.records import RestingRunner
 
 SLOTS_MAX: Final = 256
 """The most slots that a runner is credited with, whatever it reports."""
@@ -240,9 +242,13 @@ class Registry:
             if conn.phase is Phase.OPEN and conn.identity is not None
         ]  # fmt: skip
 
-    def stats(self) -> GatewayStats:
-        """Counts the runners and their free slots."""
-        views = self.runners()
+    def stats(self, resting: Sequence[RestingRunner] = ()) -> GatewayStats:
+        """Counts the runners, and the slots that can take work now. Those of resting runners cannot."""
+        resting_ids = {runner.runner_id for runner in resting}
+        views = [
+            replace(view, free=0, available=False) if view.identity.runner_id in resting_ids else view
+            for view in self.runners()
+        ]
         pool = [view for view in views if view.identity.kind == RunnerKind.CLOUD_POOL]
         return GatewayStats(
             connected_cloud_pool=len(pool),

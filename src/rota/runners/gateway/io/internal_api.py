@@ -250,8 +250,9 @@ class InternalApi:
 
     async def _scaling(self, _request: Request) -> Response:
         depths = await self._exchange.store.depth(self._exchange.org_cap)
-        stats = self._exchange.gateway.registry.stats()
-        return to_json(responses.scaling(depths, stats, buffer=self._buffer), 200)
+        resting = await self._exchange.store.resting()
+        stats = self._exchange.gateway.registry.stats(resting)
+        return to_json(responses.scaling(depths, stats, buffer=self._buffer, resting=resting), 200)
 
     async def _op(self, request: Request) -> Response:
         session_id = _uuid(request, "session_not_found")

@@ -361,6 +361,7 @@ class Replica:
             while await step() >= RECORDED_MAX:
                 pass
         self._metrics.set_queue_depths(await store.depth(self.driver.org_cap))
+        self._metrics.resting = await store.resting()
 
 
 def keys_of(settings: Settings) -> TokenKeys:

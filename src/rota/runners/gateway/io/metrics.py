@@ -13,7 +13,7 @@ from rota.io.net.prometheus import render
 from rota.model.metrics import Metric, collect
 from rota.runners.gateway.core.state import Registry
 from rota.runners.matching import RunnerKind
-from rota.runners.records import DESKTOP, POOL, Depth
+from rota.runners.records import DESKTOP, POOL, Depth, RestingRunner
 
 
 class GatewayMetrics:
@@ -23,12 +23,14 @@ class GatewayMetrics:
         registry: The runners connected to this replica.
         queued: The number of queued runner jobs, by target and job type.
         labelled: The part of them that requires labels, also by those.
+        resting: The resting runners, which the reaper reads too.
     """
 
     def __init__(self, registry: Registry) -> None:
         self.registry = registry
         self.queued: dict[tuple[str, str], int] = {}
         self.labelled = Counter[tuple[str, str, str]]()
+        self.resting: Sequence[RestingRunner] = ()
 
     def set_queue_depths(self, depths: Iterable[Depth]) -> None:
         """Stores the queue depths that the reaper read."""
@@ -50,7 +52,7 @@ class GatewayMetrics:
 
 
 def _free_slots(gateway: GatewayMetrics) -> Mapping[str, int]:
-    counts = gateway.registry.stats()
+    counts = gateway.registry.stats(gateway.resting)
     return {POOL: counts.free_slots_cloud_pool, DESKTOP: counts.free_slots_org_runner}
 
 
@@ -72,7 +74,7 @@ METRICS: Final[Sequence[Metric[GatewayMetrics]]] = (
     ),
     Metric(
         "reelbolt_runner_free_slots", "gauge", ("target",),
-        "Free slots of the runners connected to this replica.",
+        "Free slots of the runners connected to this replica. Resting runners have none.",
         _free_slots,
     ),
     Metric(

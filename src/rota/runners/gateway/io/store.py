@@ -25,6 +25,7 @@ from rota.runners.records import (
     OverdueJob,
     QueuedGroup,
     Requeue,
+    RestingRunner,
     RunnerJob,
     SessionRow,
     reaper_decision,
@@ -301,6 +302,10 @@ class RunnerStore(LeaseStore):
         """Counts the demand for runners, as depth.sql describes."""
         rows = await self._fetch("depth.sql", org_cap)
         return [Depth(target, kind, state, jobs, tuple(labels)) for target, kind, state, jobs, labels in rows]
+
+    async def resting(self) -> list[RestingRunner]:
+        """Returns the resting runners of all replicas."""
+        return [RestingRunner(*row) for row in await self._fetch("resting_runners.sql")]
 
     async def wake_callers(self) -> None:
         """Makes the workers' jobs due that have found no runner, if one is idle for them."""

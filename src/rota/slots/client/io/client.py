@@ -296,6 +296,10 @@ class SlotClient:
                 (waiting if self._demand.placed_on(run.job_id) is None else placed).add(run.call.name)
         return waiting - placed
 
+    def machines(self) -> list[str]:
+        """Returns the names of the connected exec servers. It may be called from any thread."""
+        return list(self._demand.machines.values())
+
     def watch(self, changed: Callable[[], None]) -> None:
         """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         self._watchers[changed] = None

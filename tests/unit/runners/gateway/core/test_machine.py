@@ -7,6 +7,7 @@ import pytest
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Identity, Lease
+from rota.runners.records import RestingRunner
 from tests.unit.runners.gateway.core.harness import CAPABILITIES, DESKTOP, JOB, POOL, Harness, closes, messages_of, of
 
 
@@ -101,6 +102,9 @@ def test_stats_count_the_runners_that_can_take_jobs() -> None:
     assert (stats.connected_cloud_pool, stats.connected_org_runner) == (3, 1)
     assert (stats.available_cloud_pool, stats.free_slots_cloud_pool, stats.free_slots_org_runner) == (1, 2, 2)
     assert (stats.runners_without_job_types, stats.draining_runners) == (1, 1)
+    resting = [RestingRunner(gateway.core.registry.connections[1].identity.runner_id, "CloudPool", 2)]
+    stats = gateway.core.registry.stats(resting)
+    assert (stats.connected_cloud_pool, stats.available_cloud_pool, stats.free_slots_cloud_pool) == (3, 0, 0)
 
 
 def test_no_state_is_left_after_all_jobs_and_connections_end() -> None:
