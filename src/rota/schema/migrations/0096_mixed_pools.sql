@@ -1,9 +1,8 @@
 -- Records what tells a failure of a machine from a failure of its input.
 -- oldest program: 74
--- routines: c052953d9d
+-- routines: 1c8340c3ce
 
 ALTER TABLE :"schema".failing_machines ADD COLUMN refused_at timestamptz;
 ALTER TABLE :"schema".runner_jobs ADD COLUMN refusing_builds text[], ADD COLUMN rerun boolean, ADD COLUMN interrupted_op text;
 ALTER TABLE :"schema".runner_connections ADD COLUMN build text;
 ALTER TABLE :"schema".machine_failures ADD COLUMN blamed boolean NOT NULL DEFAULT true;
--- routines: 4b34b6a244
