@@ -178,7 +178,8 @@ class TaskDecorators:
                 for good. Its payload is a `JobFailure`. A cancelled job does not count as failed.
             timeout_s: The time limit of one try, from a millisecond to a year. A try that runs longer is stopped and
                 counts as failed. A plain function with a timeout runs in a child process, because a thread cannot be
-                stopped. See docs/guide/timeouts-and-cancellation.md.
+                stopped. The time in which a job only waits for an exec server or a runner does not count. See
+                docs/guide/timeouts-and-cancellation.md.
             at_most_once: Never starts a job again once its function has started, even after a crash or a shutdown. The
                 job fails instead. If you write out False, a job with `max_tries=1` runs again after a crash that
                 another job may have caused. See docs/guide/delivery-guarantees.md.

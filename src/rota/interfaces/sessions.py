@@ -49,7 +49,7 @@ class SessionOptions(TypedDict, total=False):
             job.
         timeout_s: The maximum lifetime of the session in seconds. The default, 14,400, is also the upper limit.
         deadline: When the execution's time budget ends, with a time zone. The session's lifetime is at most the time
-            that remains when it is requested.
+            that remains when it is requested. Unlike the job's timeout, it also limits the wait for a runner.
         idle_s: The session expires after this many seconds without an op. Defaults to 1,800.
         wait_s: How many seconds to wait for a runner. Defaults to the setting `gateway_wait_s`.
         output_bytes_max: The size limit for each published file. Runners with a lower limit are not assigned the
@@ -152,6 +152,7 @@ class SessionRequest:
         require_labels: See `SessionOptions`.
         prefer_labels: See `SessionOptions`.
         _waiting: Surrounds each wait for a runner, during which the calling job may lend its slot.
+        _job_left_s: Returns the rest of the calling job's timeout, if `deadline` is only an estimate of its end.
         _counts_backlog: Whether the queued jobs of the calling task count as demand for runners.
     """
 
@@ -188,6 +189,7 @@ class SessionRequest:
     _waiting: Callable[[RunnerWait], AbstractAsyncContextManager[object]] = field(
         default=nullcontext, compare=False, repr=False
     )
+    _job_left_s: Callable[[], float] | None = field(default=None, compare=False, repr=False)
     _counts_backlog: bool = field(default=False, compare=False, repr=False)
     _may_rerun: Callable[[], bool] = field(default=lambda: False, compare=False, repr=False)
 

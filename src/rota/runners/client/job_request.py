@@ -34,12 +34,12 @@ def check(request: SessionRequest) -> None:
 
 
 def remaining_s(request: SessionRequest, now: datetime) -> float:
-    """Returns what is left of the execution's time budget, which is infinite without a deadline.
+    """Returns what is left of the execution's time budget, which is infinite unless the caller has given a deadline.
 
     Raises:
         SessionError: The deadline has passed.
     """
-    if request.deadline is None:
+    if request.deadline is None or request._job_left_s is not None:
         return math.inf
     left_s = (request.deadline - now).total_seconds()
     if left_s <= 0:
@@ -47,6 +47,12 @@ def remaining_s(request: SessionRequest, now: datetime) -> float:
         error.code = "deadline_passed"
         raise error
     return left_s
+
+
+def lifetime_s(request: SessionRequest, now: datetime) -> int:
+    """Returns how long a session may last once a runner has it. Raises the error of `remaining_s`."""
+    left_s = remaining_s(request, now) if request._job_left_s is None else max(1.0, request._job_left_s())
+    return math.ceil(min(request.timeout_s, left_s))
 
 
 def output_bytes_max(request: SessionRequest) -> int:

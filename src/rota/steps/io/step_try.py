@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
-from rota.io import patches, tracing
+from rota.io import machine_waits, patches, tracing
 from rota.io.without_loop import without_loop
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
@@ -33,6 +33,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
+from rota.steps.io.step_timeout import StepTimeout
 from rota.steps.io.threads import Abandonment, StepThreads, start_watched
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
@@ -178,6 +179,7 @@ class StepTry(Struct):
     commits: bool = True
     """False if the step is part of a transaction that the handler had opened."""
     span: tracing.Span | None = None
+    timeout: StepTimeout | None = None
 
     async def run(self, *, blocking: bool) -> Tried:
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
@@ -192,6 +194,8 @@ class StepTry(Struct):
         self.began = time.monotonic()
         if tracing.API in sys.modules and (tracer := tracing.tracer()):
             self.span = tracer.begin_step(services.job.kind, name, tries=self.current.tries)
+        if self.call.timeout_s is not None:
+            self.timeout = StepTimeout(services)
         try:
             if self.call.conn is not None:
                 step = await self._with_connection(blocking=blocking)
@@ -200,6 +204,8 @@ class StepTry(Struct):
         except BaseException as error:
             return await self._fail(error, blocking=blocking)
         finally:
+            if self.timeout is not None:
+                self.timeout.close()
             if self.span is not None:
                 self.span.leave()
         step = self.branches.accepted(name, self.place.type, await services.write(write, blocking=blocking))
@@ -249,9 +255,12 @@ class StepTry(Struct):
         return write
 
     async def _within_timeout(self, work: Awaitable[T]) -> T:
+        if self.timeout is None:
+            return await work
         try:
-            async with asyncio.timeout(self.call.timeout_s) as timeout:
-                value = await work
+            async with asyncio.timeout(None) as timeout:
+                with self.timeout.expiring(timeout, work, self.call.timeout_s):
+                    value = await work
         except TimeoutError as error:
             if timeout.expired():
                 raise self._timed_out() from error
@@ -286,7 +295,7 @@ class StepTry(Struct):
         """Calls the function in a thread that keeps neither the run nor the process from ending."""
         ended = Future[_Ended]()
         ended.set_running_or_notify_cancel()
-        function = self.services.with_cleanup(partial(self.call.function, *self.call.args))
+        function = machine_waits.for_thread(self.services.with_cleanup(partial(self.call.function, *self.call.args)))
         threading.Thread(
             target=copy_context().run, args=(lambda: ended.set_result(_ended(function)),), name="rota-step", daemon=True
         ).start()
@@ -298,7 +307,8 @@ class StepTry(Struct):
         try:
             self.services.progressed()
             self.began = time.monotonic()
-            return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
+            with machine_waits.awaiting_thread():
+                return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
         finally:
             release()
 
@@ -306,7 +316,11 @@ class StepTry(Struct):
         """Calls a plain function with a timeout, for a caller that blocks."""
         ended = self._start_own_thread()
         try:
-            if not wait([ended], self.call.timeout_s).done:
+            left_s = self.call.timeout_s
+            with machine_waits.awaiting_thread():
+                while left_s > 0 and not wait([ended], left_s).done:
+                    left_s = self._take_extension_s()
+            if not ended.done():
                 if not self.call.read_only:
                     self._ask_to_stop(_TIMED_OUT)
                     await self.threads.wait_for_all([ended], blocking=True)
@@ -315,6 +329,9 @@ class StepTry(Struct):
             self.current._must_stop = True
             raise
         return ended.result()
+
+    def _take_extension_s(self) -> float:
+        return 0.0 if self.timeout is None else self.timeout.take_extension_s()
 
     def _timed_out(self) -> TimeoutError:
         self.current._timed_out = True
@@ -357,10 +374,13 @@ class StepTry(Struct):
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
         future, ended = await self._start_thread(function)
         try:
-            left_s = self.call.timeout_s
-            while not (await asyncio.wait([future], timeout=left_s))[0] and left_s > 0:
-                # Until it starts, other jobs are using all threads of the pool.
-                left_s = self.call.timeout_s - (time.monotonic() - self.began if ended.running() else 0)
+            limit_s = left_s = self.call.timeout_s
+            with machine_waits.awaiting_thread():
+                while not (await asyncio.wait([future], timeout=left_s))[0] and left_s > 0:
+                    limit_s += self._take_extension_s()
+                    # Until it starts, other jobs are using all threads of the pool.
+                    ran_s = time.monotonic() - self.began if ended.running() else 0
+                    left_s = limit_s - ran_s
             if is_late := not future.done():
                 self._ask_to_stop(_TIMED_OUT)
                 await self.branches.clock.wait_until(future.done, blocking=False)

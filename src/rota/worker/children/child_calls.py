@@ -60,7 +60,7 @@ class Report(Struct, frozen=True):
 class ExecRequest(Struct, frozen=True, tag=True):
     """To the worker: run this command. `number` identifies the reply, and `path` is a file to use as the input.
 
-    Each of `inputs` is a pair like `input` and `path`.
+    Each of `inputs` is a pair like `input` and `path`. With `is_timed`, the child needs to know when the call waits.
     """
 
     number: int
@@ -71,10 +71,14 @@ class ExecRequest(Struct, frozen=True, tag=True):
     options: dict[str, Any]
     inputs: dict[str, tuple[bytes | None, str | None]] = {}
     attempt: Attempt = Attempt()
+    is_timed: bool = False
 
 
 class ExecReply(Struct, frozen=True, tag=True):
-    """To the child: the command's `output` and `report`, or the name of the `error` to raise and its `message`."""
+    """To the child: the command's `output` and `report`, or the name of the `error` to raise and its `message`.
+
+    A reply with `waits` only says whether the call waits for a slot, and another one follows.
+    """
 
     number: int
     output: bytes = b""
@@ -82,9 +86,10 @@ class ExecReply(Struct, frozen=True, tag=True):
     error: str | None = None
     message: str = ""
     after_s: float = 0.0
+    waits: bool | None = None
 
 
-def request_message(number: int, call: Call) -> ExecRequest:
+def request_message(number: int, call: Call, *, is_timed: bool = False) -> ExecRequest:
     """Converts a call to a message. Raises ExecRefused for an input that a child cannot send."""
     check_file_types(call)
     data, path = _input(call.stdin)
@@ -100,7 +105,7 @@ def request_message(number: int, call: Call) -> ExecRequest:
         "outputs": {name: str(Path(target).absolute()) for name, target in call.outputs.items()},
     }  # fmt: skip
     args = dict(call.args) if isinstance(call.args, Mapping) else list(call.args)
-    return ExecRequest(number, call.service, args, data, path, dict(options), inputs, call._attempt)
+    return ExecRequest(number, call.service, args, data, path, dict(options), inputs, call._attempt, is_timed)
 
 
 def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], None]) -> Call:

@@ -177,6 +177,12 @@ class Started(Struct, frozen=True, tag=True):
     """To the worker, only for a job with a time limit: the handler is about to be called, so the limit starts."""
 
 
+class TimeoutPaused(Struct, frozen=True, tag=True):
+    """To the worker: whether the job's timeout is paused, because the handler only waits for an exec server."""
+
+    paused: bool
+
+
 class ProgressReported(Struct, frozen=True, tag=True):
     """To the worker: the job made progress, which allows its lease to be extended."""
 
@@ -274,6 +280,7 @@ Message = (
     | Ready
     | Loaded
     | Started
+    | TimeoutPaused
     | ProgressReported
     | Emitted
     | LogWritten

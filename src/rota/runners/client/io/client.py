@@ -16,6 +16,7 @@ from rota.interfaces.compute import PolicyFunction
 from rota.interfaces.sessions import Session, SessionRequest
 from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest
+from rota.io import machine_waits
 from rota.io.logs.log import get_logger
 from rota.runners.client import job_request
 from rota.runners.client.boundary import prefix_of
@@ -79,13 +80,16 @@ class Engine:
         """Opens a session; see `rota.interfaces.sessions.Sessions.session`."""
         job_request.check(request)
         prefix_of(request)  # refuse an invalid one before a runner is taken
-        await self._locks.acquire(request.execution_id)
+        with machine_waits.waiting():
+            await self._locks.acquire(request.execution_id)
         opening = Opening(request)
         session = None
         try:
-            session = await self._opener.open(opening)
+            with machine_waits.waiting():
+                session = await self._opener.open(opening)
             try:
-                yield session
+                with machine_waits.holding():
+                    yield session
                 await session.channel.op_queue.delivered()
             except BaseException as error:
                 session.channel.op_queue.close()

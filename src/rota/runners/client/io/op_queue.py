@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Itera
 from typing import Any, TypeVar
 
 from rota.errors import OpInFlight, SessionLost
+from rota.io import machine_waits
 
 T = TypeVar("T")
 
@@ -20,15 +21,23 @@ class OpQueue:
     Args:
         closed_message: The text of the error for an op that comes too late.
         watch: Runs while any op waits for its turn.
+        lacks_runner: Returns whether the running op waits for a runner, as when it rebuilds a workspace.
 
     Attributes:
         closed: Whether further turns are refused.
     """
 
-    def __init__(self, closed_message: str, *, watch: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
+    def __init__(
+        self,
+        closed_message: str,
+        *,
+        watch: Callable[[], Coroutine[Any, Any, None]] | None = None,
+        lacks_runner: Callable[[], bool] | None = None,
+    ) -> None:
         self.closed = False
         self._closed_message = closed_message
         self._watch = watch
+        self._lacks_runner = lacks_runner
         self._lock = asyncio.Lock()
         self._holder: asyncio.Task[Any] | None = None
         self._is_in_loop: Callable[[], bool] = bool
@@ -82,7 +91,8 @@ class OpQueue:
         task = asyncio.ensure_future(request)
         self._request = task
         try:
-            await asyncio.wait({task})
+            with self._behind_op():
+                await asyncio.wait({task})
         except BaseException:
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._abandoned = task
@@ -133,7 +143,7 @@ class OpQueue:
             raise OpInFlight(
                 "This call is inside the loop over a running ffmpeg. Make it after the loop, or in another task."
             )
-        with self._watching():
+        with self._watching(), self._behind_op():
             await self._lock.acquire()
             try:
                 if after_abandoned:
@@ -143,6 +153,12 @@ class OpQueue:
             except BaseException:
                 self._lock.release()
                 raise
+
+    def _behind_op(self) -> contextlib.AbstractContextManager[None]:
+        """Marks a wait for the running op, which is a wait for a machine while that op lacks a runner."""
+        if self._lacks_runner is None:
+            return contextlib.nullcontext()
+        return machine_waits.waiting(self._lacks_runner)
 
     def _release(self) -> None:
         self._holder, self._is_in_loop = None, bool

@@ -144,7 +144,7 @@ class Opener:
         if waited:
             # The job that this one waited for has been charged, and the plan may have ended.
             opening.policy = await self._selector.confirm(request, request.target)
-        opening.request = replace(request, timeout_s=math.ceil(min(request.timeout_s, _remaining_s(request))))
+        opening.request = replace(request, timeout_s=job_request.lifetime_s(request, datetime.now(UTC)))
         credits = None if opening.policy is None else opening.policy.credits_available
         body = job_request.body_of(opening.request, image=self._image, credits=credits) | self._leases.fields
         body["workKey"] = opening.work_key

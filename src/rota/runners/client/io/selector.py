@@ -8,7 +8,7 @@ from typing import Final
 from rota.errors import GatewayAway, GatewayRefused, SessionError, SettingsError
 from rota.interfaces.compute import ComputePolicy, PolicyFunction
 from rota.interfaces.sessions import SessionRequest
-from rota.io import timeouts
+from rota.io import machine_waits, timeouts
 from rota.runners.client import targets
 from rota.runners.client.ended_jobs import class_of
 from rota.runners.client.io.http import GatewayClient
@@ -68,11 +68,13 @@ class Selector:
         function = self.lookup()
         if function is None:
             return None
-        # A plain function probably queries a database, which must not block the other jobs of this event loop.
-        answer = (
-            function(tenant) if inspect.iscoroutinefunction(function) else await asyncio.to_thread(function, tenant)
-        )
-        policy: object = await answer if inspect.isawaitable(answer) else answer
+        # Only the job's timeout limits the application's function.
+        with machine_waits.holding():
+            # A plain function probably queries a database, which must not block the other jobs of this event loop.
+            answer = (
+                function(tenant) if inspect.iscoroutinefunction(function) else await asyncio.to_thread(function, tenant)
+            )
+            policy: object = await answer if inspect.isawaitable(answer) else answer
         if not isinstance(policy, ComputePolicy):
             raise SettingsError(
                 f"The function of app.compute_policy returned {type(policy).__name__} for the tenant {tenant!r}. "

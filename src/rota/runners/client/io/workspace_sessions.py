@@ -43,6 +43,7 @@ class WorkspaceSessions:
 
     Attributes:
         channel: The current session, or the last one if a rebuild has failed.
+        is_waiting: Whether the workspace waits for a runner.
         recoveries: The rebuilds so far.
     """
 
@@ -55,6 +56,7 @@ class WorkspaceSessions:
         self._block: AbstractAsyncContextManager[Session] | None = None
         self._ends_at: float | None = None
         self._loss: SessionLost | None = None
+        self.is_waiting = False
         self.recoveries: list[Recovery] = []
 
     async def open(self) -> int:
@@ -91,11 +93,17 @@ class WorkspaceSessions:
         # A repeated idempotency key would return a job that has ended, even one that an earlier process created.
         purpose = f"{self._request.purpose}-{secrets.token_hex(6)}"
         block = self._open_session(replace(self._request, purpose=purpose, timeout_s=timeout_s))
-        session = await block.__aenter__()
+        self.is_waiting = True
+        try:
+            session = await block.__aenter__()
+        finally:
+            self.is_waiting = False
         assert isinstance(session, RunnerSession), "workspaces are opened by the engine"
         self._block, self.channel = block, session.channel
         if self._ends_at is None:
-            self._ends_at = lease_clock() + session.channel.request.timeout_s
+            # The job's timeout pauses during a rebuild's wait, so it limits each session instead.
+            limited = self._request if self._request._job_left_s else session.channel.request
+            self._ends_at = lease_clock() + limited.timeout_s
 
     async def release(self, error: BaseException | None) -> None:
         """Closes the session, or cancels it if there is an error. Safe to repeat."""

@@ -15,7 +15,7 @@ from msgspec import Struct, structs
 
 from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, ExecStopped
 from rota.interfaces.commands import Call, QueuePosition
-from rota.io import timeouts
+from rota.io import machine_waits, timeouts
 from rota.io.clock import lease_clock
 from rota.slots.client.io.call_files import CallFiles, local_failure
 from rota.slots.client.io.sources import can_reread, check_stdin, chunks_of
@@ -116,7 +116,8 @@ class ExecRun:
         """Waits until the call has a slot."""
         while not self._has_slot.is_set():
             # The slot may be lost again before this task resumes.
-            await self._has_slot.wait()
+            with machine_waits.waiting():
+                await self._has_slot.wait()
         if self._error is not None and not self._placed:
             self._error_raised = True
             raise self._error
@@ -167,6 +168,10 @@ class ExecRun:
         if self._source is not None and self._source.started and not can_reread(self.call.stdin):
             return False
         return self._files is None or all(map(can_reread, self._files.requested_inputs))
+
+    def is_running(self) -> bool:
+        """Returns whether the call has a slot and has not ended."""
+        return self._placed and not self.has_ended
 
     def open_pipes(self, pipes: Pipes, host: str) -> Work:
         """Records that the call has a slot, and returns its JOB payload with the URLs of new pipes.

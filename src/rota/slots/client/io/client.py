@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from rota.errors import ExecLost, ExecRefused, ExecStopped, NoSlot, ProtocolError
 from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, QueuedCall, QueuePosition
-from rota.io import timeouts
+from rota.io import machine_waits, timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.model.metrics import ExecStats
@@ -186,14 +186,16 @@ class SlotClient:
             run.trial = preference.trial
             run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
             if run.may_avoid:
-                await self._search(want, preference)
+                with machine_waits.waiting():
+                    await self._search(want, preference)
             if not run.has_ended:  # The client may have stopped meanwhile.
                 now = lease_clock()
                 self._apply(demand.SlotRequested(want, now + wait_s, preference))
                 self._tick_by(now + min(wait_s, pool.TICK_S))
             if run.may_avoid:
                 self._notify_watchers()
-            yield run
+            with machine_waits.holding(run.is_running):
+                yield run
             await run.finish()
         except asyncio.CancelledError:
             if run.machine and not run.has_ended:

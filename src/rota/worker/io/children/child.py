@@ -10,6 +10,7 @@ import signal
 import socket
 import sys
 import threading
+from contextlib import nullcontext
 from contextvars import copy_context
 from functools import partial
 from typing import Final
@@ -109,13 +110,14 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
         if request.time_limit is not None:
             host.timeout = TryTimeout(request.time_limit, cpu_wait_s=times.cpu_wait_s)
             host.send(Started())
-        if handler.is_async:
-            start = partial(host.with_steps, partial(handler.call, context, payload))
-            returned = host.coroutines.run(start, variables, timeout=host.timeout)
-        elif host.timeout is not None:
-            returned = variables.run(host.timeout.call, host.with_steps_sync, handler.call, context, payload)
-        else:
-            returned = variables.run(host.with_steps_sync, handler.call, context, payload)
+        with nullcontext() if host.timeout is None else host.watching_machines(variables):
+            if handler.is_async:
+                start = partial(host.with_steps, partial(handler.call, context, payload))
+                returned = host.coroutines.run(start, variables, timeout=host.timeout)
+            elif host.timeout is not None:
+                returned = variables.run(host.timeout.call, host.with_steps_sync, handler.call, context, payload)
+            else:
+                returned = variables.run(host.with_steps_sync, handler.call, context, payload)
     except Yielded:
         returned = Yield()
     except BaseException as error:

@@ -16,6 +16,7 @@ class Channel:
         self._send = send
         self._numbers = itertools.count(1)
         self._pending: dict[int, tuple[Future[list[Any]], list[Any]]] = {}
+        self._waiting: set[Future[list[Any]]] = set()
 
     def call(self, request: Callable[[int], ExecRequest | StepRequest]) -> Future[list[Any]]:
         """Sends `request(number)`, and returns a future for the parts of its reply. Thread-safe."""
@@ -27,13 +28,25 @@ class Channel:
 
     def deliver(self, reply: ExecReply | StepReply) -> None:
         """Passes a reply to its call."""
-        if (pending := self._pending.get(reply.number)) is not None:
-            future, parts = pending
-            parts.append(reply)
-            if not (isinstance(reply, StepReply) and reply.more):
-                del self._pending[reply.number]
-                future.set_result(parts)
+        if (pending := self._pending.get(reply.number)) is None:
+            return
+        future, parts = pending
+        if isinstance(reply, ExecReply) and reply.waits is not None:
+            if reply.waits:
+                self._waiting.add(future)
+            else:
+                self._waiting.discard(future)
+            return
+        parts.append(reply)
+        if not (isinstance(reply, StepReply) and reply.more):
+            del self._pending[reply.number]
+            future.set_result(parts)
+
+    def is_waiting(self, future: Future[list[Any]]) -> bool:
+        """Returns whether the exec call with this future waits for a slot."""
+        return future in self._waiting
 
     def forget(self) -> None:
         """Drops the unanswered calls of the previous job."""
         self._pending.clear()
+        self._waiting.clear()

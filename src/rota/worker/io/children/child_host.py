@@ -6,6 +6,8 @@ import socket
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextvars import Context as Variables
+from functools import partial
 from math import inf
 from types import FrameType
 from typing import Any
@@ -16,7 +18,7 @@ from msgspec import structs
 from rota.errors import ExecRefused, LeaseLost, SettingsError
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
-from rota.io import waiting
+from rota.io import machine_waits, waiting
 from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
@@ -28,6 +30,7 @@ from rota.queue.job import ClaimedJob
 from rota.queue.progress import step_of
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
+from rota.steps.io.machine_watch import MachineWatch
 from rota.worker.children.child_calls import ExecReply, request_message, result_from_reply
 from rota.worker.children.child_messages import (
     Closing,
@@ -39,6 +42,7 @@ from rota.worker.children.child_messages import (
     RunEnded,
     RunUpdate,
     Stop,
+    TimeoutPaused,
     Waiting,
     WaitReported,
     frame,
@@ -85,6 +89,8 @@ class ChildHost(Host):
         self._schema = "rota"
         self._holder: Holder | None = None
         self._job_id: JobId | None = None
+        self._listeners: machine_waits.Listeners = ()
+        self._is_paused = False
         self.reset()
 
     @property
@@ -239,15 +245,38 @@ class ChildHost(Host):
 
     async def run_async(self, call: Call) -> Completed:
         """Like `run_call`, but waits in a thread."""
-        return await asyncio.to_thread(self.run_call, call)
+        with machine_waits.awaiting_thread():
+            return await asyncio.to_thread(self.run_call, call)
 
     def run_call(self, call: Call) -> Completed:
         """Asks the worker to run a command, and waits for the reply."""
+        # A thread of the handler's own pool lacks the job's context variables.
+        listeners = machine_waits.LISTENERS.get() or self._listeners
         try:
-            reply = self._channel.call(lambda number: request_message(number, call))
+            reply = self._channel.call(lambda number: request_message(number, call, is_timed=bool(listeners)))
         except (TypeError, ValueError, OverflowError) as error:
             raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
-        return result_from_reply(*self.wait_for(reply, job=call.name))
+        if not listeners:
+            return result_from_reply(*self.wait_for(reply, job=call.name))
+        is_waiting = partial(self._channel.is_waiting, reply)
+        return result_from_reply(*self.wait_for_call(reply, is_waiting, listeners, job=call.name))
+
+    @contextmanager
+    def watching_machines(self, variables: Variables) -> Iterator[MachineWatch]:
+        """Also covers the calls of threads that lack `variables`."""
+        with super().watching_machines(variables) as watch:
+            self._listeners, self._is_paused = (watch,), False
+            try:
+                yield watch
+            finally:
+                self._listeners = ()
+
+    def hold_for_machine(self, paused: bool) -> None:
+        """Also tells the worker, which would kill this process."""
+        super().hold_for_machine(paused)
+        if paused != self._is_paused:
+            self._is_paused = paused
+            self.send(TimeoutPaused(paused))
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Sends a `ctx.log` record to the worker."""

@@ -17,7 +17,7 @@ from typing import Final
 from rota.io.clock import lease_clock
 from rota.io.loop_local import LoopLocal
 from rota.io.process.system.kill_timer import KillTimer
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.try_timeout import Pause, TryTimeout
 
 SIGNAL: Final = signal.SIGURG
 """Applications use SIGALRM themselves. This signal is rarely used, and is ignored by default."""
@@ -105,7 +105,8 @@ class BlockedLoopGuard:
         self._signal_in(max(CHECK_S, delay_s if running is None else min(delay_s, running.left_s)))
         if running is not None and confirmed:
             # A handler that blocks the loop is not idle.
-            running.resume()
+            for reason in Pause:
+                running.resume(reason)
             if running.expired:
                 running.interrupt_blocking(in_shared_code=_in_shared_code(frame))
 

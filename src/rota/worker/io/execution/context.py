@@ -414,7 +414,8 @@ class Context(StepCalls):
         """Runs a declared command on an exec server, and streams its output. For async tasks.
 
         The command's output and progress keep the job's lease alive, and so does the bounded wait for a slot. If the
-        job is stopped, so is the command. The errors below are raised inside the `async with` block.
+        job is stopped, so is the command. The timeout of the job or step pauses while it only waits for a slot. The
+        errors below are raised inside the `async with` block.
 
         Args:
             service: The name of a service (command) that the exec server declares.
@@ -487,7 +488,8 @@ class Context(StepCalls):
 
         The session belongs to this try, and ends when the try ends for any reason. A job has one open session at a
         time; a second one waits for the first to end. Waiting, ops (the steps of a session) and their progress keep the
-        job's lease alive. The errors below are raised on entering the block.
+        job's lease alive. The timeout of the job or step pauses while it only waits for a runner. The errors below are
+        raised on entering the block.
 
         Args:
             job_type: The type of work, such as `video.compile` or `video.analyze.extract`.
@@ -557,8 +559,9 @@ class Context(StepCalls):
         # All steps of a job share its workspace.
         step = None if host.steps is None or job_type == WORKSPACE_JOB_TYPE else host.steps.current
         defaults: dict[str, Any] = {"priority": job.priority, "work": "job" if step is None else step.key}
-        if host.timeout is not None:
-            defaults["deadline"] = datetime.now(UTC) + timedelta(seconds=host.timeout.left_s)
+        if (timeout := host.timeout) is not None and "deadline" not in options:
+            defaults["deadline"] = datetime.now(UTC) + timedelta(seconds=timeout.left_s)
+            defaults["_job_left_s"] = lambda: timeout.left_s
         if not hasattr(self, "_command_log"):  # Not in `__init__`, which runs for every job.
             self._command_log = CommandLog(host.store_log)
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None

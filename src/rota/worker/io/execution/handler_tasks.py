@@ -9,7 +9,9 @@ from types import FrameType
 from typing import Any, Final
 from zlib import crc32
 
+from rota.io.machine_waits import LISTENERS
 from rota.io.patches import Undo
+from rota.steps.io.machine_watch import MachineWatch
 from rota.steps.io.step_try import CURRENT_STEP, watch_executors
 from rota.steps.io.task_activity import Origin, is_internal
 from rota.worker.io.execution.current import CURRENT
@@ -72,12 +74,15 @@ class _Tasks(dict[asyncio.Task[Any], Origin]):
 
 def _create_task(factory: Any, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
     context = CURRENT.get()
+    task: asyncio.Task[Any]
     if context is None or CURRENT_STEP.get() is not None:
-        return factory(loop, coroutine, **options) if factory else asyncio.Task(coroutine, loop=loop, **options)
+        task = factory(loop, coroutine, **options) if factory else asyncio.Task(coroutine, loop=loop, **options)
+        if context is not None and LISTENERS.get():
+            _show_to_watches(task, Origin(asyncio.current_task(loop), is_internal(_creator())))
+        return task
     host, parent, creator = context._host, asyncio.current_task(loop), _creator()
     if not isinstance(tasks := host.tasks, _Tasks):
         tasks = host.tasks = _Tasks()
-    task: asyncio.Task[Any]
     if (internal := is_internal(creator)) or factory:
         task = factory(loop, coroutine, **options) if factory else asyncio.Task(coroutine, loop=loop, **options)
     else:
@@ -86,7 +91,14 @@ def _create_task(factory: Any, loop: asyncio.AbstractEventLoop, coroutine: Any, 
         task = _Task(coroutine, hash((*source, count)), loop=loop, **options)
     tasks[task] = Origin(parent, internal)
     task.add_done_callback(partial(_task_ended, host, tasks))
+    _show_to_watches(task, tasks[task])
     return task
+
+
+def _show_to_watches(task: asyncio.Task[Any], origin: Origin) -> None:
+    for listener in LISTENERS.get():
+        if isinstance(listener, MachineWatch):
+            listener.track(task, origin)
 
 
 def _creator() -> str:

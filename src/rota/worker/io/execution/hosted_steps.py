@@ -21,6 +21,7 @@ from rota.steps.tries import FailedTry, backoff_of_kind
 from rota.worker.completions.step_failures import failed_try_of
 from rota.worker.completions.tracebacks import handler_frames
 from rota.worker.handlers.handler import AROUND
+from rota.worker.io.execution.try_timeout import Pause
 
 if TYPE_CHECKING:
     from rota.worker.io.execution.host import Host
@@ -113,10 +114,8 @@ class HostedSteps:
 
     def hold_timeout(self, *, paused: bool) -> None:
         """Stops that clock or lets it continue, in a run that is not idle."""
-        if paused:
-            self.pause_timeout()
-        else:
-            self.resume_timeout(restart=False)
+        if self.host.timeout is not None:
+            self.host.timeout.hold(Pause.THREADS, paused)
 
     def time_left_s(self) -> float:
         """Returns the rest of the job's timeout, or infinity."""

@@ -26,7 +26,7 @@ from msgspec import Struct
 from rota.errors import LeaseLost, SettingsError
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
-from rota.io import waiting
+from rota.io import machine_waits, waiting
 from rota.io.at_fork import after_fork_in_child
 from rota.io.clock import lease_clock
 from rota.io.logs.records import traceback_of
@@ -41,7 +41,13 @@ from rota.queue.job import ClaimedJob
 from rota.queue.progress import Progress
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
-from rota.worker.children.child_calls import ExecReply, ExecRequest, call_from_message, error_message, reply_message
+from rota.worker.children.child_calls import (
+    ExecReply,
+    ExecRequest,
+    call_from_message,
+    error_message,
+    reply_message,
+)
 from rota.worker.children.child_messages import (
     Closing,
     Logged,
@@ -352,13 +358,22 @@ class JobRun(Host):
         """Runs a command on the worker's event loop, and blocks the handler's thread until it has ended."""
         if not self.in_thread:
             raise SettingsError(ONLY_IN_A_THREAD)
-        future = asyncio.run_coroutine_threadsafe(self._run_whole(call), self._loop)
+        listeners, is_waiting = machine_waits.LISTENERS.get(), False
+
+        def report(waits: bool) -> None:
+            nonlocal is_waiting
+            is_waiting = waits
+
+        future = asyncio.run_coroutine_threadsafe(self._run_whole(call, report if listeners else None), self._loop)
         try:
+            if listeners:
+                return self.wait_for_call(future, lambda: is_waiting, listeners, job=call.name)
             return self.wait_for(future, job=self.job.id)
         finally:
             future.cancel()
 
-    async def _run_whole(self, call: Call) -> Completed:
+    async def _run_whole(self, call: Call, report_wait: Callable[[bool], None] | None) -> Completed:
+        machine_waits.LISTENERS.set(() if report_wait is None else (machine_waits.Relay(report_wait),))
         # Get the client inside the event loop, because each loop has its own.
         return await run_buffered(self.commands(), call)
 
@@ -389,8 +404,12 @@ class JobRun(Host):
 
     async def _call_for_child(self, request: ExecRequest, child: ChildProcess) -> None:
         call = call_from_message(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
+
+        def report(waits: bool) -> None:
+            self._reply(child, ExecReply(request.number, waits=waits))
+
         try:
-            answer = reply_message(request.number, await self._run_whole(call))
+            answer = reply_message(request.number, await self._run_whole(call, report if request.is_timed else None))
         except Exception as error:
             answer = error_message(request.number, error)
         self._reply(child, answer)
@@ -502,7 +521,8 @@ class JobRun(Host):
 
         renewer, guard = LeaseRenewer(self), GUARDS.get()
         try:
-            return await timeout.wait(start)
+            with self.watching_machines(variables):
+                return await timeout.wait(start)
         finally:
             renewer.stop()
             guard.remove(timeout)

@@ -84,8 +84,6 @@ class RunnerWaits:
             timer.cancel()
             if self._resumed.pop(job.lease, None):
                 self._report(events.WaitEnded(wait))
-                if run.timeout is not None:
-                    run.timeout.resume()
 
     def resumed(self, lease: Lease) -> None:
         """Lets a run continue, which has its slot back."""
@@ -122,16 +120,11 @@ class RunnerWaits:
         self._report(events.WaitBegan(wait))
         self._resumed[run.job.lease] = asyncio.Event()
         self._changed.set()
-        if run.timeout is not None and self.planner.slots.running[run.job.kind] > run.handler.kind.limit:
-            # Without a lent slot, it would spend this time in the queue.
-            run.timeout.pause()
 
     async def _take_back(self, run: "JobRun", wait: Wait, hold_s: float) -> None:
         """Waits for a slot. After `hold_s`, the job exceeds the limit, so that its open session does not expire."""
         resumed = self._resumed[run.job.lease]
         self._report(events.SlotWanted(wait))
-        if run.timeout is not None:
-            run.timeout.pause()
         with suppress(TimeoutError):
             async with asyncio.timeout(hold_s):
                 await resumed.wait()

@@ -93,7 +93,8 @@ class StepCalls:
             max_tries: How often the step is tried. It defaults to the job's `max_tries`.
             retry: The backoff between its tries. It defaults to the task's `retry`.
             timeout_s: Fails a try that takes longer, with a `TimeoutError`. A coroutine is cancelled. A plain function
-                runs in a thread and sees `should_stop`, and the try fails once it has returned.
+                runs in a thread and sees `should_stop`, and the try fails once it has returned. The time in which it
+                only waits for an exec server or a runner does not count.
             conn: A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a
                 transaction on it, and the result is stored in that transaction. If the connection is already in a
                 transaction, you commit it.

@@ -6,10 +6,10 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.process.trees.cpu_wait import CpuWait
-from rota.worker.children.child_messages import Message, RunEnded, Started
+from rota.worker.children.child_messages import Message, RunEnded, Started, TimeoutPaused
 from rota.worker.io.children.process_pool import ChildProcess
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.try_timeout import Pause, TryTimeout
 
 REPORTS_PER_LEASE: Final = 10
 """How often progress is reported during one lease. Every heartbeat then finds a recent report."""
@@ -66,6 +66,8 @@ class ChildTimeout:
             self._timeout.start()
             self._renewer.start()
             self._schedule()
+        elif isinstance(message, TimeoutPaused):
+            self._timeout.hold(Pause.MACHINE, message.paused)
         elif isinstance(message, RunEnded):
             self._report = message
 

@@ -12,6 +12,7 @@ import time
 import types
 from collections.abc import Awaitable, Callable, Generator, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from enum import Enum, auto
 from math import inf
 from typing import Any, Final
 
@@ -30,6 +31,17 @@ ALARM_REPEAT_S: Final = 0.1
 
 Ended = tuple[Any, BaseException | None]
 """A handler's return value and its exception."""
+
+
+class Pause(Enum):
+    """Why a timeout is paused. It continues once no reason is left."""
+
+    IDLE = auto()
+    """The run waits at a step call."""
+    THREADS = auto()
+    """It waits for the threads of its steps."""
+    MACHINE = auto()
+    """It only waits for an exec server or a runner."""
 
 
 class TryTimeout:
@@ -55,6 +67,8 @@ class TryTimeout:
         self.exceeded = False
         self.awaited: asyncio.Future[Any] | None = None
         self._paused_at: float | None = None
+        self._pauses: set[Pause] = set()
+        self._lock = threading.RLock()
         self._was_paused = False
         self._clock = clock
         self._cpu_wait_s = cpu_wait_s
@@ -85,16 +99,33 @@ class TryTimeout:
         if not self.exceeded:
             self._ends_at += seconds
 
-    def pause(self) -> None:
+    def pause(self, reason: Pause = Pause.IDLE) -> None:
         """Stops the clock, unless the limit has passed. Idempotent."""
-        if self._paused_at is None and not self.expired:
-            self._was_paused, self._paused_at = True, self._clock()
+        with self._lock:
+            if self.expired:
+                return
+            self._pauses.add(reason)
+            if self._paused_at is None:
+                self._was_paused, self._paused_at = True, self._clock()
 
-    def resume(self, *, restart: bool = False) -> None:
-        """Lets a stopped clock continue. With `restart`, the try has its whole time again."""
-        if (paused_at := self._paused_at) is not None:
-            left_s = self.limit.timeout_s - self._cpu_wait_s() if restart else self._ends_at - paused_at
-            self._ends_at, self._paused_at = self._clock() + left_s, None
+    def resume(self, reason: Pause = Pause.IDLE, *, restart: bool = False) -> None:
+        """Ends one reason for a pause, if it applies. With `restart`, the try has its whole time again."""
+        with self._lock:
+            paused_at = self._paused_at
+            if paused_at is None or reason not in self._pauses:
+                return
+            self._pauses.discard(reason)
+            if restart:
+                self._ends_at = paused_at + self.limit.timeout_s - self._cpu_wait_s()
+            if not self._pauses:
+                self._ends_at, self._paused_at = self._clock() + self._ends_at - paused_at, None
+
+    def hold(self, reason: Pause, paused: bool) -> None:
+        """Calls `pause` or `resume`."""
+        if paused:
+            self.pause(reason)
+        else:
+            self.resume(reason)
 
     def interrupt_blocking(self, *, in_shared_code: bool) -> None:
         """Raises an exception in a coroutine that is blocking past the limit. Call it from a signal handler.
