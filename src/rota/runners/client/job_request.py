@@ -15,6 +15,8 @@ from rota.runners.records import OUTPUT_BYTES, OUTPUT_BYTES_OTHER, TARGETS, idem
 
 ARTEFACT_BYTES: Final = 256 * 1024**2
 """The default size limit for an output of an extract session. Only WAV files may use the job's whole limit."""
+LIFETIME_MARGIN_S: Final = 10.0
+"""A job must time out before its session expires, although its timeout is paused until it learns of its runner."""
 _WAV_TYPES: Final = frozenset({"audio/wav", "audio/x-wav", "audio/wave", "audio/vnd.wave"})
 
 
@@ -51,7 +53,9 @@ def remaining_s(request: SessionRequest, now: datetime) -> float:
 
 def lifetime_s(request: SessionRequest, now: datetime) -> int:
     """Returns how long a session may last once a runner has it. Raises the error of `remaining_s`."""
-    left_s = remaining_s(request, now) if request._job_left_s is None else max(1.0, request._job_left_s())
+    left_s = remaining_s(request, now)
+    if request._job_left_s is not None:
+        left_s = max(0.0, request._job_left_s()) + LIFETIME_MARGIN_S
     return math.ceil(min(request.timeout_s, left_s))
 
 

@@ -72,7 +72,7 @@ def test_the_default_size_limit_of_an_output(session, path, content_type, expect
 def test_the_timeout_of_a_job_limits_the_lifetime_and_not_the_wait():
     session, later = request(deadline=NOW, _job_left_s=lambda: 9.5), NOW + timedelta(hours=1)
     assert job_request.remaining_s(session, later) == float("inf")
-    assert job_request.lifetime_s(session, later) == 10
+    assert job_request.lifetime_s(session, later) == 10 + job_request.LIFETIME_MARGIN_S
 
 
 def test_the_budget_is_the_time_until_the_deadline():

@@ -196,7 +196,7 @@ class SlotClient:
                 self._notify_watchers()
             with machine_waits.holding(run.is_running):
                 yield run
-            await run.finish()
+                await run.finish()
         except asyncio.CancelledError:
             if run.machine and not run.has_ended:
                 self._spawn(self._health.interrupted(call, run.machine))
