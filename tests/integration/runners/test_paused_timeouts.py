@@ -28,7 +28,7 @@ async def test_jobs_outlast_a_pool_that_starts_from_zero(migrated_dsn, tmp_path)
         assert len(site.done) == 3
 
 
-@pytest.mark.parametrize("wait_s", [WAIT_S, 1])
+@pytest.mark.parametrize("wait_s", [WAIT_S, pytest.param(1, marks=pytest.mark.soak)])
 async def test_a_retry_waits_for_the_busy_runner(migrated_dsn, tmp_path, wait_s):
     holds, release, has_hung = asyncio.Event(), asyncio.Event(), asyncio.Event()
     with fabric_of(migrated_dsn, tmp_path) as fabric:
