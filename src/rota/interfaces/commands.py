@@ -187,6 +187,10 @@ def _noop() -> None:
     pass
 
 
+def _never() -> bool:
+    return False
+
+
 @dataclass(frozen=True, slots=True)
 class Call:
     """An exec call: one command to run. See `Options` for the attributes that are not listed here.
@@ -219,6 +223,8 @@ class Call:
     outputs: Mapping[str, str | PathLike[str]] = field(default_factory=dict)
     _attempt: Attempt = field(default=Attempt(), compare=False, repr=False)
     _health: HealthStore | None = field(default=None, compare=False, repr=False)
+    # Returns whether the call's job or step has timed out or stalled.
+    _is_overdue: Callable[[], bool] = field(default=_never, compare=False, repr=False)
 
 
 def call_of(service: str, args: Args, stdin: Stdin | None, **fields: Any) -> Call:

@@ -62,7 +62,7 @@ class CurrentStep:
 
     __slots__ = (
         "_before_record", "_delegated", "_generation", "_max_tries", "_must_stop", "_number", "_services", "_state",
-        "_stop_seen", "_threads", "_timed_out", "name", "tries",
+        "_stop_seen", "_threads", "_timed_out", "_timer", "name", "tries",
     )  # fmt: skip
 
     _threads: StepThreads
@@ -76,6 +76,7 @@ class CurrentStep:
         self._services = services
         self._generation = generation
         self._must_stop = self._stop_seen = self._timed_out = False
+        self._timer: asyncio.Timeout | None = None
         self._state = TryState.RUNNING
         self._before_record: dict[str, Callable[[], Awaitable[object]]] | None = None
         """What must be done between the function's return and the record of its result."""
@@ -89,6 +90,10 @@ class CurrentStep:
         It changes only when steps of the job are cleared, by `rota.Again` or by a retry from a step.
         """
         return idempotency_key(self._services.job.id, self.name, generation=self._generation)
+
+    def _is_overdue(self) -> bool:
+        """Returns whether the try has timed out, even if its function is still handling the cancellation."""
+        return self._timed_out or (self._timer is not None and self._timer.expired())
 
     def __repr__(self) -> str:
         return f"CurrentStep(name={self.name!r}, tries={self.tries})"
@@ -259,6 +264,7 @@ class StepTry(Struct):
             return await work
         try:
             async with asyncio.timeout(None) as timeout:
+                self.current._timer = timeout
                 with self.timeout.expiring(timeout, work, self.call.timeout_s):
                     value = await work
         except TimeoutError as error:

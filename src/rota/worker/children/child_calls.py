@@ -74,6 +74,13 @@ class ExecRequest(Struct, frozen=True, tag=True):
     is_timed: bool = False
 
 
+class ExecAbandoned(Struct, frozen=True, tag=True):
+    """To the worker: cancel this request. `is_overdue` is whether its job or step has timed out."""
+
+    number: int
+    is_overdue: bool
+
+
 class ExecReply(Struct, frozen=True, tag=True):
     """To the child: the command's `output` and `report`, or the name of the `error` to raise and its `message`.
 
@@ -108,14 +115,16 @@ def request_message(number: int, call: Call, *, is_timed: bool = False) -> ExecR
     return ExecRequest(number, call.service, args, data, path, dict(options), inputs, call._attempt, is_timed)
 
 
-def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], None]) -> Call:
+def call_from_message(
+    message: ExecRequest, *, name: str, moved: Callable[[], None], is_overdue: Callable[[], bool] = lambda: False
+) -> Call:
     """Converts a child's message to the call that the worker makes."""
     stdin: Stdin | None = message.input if message.path is None else Path(message.path)
     inputs: dict[str, Stdin] = {
         file: (data or b"") if path is None else Path(path) for file, (data, path) in message.inputs.items()
     }
     options: dict[str, Any] = message.options | {"inputs": inputs, "_attempt": message.attempt}
-    return Call(message.service, message.args, stdin, name=name, moved=moved, **options)
+    return Call(message.service, message.args, stdin, name=name, moved=moved, _is_overdue=is_overdue, **options)
 
 
 def reply_message(number: int, done: Completed) -> ExecReply:

@@ -31,7 +31,7 @@ from rota.queue.payloads.noted import notes_of
 from rota.queue.streams import Emitted
 from rota.steps.aftermath import Aftermath
 from rota.steps.suspension import Suspension
-from rota.worker.children.child_calls import ExecReply, ExecRequest
+from rota.worker.children.child_calls import ExecAbandoned, ExecReply, ExecRequest
 from rota.worker.children.child_steps import StepReply, StepRequest
 from rota.worker.children.import_paths import HookPath, ModulePath
 from rota.worker.completions.raised import without_subclass
@@ -289,6 +289,7 @@ Message = (
     | Closing
     | RunEnded
     | ExecRequest
+    | ExecAbandoned
     | StepRequest
 )
 _decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)

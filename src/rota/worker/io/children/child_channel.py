@@ -5,14 +5,14 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from rota.worker.children.child_calls import ExecReply, ExecRequest
+from rota.worker.children.child_calls import ExecAbandoned, ExecReply, ExecRequest
 from rota.worker.children.child_steps import StepReply, StepRequest
 
 
 class Channel:
     """Numbers requests, and matches the worker's replies to them. `send` passes a request to the worker."""
 
-    def __init__(self, send: Callable[[ExecRequest | StepRequest], None]) -> None:
+    def __init__(self, send: Callable[[ExecRequest | ExecAbandoned | StepRequest], None]) -> None:
         self._send = send
         self._numbers = itertools.count(1)
         self._pending: dict[int, tuple[Future[list[Any]], list[Any]]] = {}
@@ -41,6 +41,12 @@ class Channel:
         if not (isinstance(reply, StepReply) and reply.more):
             del self._pending[reply.number]
             future.set_result(parts)
+
+    def abandon(self, future: Future[list[Any]], *, is_overdue: bool) -> None:
+        """Asks the worker to cancel the exec call with this future, unless it has been answered."""
+        for number, (pending, _) in self._pending.copy().items():
+            if pending is future:
+                self._send(ExecAbandoned(number, is_overdue))
 
     def is_waiting(self, future: Future[list[Any]]) -> bool:
         """Returns whether the exec call with this future waits for a slot."""

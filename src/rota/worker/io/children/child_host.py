@@ -256,10 +256,14 @@ class ChildHost(Host):
             reply = self._channel.call(lambda number: request_message(number, call, is_timed=bool(listeners)))
         except (TypeError, ValueError, OverflowError) as error:
             raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
-        if not listeners:
-            return result_from_reply(*self.wait_for(reply, job=call.name))
-        is_waiting = partial(self._channel.is_waiting, reply)
-        return result_from_reply(*self.wait_for_call(reply, is_waiting, listeners, job=call.name))
+        try:
+            if not listeners:
+                return result_from_reply(*self.wait_for(reply, job=call.name))
+            is_waiting = partial(self._channel.is_waiting, reply)
+            return result_from_reply(*self.wait_for_call(reply, is_waiting, listeners, job=call.name))
+        finally:
+            if not reply.done():
+                self._channel.abandon(reply, is_overdue=call._is_overdue())
 
     @contextmanager
     def watching_machines(self, variables: Variables) -> Iterator[MachineWatch]:

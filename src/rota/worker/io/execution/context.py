@@ -581,9 +581,14 @@ class Context(StepCalls):
     def _call(self, service: str, args: Args, stdin: Stdin | None, options: Options) -> Call:
         host = self._host
         merged: Options = {"priority": self.job.priority, "tenant": self.job.tenant, **options}
+        step = None if host.steps is None else host.steps.current
+
+        def is_overdue() -> bool:
+            return host.is_overdue() or (step is not None and step._is_overdue())
+
         return call_of(
             service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)),
-            _attempt=self._attempt(), **merged,
+            _attempt=self._attempt(), _is_overdue=is_overdue, **merged,
         )  # fmt: skip
 
     def _repeats_in_run(self, step: CurrentStep) -> int:

@@ -152,6 +152,10 @@ class Host(ABC):
     def must_stop(self) -> bool:
         """Returns whether the job must stop."""
 
+    def is_overdue(self) -> bool:
+        """Returns whether the try has timed out or stalled."""
+        return self.timeout is not None and self.timeout.expired
+
     def should_stop(self) -> bool:
         """Like `must_stop`, but for the handler: includes the timeout, and records that it has seen the request."""
         if self.must_stop() or (self.timeout is not None and self.timeout.expired):

@@ -42,6 +42,7 @@ from rota.queue.progress import Progress
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.worker.children.child_calls import (
+    ExecAbandoned,
     ExecReply,
     ExecRequest,
     call_from_message,
@@ -173,6 +174,7 @@ class JobRun(Host):
     """
 
     __slots__ = (
+        "_abandoned",
         "_loop",
         "_services",
         "calls",
@@ -212,6 +214,7 @@ class JobRun(Host):
         self.started = self.used_task = self.has_waited = False
         self.kill_after_s = KILL_GRACE_S
         self.calls: set[asyncio.Task[None]] | None = None
+        self._abandoned: dict[int, bool] = {}  # By the number of an exec call: whether it was overdue.
         self.stop_handled_at: float | None = None
         self.worker_steps: WorkerSteps | None = None
         self.span: Span | None = None
@@ -256,6 +259,10 @@ class JobRun(Host):
         """
         return self.stop_requested or lease_clock() >= self.held.deadline
 
+    def is_overdue(self) -> bool:
+        """Returns whether the try has timed out or stalled."""
+        return self.loss is Loss.STALLED or super().is_overdue()
+
     def progressed(self, progress: Any | None) -> bool:
         """Records that the job made progress. Returns False if its lease is lost."""
         if self.worker_steps is not None:
@@ -284,7 +291,7 @@ class JobRun(Host):
         task.get_loop().call_soon_threadsafe(stream.flush, flushed.set_result)
         return self.wait_for(flushed, job=self.job.id) if blocking else await asyncio.wrap_future(flushed)
 
-    def handle_message(self, child: ChildProcess, message: Message) -> None:
+    def handle_message(self, child: ChildProcess, message: Message) -> None:  # noqa: PLR0912 - one arm for each
         """Handles a message that the child process sends while the handler runs."""
         match message:
             case ProgressReported(values, step):
@@ -303,7 +310,9 @@ class JobRun(Host):
             case Closing():
                 self.begin_finish()
             case ExecRequest():
-                self._call_in_task(self._call_for_child(message, child))
+                self._call_in_task(self._call_for_child(message, child), name=_exec_task_name(message.number))
+            case ExecAbandoned():
+                self._abandon(message)
             case StepRequest():
                 if (answering := self.step_services(self.job).answer(message, partial(self._reply, child))) is not None:
                     self._call_in_task(answering)
@@ -387,8 +396,8 @@ class JobRun(Host):
             self.child.send(Waiting(request))
         self.yield_asked = request
 
-    def _call_in_task(self, call: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.get_running_loop().create_task(call)
+    def _call_in_task(self, call: Coroutine[Any, Any, None], *, name: str | None = None) -> None:
+        task = asyncio.get_running_loop().create_task(call, name=name)
         if self.calls is None:
             # Most jobs make no calls, so the set is created on first use.
             self.calls = set()
@@ -402,8 +411,19 @@ class JobRun(Host):
         for task in list(self.calls or ()):
             task.cancel()
 
+    def _abandon(self, message: ExecAbandoned) -> None:
+        for task in self.calls or ():
+            if task.get_name() == _exec_task_name(message.number):
+                self._abandoned[message.number] = message.is_overdue
+                task.cancel()
+
     async def _call_for_child(self, request: ExecRequest, child: ChildProcess) -> None:
-        call = call_from_message(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
+        def is_overdue() -> bool:
+            return self._abandoned.get(request.number, False) or self.is_overdue()
+
+        call = call_from_message(
+            request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)), is_overdue=is_overdue
+        )
 
         def report(waits: bool) -> None:
             self._reply(child, ExecReply(request.number, waits=waits))
@@ -549,6 +569,10 @@ class JobRun(Host):
             state.remove(entry)
             # If the run goes on much longer, the cause is a blocked event loop.
             self.held.in_thread = False
+
+
+def _exec_task_name(number: int) -> str:
+    return f"rota-exec-{number}"
 
 
 def _ignore(_kept: bool) -> None:
