@@ -194,6 +194,8 @@ def fails_until_it_rests(group: Group, machine: Machine, command: str):
     machine.start()
     yield
     group.allow(has_enough_strikes)
+    if command == HANG:
+        group.outlast_timeouts()
     yield
     return has_enough_strikes() and group.expect(lambda: rests(group, machine), f"{machine.label} rests")
 

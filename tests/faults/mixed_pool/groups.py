@@ -15,7 +15,7 @@ from tests.faults.mixed_pool.sites import Site
 from tests.integration.programs import until
 
 WAIT_S = 120
-TURNS, TURN_S = threading.Semaphore(6), 2
+TURNS = threading.Semaphore(4)
 """The healthy machines become free a few at a time, so that the test's own load does not use up a job's timeout."""
 TASK_SLOTS = 10
 """How many jobs of one task a worker starts for certain."""
@@ -89,6 +89,7 @@ class Group:
         self.healthy = self.machine("healthy")
         self.healthy.slots, self.healthy.holds = 1, True
         self.starts_healthy = True
+        self._started_at = 0.0
         self._scripts = [fault.script(self) for fault in plan.faults]
 
     def machine(self, name: str) -> Machine:
@@ -114,10 +115,11 @@ class Group:
         for job in self.plan.jobs:
             self.job_ids[job] = self.site.enqueue_job(self.plan.name, self.plan.pool, job)
         self.expect(self._jobs_have_started, "the jobs start")
+        self._started_at = time.monotonic()
         self._continue_scripts()
         with TURNS:
             (self._folder / "released").touch()
-            self.allow(self.has_ended, at_most_s=TURN_S)
+            self.allow(self.has_ended)
         self.expect(self.has_ended, "the jobs end")
         outcomes = {job: self.site.outcome(job_id) for job, job_id in self.job_ids.items()}
         self._continue_scripts()
@@ -144,7 +146,7 @@ class Group:
 
     def outlast_timeouts(self) -> None:
         """Returns when the jobs that have started have waited for longer than any timeout."""
-        time.sleep(TIMEOUT_S + 1)
+        time.sleep(max(0, self._started_at + TIMEOUT_S + 1 - time.monotonic()))
 
     def _jobs_have_started(self) -> bool:
         """A task with `exec=[…]`, or with very many jobs, may leave some in the queue."""

@@ -25,7 +25,7 @@ env = {{ PATH = "/usr/bin:/bin" }}
 """
 HOLD_SERVICE = """
 [services.{name}_hold]
-command = ["/bin/sh", "-c", "cd '{folder}'; : > held; until [ -e released ]; do /bin/sleep 0.2; done"]
+command = ["/bin/sh", "-c", "cd '{folder}'; : > held; until [ -e released ]; do /bin/sleep 0.5; done"]
 """
 
 

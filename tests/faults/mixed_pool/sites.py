@@ -15,6 +15,7 @@ import psycopg
 import rota
 from rota.objects.io.from_settings import folder_of
 from rota.runners.gateway.io.devices import Devices
+from tests.faults.conftest import BUGS
 from tests.faults.mixed_pool.jobs import Job, Outcome, Style
 from tests.faults.processes import ROOT
 from tests.integration.programs import ROTA, Program, run_rota, running, until
@@ -105,6 +106,11 @@ class Site:
             errors.append(f"The job {job_id}: {last_error}")
         credits = sum(settled for _, settled in self.sql(charges, job_id))
         return Outcome(state, result, len(tries), max(tries, default=0), int(credits), errors)
+
+    def internal_errors(self) -> list[str]:
+        """Returns the workers' log lines about unexpected errors."""
+        lines = [line for worker in self.workers for line in worker.err.splitlines()]
+        return [line for line in lines if any(bug in line for bug in BUGS)]
 
     def alerts(self) -> str:
         """Returns what `rota doctor` reports about machines."""

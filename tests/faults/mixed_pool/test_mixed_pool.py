@@ -20,11 +20,10 @@ from random import Random
 
 import pytest
 
-from tests.faults.conftest import BUGS
 from tests.faults.mixed_pool.faults import FAULTS
 from tests.faults.mixed_pool.groups import Group, Plan
 from tests.faults.mixed_pool.jobs import EXEC, LIMITS, RUNNER, Job, Outcome, Style, draw_jobs
-from tests.faults.mixed_pool.machines import SLOTS, ExecServer, Runner
+from tests.faults.mixed_pool.machines import ExecServer, Runner
 from tests.faults.mixed_pool.sites import site_of
 from tests.integration.programs import until
 from tests.postgres_servers import unavailable
@@ -32,7 +31,8 @@ from tests.runners.sessions import found_tools
 
 pytestmark = pytest.mark.timeout(900)
 GROUPS_OF_A_POOL = 4
-THREADS_AT_START = 4
+THREADS = 4
+"""How many machines start at once, and how many jobs the healthy pool gets at once."""
 
 
 def test_each_fault_once(compare, seed):
@@ -63,14 +63,15 @@ def compare(default_server, tmp_path, seed):
     if not found_tools() or found_tools()[-1].major < 7:
         unavailable("ffmpeg8", "no recent ffmpeg is installed")
 
+    lines = []
+
     def run_on(play, plans):
         started_at = time.monotonic()
         database = default_server.database(template=default_server.template())
         with database as dsn, site_of(dsn, tmp_path / play.__name__) as site:
             found = play(site, plans)
         print(f"The {play.__name__} pool took {time.monotonic() - started_at:.0f} s.")
-        for worker in site.workers:
-            assert not any(bug in worker.out + worker.err for bug in BUGS), f"an internal error in {worker.errors}"
+        lines.extend(f"A worker of the {play.__name__} pool logged: {line}" for line in site.internal_errors())
         return found
 
     def compare(random, choices):
@@ -78,13 +79,12 @@ def compare(default_server, tmp_path, seed):
         print(*plans, f"The logs are in {tmp_path}", sep="\n")
         reference = run_on(healthy, plans)
         outcomes, problems = run_on(mixed, plans)
-        lines = []
         for plan in plans:
-            lines += [f"{plan}: {problem}" for problem in problems[plan.name]]
+            lines.extend([f"{plan}: {problem}" for problem in problems[plan.name]])
             for job in plan.jobs:
                 expected, found = reference[plan.name][job], outcomes[plan.name][job]
                 if difference := difference_of(plan, job, expected, found):
-                    lines += [f"{plan}: {difference}", f"  {job}", f"  healthy: {expected}", f"  mixed: {found}"]
+                    lines.extend([f"{plan}: {difference}", f"  {job}", f"  healthy: {expected}", f"  mixed: {found}"])
         if lines:
             pytest.fail("\n".join([f"The pools differ with ROTA_DEV_SEED={seed}:", *lines]), pytrace=False)
 
@@ -119,7 +119,7 @@ def healthy(site, plans):
         until(lambda: site.have_ended(job_id), f"{job} of {plan} ends on the healthy pool")
         return site.outcome(job_id)
 
-    with ThreadPoolExecutor(SLOTS) as threads:
+    with ThreadPoolExecutor(THREADS) as threads:
         runs = {plan.name: {job: threads.submit(run, plan, job) for job in plan.jobs} for plan in plans}
     return {name: {job: run.result() for job, run in jobs.items()} for name, jobs in runs.items()}
 
@@ -127,7 +127,7 @@ def healthy(site, plans):
 def mixed(site, plans):
     """Runs all groups at once, and returns the outcomes and the problems of each."""
     groups = {plan.name: Group(site, plan) for plan in plans}
-    with ThreadPoolExecutor(THREADS_AT_START) as threads:
+    with ThreadPoolExecutor(THREADS) as threads:
         list(threads.map(Group.prepare, groups.values()))
     start_workers(site, plans)
     with ThreadPoolExecutor(len(groups)) as threads:
