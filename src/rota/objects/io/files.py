@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, BinaryIO, Literal, TypeAlias
 
 from rota.errors import ObjectError
+from rota.io.file_access import copy_access
 from rota.objects.io.chunks import chunks_of
 from rota.objects.store import CHUNK_BYTES
 
@@ -107,8 +108,7 @@ def _create(path: Path) -> tuple[IO[bytes], Path | None]:
         return path.open("wb", buffering=0), None
     final = Path(os.path.realpath(path))
     file = final.with_name(f".rota-{secrets.token_hex(8)}.part").open("xb", buffering=0)
-    with contextlib.suppress(OSError):
-        os.fchmod(file.fileno(), final.stat().st_mode & 0o777)
+    copy_access(final, file.fileno())
     return file, final
 
 

@@ -5,9 +5,11 @@ import os
 import secrets
 from pathlib import Path
 
+from rota.io.file_access import copy_access
+
 
 class PendingFile:
-    """A temporary file beside `target`. It gets the mode of the file that it replaces, or else the default mode.
+    """A temporary file beside `target`. It gets the owner and the permissions of the file that it replaces.
 
     Raises:
         OSError: The file cannot be created.
@@ -16,10 +18,9 @@ class PendingFile:
     def __init__(self, target: Path) -> None:
         self._target = target
         self._path = target.with_name(f".rota-{secrets.token_hex(8)}")
-        mode = target.stat().st_mode & 0o777 if target.exists() else None
-        descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666 if mode is None else mode)
+        mode = target.stat().st_mode & 0o777 if target.exists() else 0o666
+        descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         self._file = os.fdopen(descriptor, "wb")
-        self._mode = mode
 
     def write(self, chunk: bytes) -> None:
         """Appends a chunk."""
@@ -28,8 +29,7 @@ class PendingFile:
 
     def commit(self) -> None:
         """Replaces the target with the file."""
-        if self._mode is not None:
-            os.fchmod(self._file.fileno(), self._mode)
+        copy_access(self._target, self._file.fileno())
         self._file.close()
         self._path.replace(self._target)
 
