@@ -19,7 +19,11 @@ BYTES_MAX: Final = 64 * 1024**3
 HEADER_BYTES_MAX: Final = 4096
 """Enough for the longest path, even if JSON escapes all of it."""
 MANIFEST: Final = ".rota-output"
-"""The file in the caller's folder that lists the files of the output."""
+"""The file in the caller's folder that lists the files of the last output."""
+OWNERS: Final = ".rota-owners"
+"""The file beside it that names the service of each file."""
+RESERVED_PREFIX: Final = ".rota-"
+"""The start of these names, and of the names of temporary files."""
 _FORBIDDEN: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\\\ud800-\udfff]")
 
 
@@ -43,7 +47,7 @@ def is_folder(name: str) -> bool:
 def check_path(path: str) -> None:
     """Raises ValueError unless a path names a file inside the folder."""
     parts = path.split("/")
-    if _FORBIDDEN.search(path) or {"", ".", "..", MANIFEST}.intersection(parts):
+    if _FORBIDDEN.search(path) or {"", ".", "..", MANIFEST, OWNERS}.intersection(parts):
         raise ValueError(f"the file name {path[:100]!r} is not allowed")
     if len(path.encode()) > PATH_BYTES_MAX:
         raise ValueError(f"the path {path[:100]!r} is over the limit of {PATH_BYTES_MAX} bytes")

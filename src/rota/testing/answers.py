@@ -15,10 +15,11 @@ from msgspec import structs
 from rota.formats.durations import Duration, to_seconds
 from rota.interfaces.commands import Args, Call, ExecCapacity, QueuePosition, Receipt, Stdin
 from rota.model.metrics import ExecStats
+from rota.slots.client.folder_update import Owner
 from rota.slots.client.io.call import error_of
 from rota.slots.client.io.call_files import check_files
 from rota.slots.client.io.pending_folder import PendingFolder
-from rota.slots.client.io.sources import chunks_of
+from rota.slots.client.io.sources import chunks_of, input_ids
 from rota.slots.digest import digest_of
 from rota.slots.folders import header_line, is_folder
 from rota.slots.messages import EndedBy
@@ -206,7 +207,7 @@ class AnsweredRun:
             raise error_of(self._call.service, self._receipt)
         if self._receipt.ok:
             for target, content in self._files.items():
-                _store(self._names.get(target, ""), target, content)
+                _store(self._call, self._names.get(target, ""), target, content)
 
     @property
     def receipt(self) -> Receipt:
@@ -235,11 +236,11 @@ class AnsweredRun:
         self._cancelled = True
 
 
-def _store(name: str, target: Path, content: bytes) -> None:
+def _store(call: Call, name: str, target: Path, content: bytes) -> None:
     if not is_folder(name):
         target.write_bytes(content)
         return
-    folder = PendingFolder(target, name)
+    folder = PendingFolder(target, Owner(call.service, name), input_ids(call))
     try:
         folder.write(content)
         folder.prepare()

@@ -13,9 +13,10 @@ from rota.errors import ArgumentsError, ExecFailed, ExecRefused, SettingsError
 from rota.interfaces.commands import Call
 from rota.io.run_command import run_buffered
 from rota.slots import folders
+from rota.slots.client.folder_update import Owner
 from rota.slots.client.io.pending_folder import PendingFolder
 from rota.slots.digest import digest_of
-from rota.slots.folders import MANIFEST, header_line
+from rota.slots.folders import MANIFEST, OWNERS, header_line
 from rota.slots.messages import FileReceipt, Receipt, Work
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.files import Files
@@ -41,7 +42,7 @@ async def sh():
 
 
 def content(folder):
-    files = (path for path in folder.rglob("*") if path.is_file() and path.name != MANIFEST)
+    files = (path for path in folder.rglob("*") if path.is_file() and path.name not in (MANIFEST, OWNERS))
     return {str(path.relative_to(folder)): path.read_text() for path in files}
 
 
@@ -64,7 +65,7 @@ async def test_a_retry_removes_stale_files_and_keeps_those_of_the_caller(sh, tmp
         await sh("mkdir out/a; touch log out/a/mine", {"log": tmp_path / "log", "out/": out})
     assert content(tmp_path) == {"out/1": "new", "out/a/mine": "mine"}
     await sh("true", {"out/": out})
-    assert (sorted(os.listdir(out)), out.stat().st_mode & 0o777) == ([MANIFEST, "a", "link"], 0o700)
+    assert ({*os.listdir(out)} - {OWNERS}, out.stat().st_mode & 0o777) == ({MANIFEST, "a", "link"}, 0o700)
 
 
 @pytest.mark.ci
@@ -75,7 +76,6 @@ async def test_a_destination_that_holds_something_else_is_refused(sh, tmp_path, 
     monkeypatch.chdir(tmp_path / "here")
     for outputs, message in (
         ({"out/": tmp_path}, "is not empty"),
-        ({"*.txt": out}, "not an earlier result"),
         ({"out/": out / "1"}, "Not a directory"),
         ({"out/": "."}, "working directory"),
         ({"out/": out, "log": out / "log"}, "inside another"),
@@ -143,22 +143,22 @@ async def test_a_cancelled_transfer_leaves_nothing(tmp_path):
     async with real_exec_server(SERVICES.replace("2 MiB", "64 GiB")) as server, client_of(server) as client:
         call = Call("sh", ["touch out/a; truncate -s 10G out/b"], b"", outputs={"out/": tmp_path / "out"})
         async with client.exec(call) as run:
-            await until(lambda: any(tmp_path.glob("*/b")), "the transfer has begun")
+            await until(lambda: any(tmp_path.glob("*/new/b")), "the transfer has begun")
             run.cancel()
     assert os.listdir(tmp_path) == []
 
 
 def test_a_file_that_is_added_at_the_last_moment_is_not_lost(tmp_path):
-    first, second = (PendingFolder(tmp_path / "out", "out/") for _ in range(2))
+    first, second = (PendingFolder(tmp_path / "out", Owner("sh", "out/")) for _ in range(2))
     for byte in header_line("a", 2) + b"1\n" + header_line("b", 0):
         first.write(bytes([byte]))
     first.prepare()
     first.commit()
     second.prepare()
     (tmp_path / "out/mine").touch()
-    with pytest.raises(ValueError, match="something else is writing"):
-        second.commit()
     assert content(tmp_path) == {"out/a": "1\n", "out/b": "", "out/mine": ""}
+    second.commit()
+    assert content(tmp_path) == {"out/mine": ""}
 
 
 def test_a_client_that_expects_one_file_is_refused():

@@ -14,9 +14,10 @@ from msgspec import DecodeError
 
 from rota.errors import ExecFailed, ExecRefused, PipeError
 from rota.interfaces.commands import Call, Stdin, check_file_types
+from rota.slots.client.folder_update import Owner
 from rota.slots.client.io.pending_file import PendingFile
-from rota.slots.client.io.pending_folder import PendingFolder, earlier_result
-from rota.slots.client.io.sources import check_stdin, chunks_of
+from rota.slots.client.io.pending_folder import PendingFolder, check_destination
+from rota.slots.client.io.sources import check_input_path, check_stdin, chunks_of, input_ids
 from rota.slots.digest import Digest
 from rota.slots.folders import is_folder
 from rota.slots.io.pipe_server import Pipe, Pipes
@@ -49,6 +50,7 @@ class CallFiles:
     def __init__(self, call: Call) -> None:
         self._call = call
         self._targets = check_files(call)
+        self._input_ids = input_ids(call) if any(map(is_folder, self._targets)) else set()
         self._inputs: dict[str, _Transfer] = {}
         self._outputs: dict[str, _Transfer] = {}
         self._pending: dict[str, PendingFile | PendingFolder] = {}
@@ -167,7 +169,10 @@ class CallFiles:
     def _file(self, name: str) -> PendingFile | PendingFolder:
         if name not in self._pending:
             target = self._targets[name]
-            self._pending[name] = PendingFolder(target, name) if is_folder(name) else PendingFile(target)
+            if is_folder(name):
+                self._pending[name] = PendingFolder(target, Owner(self._call.service, name), self._input_ids)
+            else:
+                self._pending[name] = PendingFile(target)
         return self._pending[name]
 
 
@@ -186,15 +191,13 @@ def check_files(call: Call) -> dict[str, Path]:
     try:
         for name, source in call.inputs.items():
             check_stdin(source, label=f"inputs[{name!r}]")
-            if isinstance(source, Path) and (source.is_dir() or not source.exists()):
-                raise ExecRefused(
-                    f"The input {str(source)!r} {'is a folder' if source.is_dir() else 'does not exist'}."
-                )
+            if isinstance(source, Path):
+                check_input_path(source)
         # Write through a symlink, as any program would.
         targets = {name: Path(os.path.realpath(path)) for name, path in call.outputs.items()}
         for name, target in targets.items():
             if is_folder(name):
-                earlier_result(target, name)
+                check_destination(target)
             elif target.exists() and not target.is_file():
                 raise ExecRefused(f"The output {str(target)!r} is not a regular file.")
             if not target.parent.is_dir():

@@ -1,36 +1,48 @@
-"""A local output folder that appears under its name only once it is complete.
+"""A local output of many files, which appear in their folder only once they are complete."""
 
-Its manifest lists the files that arrived. The next run replaces exactly those, and keeps what the caller has added.
-"""
-
+import contextlib
 import io
 import os
-import secrets
-import shutil
-import stat
 import threading
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 import msgspec
 
-from rota.io.tree import opened_folder, remove_tree, walk
-from rota.slots.folders import HEADER_BYTES_MAX, MANIFEST, FileHeader, check_limits, check_path
+from rota.io.tree import remove_tree
+from rota.slots.client.folder_update import Listing, Owner, Update, folders_of, plan_update
+from rota.slots.client.io.folder_change import NEW, change, in_place, is_away, locked, temporary_path
+from rota.slots.client.io.manifest import read_results, write_results
+from rota.slots.client.io.sources import FileId, file_id
+from rota.slots.folders import (
+    HEADER_BYTES_MAX,
+    MANIFEST,
+    OWNERS,
+    RESERVED_PREFIX,
+    FileHeader,
+    check_limits,
+    check_path,
+)
 
 
 class PendingFolder:
-    """A temporary folder beside `target`, for the output `name`. Its methods raise OSError or ValueError."""
+    """Collects an output in a work folder beside `target`. Its methods raise OSError or ValueError.
 
-    def __init__(self, target: Path, name: str) -> None:
+    `inputs` identifies the files that the call reads.
+    """
+
+    def __init__(self, target: Path, owner: Owner, inputs: Collection[FileId] = ()) -> None:
         self._target = target
-        self._name = name
-        self._path = target.with_name(f".rota-{secrets.token_hex(8)}")
-        self._path.mkdir(target.stat().st_mode & 0o777 if target.exists() else 0o777)
+        self._owner = owner
+        self._inputs = inputs
+        self._work = temporary_path(target.parent)
+        self._work.mkdir(0o700)
+        self._new = self._work / NEW
         self._lock = threading.Lock()  # A cancelled call discards the folder while a thread may be working on it.
         self._files: list[str] = []
         self._size = 0
         self._header = b""
         self._left_bytes = 0  # Of the last file.
-        self._kept: dict[str, tuple[int, int]] = {}
 
     def write(self, chunk: bytes) -> None:
         """Unpacks the next chunk of the pipe."""
@@ -38,47 +50,36 @@ class PendingFolder:
         while stream.tell() < len(chunk):
             with self._lock:
                 if self._left_bytes:
-                    with (self._path / self._files[-1]).open("ab") as file:
+                    with (self._new / self._files[-1]).open("ab") as file:
                         self._left_bytes -= file.write(stream.read(self._left_bytes))
                 else:
                     self._read_header(stream.readline())
 
     def prepare(self) -> None:
-        """Adds the manifest and the caller's own files. The target does not change yet."""
+        """Checks that the files are complete and fit into the target, which does not change yet."""
         if self._header or self._left_bytes:
             raise ValueError("its last file is incomplete")
-        self._kept = self._added_to(self._target) if self._target.exists() else {}
         with self._lock:
-            with (self._path / MANIFEST).open("x", encoding="utf-8") as manifest:
-                manifest.writelines(f"{line}\n" for line in (self._name, *self._files))
-            for path, (_, mode) in sorted(self._kept.items()):
-                self._make_parents(path)
-                if stat.S_ISDIR(mode):
-                    (self._path / path).mkdir(stat.S_IMODE(mode), exist_ok=True)
-                else:
-                    os.link(self._target / path, self._path / path, follow_symlinks=False)
+            self._make_parents(MANIFEST)
+        with locked(self._target):
+            self._plan()
 
     def commit(self) -> None:
-        """Replaces the target with the prepared folder."""
-        with self._lock:
-            if not self._target.exists():
-                self._path.rename(self._target)
-                return
-            shutil.copymode(self._target, self._path)
-            previous = self._target.rename(f"{self._path}.old")
-            try:
-                if self._added_to(previous) != self._kept:
-                    raise ValueError(f"something else is writing to {str(self._target)!r}")
-                self._path.rename(self._target)
-            except BaseException:
-                previous.rename(self._target)
-                raise
-        remove_tree(previous)
+        """Puts the prepared files into the target."""
+        with locked(self._target), self._lock:
+            update = self._plan()  # Another call may have changed the target since `prepare`.
+            records = write_results(self._new, update.results, owner=self._owner, files=self._files)
+            if self._target.exists():
+                old_records = [name for name in (MANIFEST, OWNERS) if (self._target / name).exists()]
+                change(self._target, self._work, remove=update.remove + old_records, add=update.add + records)
+            else:
+                self._new.rename(self._target)
+        remove_tree(self._work)
 
     def discard(self) -> None:
-        """Removes the folder, unless it was committed. Idempotent."""
+        """Removes the files, unless they were committed. Idempotent."""
         with self._lock:
-            remove_tree(self._path)
+            remove_tree(self._work)
 
     def _read_header(self, piece: bytes) -> None:
         self._header += piece
@@ -92,34 +93,74 @@ class PendingFolder:
             check_path(header.path)
             check_limits(header.path, files=len(self._files), size=self._size)
             self._make_parents(header.path)
-            (self._path / header.path).touch(exist_ok=False)
+            (self._new / header.path).touch(exist_ok=False)
 
     def _make_parents(self, path: str) -> None:
-        # Not `parents=True`, which would create a discarded folder again.
-        for parent in reversed(Path(path).parents[:-1]):
-            (self._path / parent).mkdir(exist_ok=True)
+        for parent in reversed(Path(path).parents):
+            if not (self._new / parent).is_dir():
+                self._make_folder(parent)
 
-    def _added_to(self, folder: Path) -> dict[str, tuple[int, int]]:
-        """Returns the inode and the mode of each entry that did not arrive with the earlier result."""
-        files = earlier_result(folder, self._name)
-        arrived = {MANIFEST, *files, *(str(parent) for path in files for parent in Path(path).parents)}
-        with opened_folder(folder) as descriptor:
-            added = (entry for entry in walk(descriptor) if entry.path not in arrived)
-            return {entry.path: (entry.status.st_ino, entry.status.st_mode) for entry in added}
+    def _make_folder(self, path: Path) -> None:
+        """Creates a folder whose files get the group and the ACL that they would get in the target."""
+        with locked(self._target):
+            existing = self._target / path
+            if not existing.is_dir() or existing.resolve() != existing:
+                # Not `parents=True`, which would create a discarded folder again.
+                (self._new / path).mkdir()
+                return
+            # A folder inherits the setgid bit and the default ACL, also of a group that this user could not set.
+            heir = temporary_path(existing)
+            heir.mkdir()
+            try:
+                heir.rename(self._new / path)
+            except OSError:
+                heir.rmdir()
+                raise
+
+    def _plan(self) -> Update:
+        earlier = read_results(self._target)
+        listing = _list(self._target, folders_of((*earlier.owners, *self._files)))
+        inputs = {path for path in earlier.owners if self._is_input(path)}
+        return plan_update(earlier, listing, owner=self._owner, files=self._files, inputs=inputs)
+
+    def _is_input(self, path: str) -> bool:
+        return bool(self._inputs) and file_id(self._target / path) in self._inputs
 
 
-def earlier_result(folder: Path, name: str) -> list[str]:
-    """Returns the files that an earlier run of the output `name` has put into a folder.
+def check_destination(folder: Path) -> None:
+    """Raises ValueError or OSError if a folder cannot take an output."""
+    if not is_away(folder):
+        # Another call may move the folder at any time, so a problem counts only if it is found again under the lock.
+        with contextlib.suppress(OSError, ValueError):
+            _check_destination(folder)
+            return
+    with in_place(folder / MANIFEST):
+        _check_destination(folder)
 
-    Raises:
-        ValueError: The folder must not be replaced.
-    """
+
+def _check_destination(folder: Path) -> None:
     if not folder.exists():
-        return []
+        return
     if folder.is_mount() or folder.samefile("."):
         raise ValueError(f"{str(folder)!r} is a mount point or the working directory: name a new folder inside it")
-    manifest = folder / MANIFEST
-    lines = manifest.read_text("utf-8").split("\n") if manifest.is_file() else []
-    if lines[:1] != [name] and any(folder.iterdir()):
-        raise ValueError(f"{str(folder)!r} is not empty and not an earlier result of '{name}': name a new folder")
-    return lines[1:-1]
+    names = os.listdir(folder)
+    if MANIFEST not in names and not all(name.startswith(RESERVED_PREFIX) for name in names):
+        raise ValueError(f"{str(folder)!r} is not empty and not an earlier result: name a new folder")
+    if not os.access(folder, os.W_OK, effective_ids=True):
+        raise ValueError(f"{str(folder)!r} is not writable: change its permissions, or name a new folder")
+
+
+def _list(folder: Path, subfolders: Iterable[str]) -> Listing:
+    """Lists a folder and some of its subfolders. It follows no link."""
+    files: set[str] = set()
+    folders: set[str] = set()
+    if not folder.exists():
+        return Listing(files, folders)
+    for parent in ("", *sorted(subfolders)):
+        if parent and parent not in folders:
+            continue
+        with os.scandir(folder / parent) as entries:
+            for entry in entries:
+                found = folders if entry.is_dir(follow_symlinks=False) else files
+                found.add(f"{parent}/{entry.name}" if parent else entry.name)
+    return Listing(files, folders)

@@ -1,17 +1,22 @@
 """Reads a command's input from any of the types that a caller may pass."""
 
 import asyncio
+import contextlib
 import inspect
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, BinaryIO, Final
 
 from rota.errors import ExecRefused
-from rota.interfaces.commands import Stdin
+from rota.interfaces.commands import Call, Stdin
+from rota.slots.client.io.folder_change import in_place
 
 CHUNK_BYTES: Final = 256 * 1024
 """The chunk size for reading input from a file or from bytes."""
+
+FileId = tuple[int, int]
+"""The device and the inode of a file, which are the same by whatever path it is reached."""
 
 
 async def chunks_of(stdin: Stdin, *, moved: Callable[[], None]) -> AsyncIterator[bytes]:
@@ -27,7 +32,7 @@ async def _chunks(stdin: Any) -> AsyncIterator[bytes]:
         for start in range(0, len(view), CHUNK_BYTES):
             yield bytes(view[start : start + CHUNK_BYTES])
     elif isinstance(stdin, Path):
-        with await asyncio.to_thread(stdin.open, "rb") as file:
+        with await asyncio.to_thread(_open, stdin) as file:
             async for chunk in _file(file):
                 yield chunk
     elif hasattr(stdin, "read"):
@@ -40,6 +45,20 @@ async def _chunks(stdin: Any) -> AsyncIterator[bytes]:
         pieces = iter(stdin)
         while (piece := await asyncio.to_thread(next, pieces, None)) is not None:
             yield piece
+
+
+def _open(path: Path) -> BinaryIO:
+    with contextlib.suppress(FileNotFoundError):
+        return path.open("rb")
+    with in_place(path):
+        return path.open("rb")
+
+
+def _is_file(path: Path) -> bool:
+    if os.path.isfile(path):
+        return True
+    with in_place(path):
+        return os.path.isfile(path)
 
 
 async def _file(file: Any) -> AsyncIterator[bytes]:
@@ -57,8 +76,41 @@ async def _file(file: Any) -> AsyncIterator[bytes]:
 def can_reread(stdin: object) -> bool:
     """Returns whether a command's input is the same when it is read again."""
     if isinstance(stdin, Path):
-        return os.path.isfile(stdin)  # It may be a FIFO.
+        return _is_file(stdin)  # It may be a FIFO.
     return isinstance(stdin, bytes | bytearray | memoryview | list | tuple)
+
+
+def file_id(source: Any) -> FileId | None:
+    """Identifies the file behind a path or an open file. Returns None for any other input."""
+    try:
+        status = source.stat() if isinstance(source, Path) else os.fstat(source.fileno())
+    except (AttributeError, OSError, TypeError, ValueError):
+        return None
+    return status.st_dev, status.st_ino
+
+
+def input_ids(call: Call) -> set[FileId]:
+    """Identifies the local files that a call reads."""
+    ids = set()
+    for source in (call.stdin, *call.inputs.values()):
+        found = file_id(source)
+        if found is None and isinstance(source, Path):
+            with in_place(source):
+                found = file_id(source)
+        if found is not None:
+            ids.add(found)
+    return ids
+
+
+def check_input_path(path: Path) -> None:
+    """Raises ExecRefused if a path is missing or a folder."""
+    if os.path.isfile(path):
+        return
+    with in_place(path):
+        if path.is_dir():
+            raise ExecRefused(f"The input {str(path)!r} is a folder.")
+        if not path.exists():
+            raise ExecRefused(f"The input {str(path)!r} does not exist.")
 
 
 def check_stdin(stdin: object, *, label: str = "stdin") -> None:
