@@ -47,7 +47,11 @@ class Model:
         """Returns whether the call succeeds."""
         before = self.files
         kept = set(inputs) - new.keys()
-        self.files = {path: file for path, file in before.items() if file[0] != owner or path in kept}
+        owners = {owner}
+        for other in OWNERS:
+            if other[1] == owner[1] and all(path in new for path, file in before.items() if file[0] == other):
+                owners.add(other)
+        self.files = {path: file for path, file in before.items() if file[0] not in owners or path in kept}
         if not all(map(self.is_free, new)):
             self.files = before
             return False

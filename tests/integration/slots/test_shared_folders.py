@@ -125,6 +125,13 @@ async def test_a_manifest_that_an_older_caller_has_rewritten_changes_no_other_ow
     assert content(out) == {"1": "pages", "tiny": "thumbnail"}
 
 
+async def test_a_service_may_return_a_new_version_of_all_files_of_another(tmp_path):
+    out = tmp_path / "out"
+    for service in ("pages", "compress", "pages"):
+        await store(out, service, "1", "2")
+        assert content(out) == {"1": service, "2": service}
+
+
 async def test_a_single_result_has_no_hidden_file_but_its_manifest(tmp_path):
     set_attributes(tmp_path, {"user.label": b"1"})
     await store(tmp_path / "out", "pages", "1")

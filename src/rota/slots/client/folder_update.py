@@ -1,7 +1,7 @@
 """Decides what a new result changes in an output folder. Pure.
 
 Each file of a result belongs to the service and the output that wrote it. A new result replaces the files of the same
-owner, except for the call's inputs. Everything else stays.
+owner, except for the call's inputs. It also replaces a result of which it is a new version. Everything else stays.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -63,6 +63,7 @@ def plan_update(
         ValueError: A new file needs a name that belongs to another owner or to the caller.
     """
     owners = _with_known_service(earlier.owners, owner=owner, files=files, inputs=inputs)
+    owners = _with_new_versions(owners, owner=owner, files=files)
     new_files = set(files)
     new_folders = folders_of(files)
     own = {path for path in listing.files if owners.get(path) == owner}
@@ -108,6 +109,13 @@ def _with_known_service(
     if writes_them or (is_only_result and not reads_them):
         return {**owners, **dict.fromkeys(paths, owner)}
     return dict(owners)
+
+
+def _with_new_versions(owners: Mapping[str, Owner], *, owner: Owner, files: Sequence[str]) -> dict[str, Owner]:
+    """Assigns another service's result to `owner` if it returns all its files, as an edit in place does."""
+    incomplete = {owners[path] for path in owners.keys() - files}
+    replaced = {other for other in owners.values() if other.name == owner.name} - incomplete
+    return {path: owner if other in replaced else other for path, other in owners.items()}
 
 
 def _conflict(path: str, owners: Mapping[str, Owner]) -> str:
