@@ -158,14 +158,17 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
 );
 CREATE INDEX runner_connections_gateway ON :"schema".runner_connections (gateway_instance, target);
 
--- Those whose gateway is alive. A gateway registers every 10 seconds.
+-- Those whose gateway is alive. A gateway registers every 10 seconds. An upgrade can only append columns to a view.
 CREATE VIEW :"schema".connected_runners AS
-SELECT c.*, greatest(c.slots - coalesce((
+SELECT c.runner_id, c.gateway_instance, c.target, c.org_id, c.job_types, c.runtime_digest, c.fontset_key, c.output_bytes_max,
+       c.templates, c.labels, c.declined, c.takes_work, c.slots, c.org_cap,
+       greatest(c.slots - coalesce((
            -- As an object, the counts are computed once, whatever the plan is.
            (SELECT jsonb_object_agg(held.leased_by, held.jobs)
             FROM (SELECT o.leased_by, count(*) AS jobs FROM :"schema".open_jobs AS o
                   WHERE o.state = 'leased' AND o.place <> 'worker' GROUP BY o.leased_by) AS held)
-           ->> ('runner:' || c.runner_id))::bigint, 0), 0) AS free_slots
+           ->> ('runner:' || c.runner_id))::bigint, 0), 0) AS free_slots,
+       c.build
 FROM :"schema".runner_connections AS c
 WHERE c.gateway_instance = ANY (ARRAY(
     SELECT g.instance FROM :"schema".gateways AS g WHERE g.seen_at >= now() - interval '30 seconds' ORDER BY g.instance));
