@@ -229,7 +229,7 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
     ),
     Metric(
         "machines_resting", "gauge", ("pool", "machine", "service"),
-        "1 for each exec server (`exec`) or runner (`runner`) that rests. `rota doctor` shows its last error.",
+        "1 for each connected exec server (`exec`) or runner (`runner`) that rests. `rota doctor` shows its error.",
         lambda now: {(row.pool, row.machine, row.service): 1 for row in now.resting},
     ),
 )  # fmt: skip
