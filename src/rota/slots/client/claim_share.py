@@ -122,8 +122,9 @@ def _held(
     """Counts the jobs in this process that use, or will use, the same slots as this service."""
     pools = _pools(service, instances)
     return sum(
-        running.get(kind, 0)
+        running[kind]
         for kind, needed in services.items()
+        if running.get(kind)
         if service in needed or any(pools & _pools(other, instances) for other in needed)
     )
 

@@ -374,10 +374,11 @@ class Demand:
 
     def is_resting(self, service: str, connection: int) -> bool:
         """Returns whether a server rests for all tenants or lacks the program, while another one does its work."""
-        ranks = self._ranks(Want("", service), Preference())
         if service in self._connections[connection].missing:
-            return bool(ranks)
-        return connection in _worse(ranks)
+            return bool(self.offering(service))
+        if (service, self.machines[connection]) not in self._failing:
+            return False
+        return connection in _worse(self._ranks(Want("", service), Preference()))
 
     def selective(self) -> Mapping[str, int]:
         """Counts by service the waiting wants that leave out a server which is not resting."""

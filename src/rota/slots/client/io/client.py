@@ -575,6 +575,7 @@ class SlotClient:
         for endpoint, pool_number in dialled_by:
             if pool_number in endpoint.connections:
                 endpoint.record_success(hello, self._stats)
+        has_changed = self._hellos.get(conn.number) != hello
         self._hellos[conn.number], self._connections[conn.number] = hello, conn
         addresses = {endpoint.number: endpoint.address.service for endpoint, _ in users}
         services = frozenset(hello.services)
@@ -582,7 +583,8 @@ class SlotClient:
         self._apply(
             demand.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name, missing)
         )
-        self._notify_watchers()
+        if has_changed:
+            self._notify_watchers()
 
     def _connection_to(self, instance_id: str) -> SocketConnection | None:
         """Returns the connection to an exec server, through whichever address it was made."""
