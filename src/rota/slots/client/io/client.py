@@ -209,6 +209,8 @@ class SlotClient:
             if not run.cancelled:
                 for verdict in run.verdicts:
                     await self._health.record(call, verdict.machine, verdict.error, refused=verdict.refused)
+                    if verdict.error is not None:
+                        call.moved()  # Each write can take seconds, which must not add up to a stall.
 
     async def _search(self, want: Want, preference: demand.Preference) -> None:
         """Looks for a better server behind the addresses. A broken one has no backlog that would make a pool grow."""
