@@ -22,7 +22,7 @@ import pytest
 
 from tests.faults.mixed_pool.faults import FAULTS
 from tests.faults.mixed_pool.groups import Group, Plan
-from tests.faults.mixed_pool.jobs import EXEC, LIMITS, RUNNER, Job, Outcome, Style, draw_jobs
+from tests.faults.mixed_pool.jobs import EXEC, LIMITS, MAX_TRIES, RUNNER, Job, Outcome, Style, draw_jobs
 from tests.faults.mixed_pool.machines import ExecServer, Runner
 from tests.faults.mixed_pool.sites import site_of
 from tests.integration.programs import until
@@ -147,6 +147,9 @@ def difference_of(plan: Plan, job: Job, expected: Outcome, found: Outcome) -> st
     """Returns the first promise that is broken for a job."""
     tries = sum(fault.tries for fault in plan.faults)
     restarts = sum(fault.restarts for fault in plan.faults)
+    if job.is_bad and job.style.step and tries:
+        # After a failure on each machine it can hang again, and a job's tries are counted apart from its step's.
+        restarts += MAX_TRIES - 1
     if expected.state != ("failed" if job.is_bad else "done"):
         return f"the job has the state {expected.state} on the healthy pool"
     if found.state != expected.state:
