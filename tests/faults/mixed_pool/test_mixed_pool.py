@@ -35,12 +35,13 @@ THREADS = 4
 """How many machines start at once, and how many jobs the healthy pool gets at once."""
 
 
-def test_each_fault_once(compare, seed):
+@pytest.mark.parametrize("pool", [EXEC, RUNNER])
+def test_each_fault_once(compare, seed, pool):
     """A crash is combined with a busy machine, for which the retries then wait."""
     by_name = {fault.name: fault for fault in FAULTS}
     groups = {name: [fault] for name, fault in by_name.items()}
     groups["crash"].append(by_name["busy"])
-    compare(Random(seed), [(pool, faults) for faults in groups.values() for pool in faults[0].pools])
+    compare(Random(seed), [(pool, faults) for faults in groups.values() if pool in faults[0].pools])
 
 
 @pytest.mark.soak
@@ -111,7 +112,8 @@ def draw_plans(random: Random, choices) -> list[Plan]:
 def healthy(site, plans):
     """Runs the jobs on one exec server and one runner, never more at once than they have slots."""
     for pool, machine_class in ((EXEC, ExecServer), (RUNNER, Runner)):
-        machine_class(site, pool, [plan.name for plan in plans if plan.pool == pool]).start()
+        if groups := [plan.name for plan in plans if plan.pool == pool]:
+            machine_class(site, pool, groups).start()
     start_workers(site, plans)
 
     def run(plan, job):
