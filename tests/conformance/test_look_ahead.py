@@ -38,7 +38,7 @@ class Task:
     async def search(self):
         """Returns each found job, and whether it can start."""
         found = await self.store._look_ahead(self.name, 10)
-        self.without_runner = found.without_runner
+        self.backlog, self.without_runner = found.backlog, found.without_runner
         return {job_id: job_id in found.can_start for job_id in found.job_ids}
 
 
@@ -75,7 +75,9 @@ async def test_the_backlog_can_start_once_a_job_of_its_task_has_passed_the_stuck
     await other.serve(*await other.add())
     assert await task.search() == {newest: False}
     await task.serve(newest)
-    assert await task.search() == dict.fromkeys(backlog, True)
+    (urgent,) = await task.add(priority=5)
+    assert list((await task.search()).items()) == [(urgent, True), (backlog[0], True), (backlog[1], True)]
+    assert task.backlog == set(backlog)
 
 
 async def test_a_desktop_that_is_off_says_nothing_about_other_tenants(task):

@@ -123,7 +123,7 @@ class Pool:
         """As with labels, a job's needs are unknown until it has asked for a session."""
         found = [one for one, job in sorted(self.queue.items()) if one not in self.known or self.free[job.tenant]]
         absent = [one for one, (_, job) in self.sessions.items() if job.tenant not in self.free]
-        return Prospects(found[:most], can_start=found, without_runner=absent)
+        return Prospects(found[:most], can_start=found, backlog=(), without_runner=absent)
 
     def has_slot(self, worker):
         later = [wait.job for wait in worker.waits.values()][KIND.limit :]

@@ -173,11 +173,12 @@ async def test_a_full_worker_makes_room_only_if_a_runner_is_absent(migrated_dsn,
             await until(lambda: shows(site, min(requeued), "needed room for a job that could start"))
             await site.fabric.pool_runner(site.devices, "gpu", ROTA_RUNNER_SLOTS="4", ROTA_RUNNER_LABELS="gpu")
         else:
-            await until(lambda: len(site.held) == 20)
-            await asyncio.sleep(1)
+            await until(lambda: len(site.held) >= 15)
+            (urgent,) = await site.add(1, job={"priority": 5})
+            await until(lambda: urgent in site.done)
             site.release.set()
         await site.has("place = 'worker' AND (state <> 'done' OR tries > 1)", 0)
-        assert site.most_held == 20
+        assert site.most_held <= 20
         assert (set(site.starts.values()) == {1}) != is_absent
 
 

@@ -48,8 +48,9 @@ class LookAhead:
         Such a job repeats its code, so it makes room only if its runner is absent, and only for a job that can start.
         It is never among the first that have filled the limit, which keep their turn at the gateway.
         """
-        can_start = [job_id for job_id in found.job_ids if job_id in found.can_start]
-        others = [job_id for job_id in found.job_ids if job_id not in found.can_start]
+        job_ids = self._affordable(kind, found)
+        can_start = [job_id for job_id in job_ids if job_id in found.can_start]
+        others = [job_id for job_id in job_ids if job_id not in found.can_start]
         self._chosen[kind] = can_start + others
         lacking = max(0, min(len(can_start), self.wanted(kind)) - self._may_hold(kind))
         later = self._waits_of(kind)[self._slots.kinds[kind].limit :]
@@ -65,6 +66,15 @@ class LookAhead:
                 request = ClaimRequest(name, free, kind.lease_s, kind.max_tries, None, kind.limits)
                 return Claim([request], chosen=job_ids)
         return None
+
+    def _affordable(self, kind: str, found: Prospects) -> Sequence[JobId]:
+        """Leaves half the lent slots to samples, if a backlog would fill them with jobs that cannot be requeued."""
+        if all(wait.job.id in found.without_runner for wait in self._waits_of(kind)):
+            return found.job_ids
+        backlog = [job_id for job_id in found.job_ids if job_id in found.backlog]
+        others = [job_id for job_id in found.job_ids if job_id not in found.backlog]
+        room = self._may_hold(kind) - len(others) - self._slots.kinds[kind].limit // 2
+        return others + backlog[: max(0, room)]
 
     def _waits_of(self, kind: str) -> list[Wait]:
         # A run that is also idle at a step has no slot to lend.

@@ -36,12 +36,24 @@ def test_only_a_job_without_a_runner_makes_room_and_only_for_one_that_can_start(
     waiting, absent, only_once, can_start, requeued
 ):
     look_ahead, jobs = worker_with(waiting, only_once=only_once)
-    found = Prospects(["x", "y"], set(can_start), {jobs[number].id for number in absent})
+    found = Prospects(["x", "y"], set(can_start), (), {jobs[number].id for number in absent})
     assert look_ahead.choose("a", found) == [jobs[number] for number in requeued]
 
 
 def test_the_room_goes_to_a_job_that_can_start():
     look_ahead, _ = worker_with(3)
-    look_ahead.choose("a", Prospects(["x", "y"], {"y"}, set()))
+    look_ahead.choose("a", Prospects(["x", "y"], {"y"}, (), ()))
     claim = look_ahead.claim()
     assert (claim.chosen, claim.requests[0].free) == (["y", "x"], 1)
+
+
+@pytest.mark.parametrize(
+    ("waiting", "is_absent", "backlog", "chosen"),
+    [(2, False, "xy", "x"), (2, False, "y", "x"), (3, False, "xy", ""), (3, False, "y", "x"), (2, True, "xy", "xy")],
+)
+def test_a_backlog_behind_a_busy_runner_leaves_room_for_samples(waiting, is_absent, backlog, chosen):
+    look_ahead, jobs = worker_with(waiting)
+    absent = {one.id for one in jobs if is_absent}
+    assert look_ahead.choose("a", Prospects(["x", "y"], {"x", "y"}, set(backlog), absent)) == []
+    claim = look_ahead.claim()
+    assert list(claim.chosen if claim else ()) == list(chosen)

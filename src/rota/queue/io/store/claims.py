@@ -148,6 +148,7 @@ class Claims(StorePart):
         return Prospects(
             job_ids=[row["id"] for row in rows],
             can_start={row["id"] for row in rows if row["can_start"]},
+            backlog={row["id"] for row in rows if row["is_backlog"]},
             without_runner=set(rows[0]["without_runner"] if rows else ()),
         )
 

@@ -4,14 +4,14 @@
 -- - It needs an idle runner that its tenant may use, or a pool for which nothing waits, which may have to be started.
 -- - It is passed over if its tenant has a line: sessions of at least its priority that wait for a busy runner or the
 --   tenant's cap, or 20 that wait for an absent runner.
--- - If jobs like it are stuck, it is assumed to get stuck too, and only samples are found. That ends once a job of the
---   kind has passed them.
+-- - If jobs like it are stuck, it is assumed to get stuck too, and only samples are found. The rest of that backlog is
+--   found once a job of the kind has passed them.
 -- Parameters: $1 kind text, $2 limit integer, $3 further tenants that have a line text[], $4 queues and $5 guests as
 --   in claim.sql, $6 now timestamptz or null.
--- Rows: id, can_start (whether an idle runner is known to suit it or jobs like it), and in each row the kind's jobs
---   whose sessions fit no connected runner, without_runner uuid[]. Tenants take turns, and those without waiting
---   sessions go first. The newest job of the others is tried early, because it takes minutes to learn the needs of a
---   long backlog.
+-- Rows: id, can_start (whether an idle runner is known to suit it or jobs like it), is_backlog, and in each row the
+--   kind's jobs whose sessions fit no connected runner, without_runner uuid[]. The backlog comes last. Tenants take
+--   turns, and those without waiting sessions go first. The newest job of the others is tried early, because it takes
+--   minutes to learn the needs of a long backlog.
 -- Locks: none.
 -- Index: open_jobs_next, open_jobs_lease, open_jobs_runner_next, and those of the view session_callers.
 WITH clock AS MATERIALIZED (
@@ -37,9 +37,10 @@ WITH clock AS MATERIALIZED (
     SELECT EXISTS (SELECT FROM idle WHERE target = 'CloudPool') AS is_idle,
            EXISTS (SELECT FROM waits WHERE is_typical AND place = 'CloudPool' AND state = 'queued') AS is_awaited
 ), stuck AS MATERIALIZED (
-    SELECT caller_tenant, place FROM waits
-    WHERE is_stuck AND NOT (SELECT :"schema".has_session_since(
-        $1, (SELECT job_id FROM waits WHERE is_stuck ORDER BY job_id LIMIT 1), ARRAY(SELECT runner_id FROM idle)))
+    SELECT job_id, caller_tenant, place FROM waits WHERE is_stuck
+), kind AS MATERIALIZED (
+    SELECT :"schema".has_session_since(
+        $1, (SELECT job_id FROM stuck ORDER BY job_id LIMIT 1), ARRAY(SELECT runner_id FROM idle)) AS has_passed
 ), started AS MATERIALIZED (
     SELECT jsonb_object_agg(tenant, newest) AS newest, jsonb_object_agg(tenant, priority) AS priority
     FROM (SELECT tenant, max(id::text COLLATE "C") AS newest, max(priority) AS priority
@@ -76,15 +77,19 @@ WITH clock AS MATERIALIZED (
            OR NOT job.has_asked AND NOT job.is_behind_line AND (job.has_idle_runner OR job.may_start_pool))
       AND :may_claim($4, $5, (SELECT now FROM clock))
 )
-SELECT c.id, c.session_can_start OR c.has_idle_runner AND NOT c.is_like_stuck_jobs AS can_start,
+SELECT c.id, job.can_start, job.is_backlog,
        ARRAY(SELECT caller_id FROM waits WHERE state = 'queued' AND NOT has_runner) AS without_runner
 FROM candidates AS c CROSS JOIN LATERAL (
     -- A sample differs from all jobs of its tenant that have started: it is more urgent, or newer.
     SELECT c.turn = 1 AND (c.priority <= ((SELECT priority FROM started) -> c.tenant)::integer) IS NOT TRUE
-           OR c.is_newest AND c.id::text COLLATE "C" > (SELECT newest FROM started) ->> c.tenant AS is_sample,
+           OR c.is_newest AND (c.id::text COLLATE "C" > (SELECT newest FROM started) ->> c.tenant) IS TRUE AS is_sample
+) AS sample CROSS JOIN LATERAL (
+    SELECT c.session_can_start
+               OR c.has_idle_runner AND (NOT c.is_like_stuck_jobs OR (SELECT has_passed FROM kind)) AS can_start,
+           c.is_like_stuck_jobs AND NOT c.session_can_start AND NOT sample.is_sample AS is_backlog,
            c.tenant IN (SELECT caller_tenant FROM waits) AS tenant_waits
 ) AS job
-WHERE c.session_can_start OR NOT c.is_like_stuck_jobs OR job.is_sample
-ORDER BY CASE WHEN c.is_newest AND c.lease_epoch = 0 AND job.tenant_waits THEN 1 ELSE c.turn END,
+WHERE NOT job.is_backlog OR (SELECT has_passed FROM kind)
+ORDER BY job.is_backlog, CASE WHEN c.is_newest AND c.lease_epoch = 0 AND job.tenant_waits THEN 1 ELSE c.turn END,
          job.tenant_waits, c.priority DESC, c.run_after, c.id
 LIMIT $2
