@@ -182,7 +182,8 @@ class SlotClient:
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         self._runs[run.job_id] = run
         try:
-            preference = await self._health.preference(call, self._demand.offering)
+            with machine_waits.waiting():
+                preference = await self._health.preference(call, self._demand.offering)
             run.trial = preference.trial
             run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
             if run.may_avoid:
