@@ -209,6 +209,28 @@ async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) 
                 await asyncio.sleep(0.02)
 
 
+async def test_scaling_counts_no_free_slot_of_a_resting_runner(replica: Replica, engine: Engine) -> None:
+    auth = {"kind": "pool", "credential": await replica.driver.devices.new_credential(), "workerName": "rests"}
+    await engine.create(target="CloudPool", jobType="remotion.workspace-session")
+
+    async def until_scaling(**expected: int) -> None:
+        async with asyncio.timeout(30):
+            while not expected.items() <= (await engine.request("GET", "/internal/v1/scaling"))[1].items():
+                await asyncio.sleep(0.02)
+
+    async with connected(replica, auth) as runner:
+        await runner.send("ready", {"freeSlots": 2})
+        await until_scaling(freeSlotsCloudPool=2, desiredCloudPoolSlots=1)
+        (view,) = replica.driver.gateway.registry.runners()
+        await replica.driver.store.database.fetch(
+            "INSERT INTO rota.failing_machines "
+            "(pool, service, machine, failing_since, failed_at, last_error, resting_since) "
+            "VALUES ('runner', 'video.compile', $1, now(), now(), 'broken', now())",
+            view.identity.runner_id,
+        )
+        await until_scaling(freeSlotsCloudPool=0, availableCloudPool=0, desiredCloudPoolSlots=3)
+
+
 async def test_runners_are_filtered_by_organisation_and_job_type(replica: Replica, engine: Engine) -> None:
     device = await pair(replica, engine)
     async with connected(replica, device.auth()):

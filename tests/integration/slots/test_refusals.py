@@ -74,6 +74,19 @@ async def test_a_refused_call_waits_for_the_busy_server(check):
         assert (await app.run("echo", {"nothing": 1}, check=False)).receipt.ended_by == "refused"
 
 
+async def test_a_refused_call_does_not_move_once_a_stream_among_its_inputs_was_read():
+    async with (
+        server("bad", script="cat in", more='inputs = ["in"]\ninput_max = 2') as bad,
+        server("good", script="cat in", more='inputs = ["in"]') as good,
+        app_of(bad.port, good.port) as app,
+    ):
+        async with busy(app, good):
+            call = asyncio.create_task(app.run("echo", inputs={"in": stream()}))
+            await until(lambda: call.done() or is_refused(app))
+        with pytest.raises(rota.ExecRefused):
+            await call
+
+
 async def test_a_call_without_a_slot_raises_even_if_it_is_unchecked_and_unread():
     async with server("good") as good, app_of(good.port) as app:
         with pytest.raises(rota.NoSlot):

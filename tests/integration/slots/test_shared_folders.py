@@ -132,6 +132,14 @@ async def test_a_service_may_return_a_new_version_of_all_files_of_another(tmp_pa
         assert content(out) == {"1": service, "2": service}
 
 
+async def test_a_call_keeps_its_input_among_the_earlier_files_of_its_own_service(tmp_path):
+    out = tmp_path / "out"
+    async with real_exec_server(SERVICES) as server, client_of(server) as client:
+        for code, stdin in (("printf page > 1.png; touch 2.png", b""), ("cat > small.png", out / "1.png")):
+            await run_buffered(client, Call("pages", [code], stdin, outputs={"*.png": out}))
+    assert content(out) == {"1.png": "page", "small.png": "page"}
+
+
 async def test_a_single_result_has_no_hidden_file_but_its_manifest(tmp_path):
     set_attributes(tmp_path, {"user.label": b"1"})
     await store(tmp_path / "out", "pages", "1")

@@ -92,6 +92,18 @@ def test_a_session_ends_at_its_total_or_idle_timeout() -> None:
         assert expired.reason == reason
 
 
+def test_a_timeout_counts_against_the_runner_only_during_an_op() -> None:
+    for is_answered, fault in ((False, "The session timed out during the stat op."), (True, None)):
+        gateway = Harness()
+        gateway.connect()
+        proof = gateway.run(job_of(timeout_s=40))
+        gateway.request_op(timeout_s=600)
+        if is_answered:
+            gateway.answer(proof)
+        (expired,) = of(events.Expire, gateway.wait(40.1))
+        assert (expired.reason, expired.op_fault) == ("session_timeout", fault)
+
+
 def test_a_session_with_an_op_in_flight_is_not_idle() -> None:
     gateway = Harness()
     gateway.connect()
