@@ -77,6 +77,9 @@ BEGIN
     ) THEN
         RETURN;
     END IF;
+    IF of_pool = 'runner' THEN
+        tenant := nullif(tenant, 'default');  -- the organisation of the sessions that have no tenant
+    END IF;
     PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' machines', 0));
     DELETE FROM :"schema".failing_machines WHERE (pool, service, machine) = (of_pool, of_service, of_machine);
     UPDATE :"schema".failing_machines AS m
