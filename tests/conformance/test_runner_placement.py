@@ -24,19 +24,19 @@ async def connect(fleet, name, labels=()):
     )
 
 
-async def run(fleet, name, execution, *, fails=None):
-    await fleet.add(execution=execution)
+async def run(fleet, name, execution, *, fails=None, org="acme"):
+    await fleet.add(org, execution=execution)
     lease = (await fleet.one(name)).lease
     error = "GET https://store.invalid/a?X-Amz-Signature=hunter2hunter2"
     outcome = JobOutcome(lease, "failed", error, failure_class=fails) if fails else JobOutcome(lease, "done")
     await fleet.store.end([outcome], now=fleet.now)
 
 
-async def rest(fleet):
+async def rest(fleet, org="acme"):
     await connect(fleet, "good")
     for execution in "abc":
-        await run(fleet, "bad", execution, fails="runner")
-        await run(fleet, "good", execution)
+        await run(fleet, "bad", execution, fails="runner", org=org)
+        await run(fleet, "good", execution, org=org)
 
 
 async def test_a_required_label_is_checked_beside_the_font_set_and_hides_the_job_from_older_gateways(fleet):
@@ -135,6 +135,34 @@ async def test_a_refusal_is_final_unless_a_runner_with_another_build_would_take_
     await fleet.store.database.fetch(f"UPDATE rota.runner_connections SET {change} WHERE runner_id = 'new'")
     await fleet.add()
     assert not await refuse(fleet, "old")
+
+
+@pytest.mark.parametrize("leaves_first", [False, True])
+async def test_refused_work_waits_half_a_minute_for_a_build_that_may_be_restarting(fleet, leaves_first):
+    async def leave():
+        await fleet.store._fetch("unlist_runners.sql", "other", ["new"])
+        await fleet.store._fetch("tidy.sql", 600, 10, None)
+
+    await connect(fleet, "old")
+    await connect(fleet, "new")
+    await fleet.store.database.fetch("UPDATE rota.runner_connections SET build = runner_id")
+    if leaves_first:
+        await leave()
+    await fleet.add(execution="a", work_key="cut")
+    assert await refuse(fleet, "old")
+    await fleet.add(execution="a", work_key="cut")
+    await leave()
+    assert await fleet.claim("old") == []
+    await fleet.store.database.fetch("UPDATE rota.runner_connections SET stopped_at = stopped_at - interval '1 hour'")
+    assert not await refuse(fleet, "old")
+    await leave()
+    assert await fleet.store.database.fetch("SELECT FROM rota.runner_connections WHERE runner_id = 'new'") == []
+
+
+async def test_jobs_without_a_tenant_rest_a_runner_for_all(fleet):
+    await connect(fleet, "bad")
+    await rest(fleet, "default")
+    assert [runner.runner_id for runner in await fleet.store.resting()] == ["bad"]
 
 
 async def test_a_runner_that_claims_to_stop_again_and_again_gets_twenty_free_runs(fleet):

@@ -26,11 +26,14 @@ BEGIN
                  (SELECT c.build FROM :"schema".runner_connections AS c WHERE c.runner_id = own_id) AS build) AS runner
     CROSS JOIN :"schema".open_jobs AS o
     CROSS JOIN LATERAL (SELECT * FROM :"schema".runner_jobs WHERE job_id = o.id OFFSET 0) AS r
-    WHERE o.id = ANY (ids) AND (:waits_for_other(runner, o, r) OR NOT r.preferred_labels <@ own_labels AND EXISTS (
-        SELECT FROM idle
-        WHERE idle.labels && r.preferred_labels AND :runner_would_take(idle, o, r)
-          AND :preferred_count(idle, r) > :preferred_count(runner, r)
-          AND :runner_rank(idle, o, r) <= :runner_rank(runner, o, r)));
+    WHERE o.id = ANY (ids) AND (
+        :waits_for_other(runner, o, r)
+        OR runner.build = ANY (r.refusing_builds) AND :other_build_may_return(o, r, r.refusing_builds, at)
+        OR NOT r.preferred_labels <@ own_labels AND EXISTS (
+            SELECT FROM idle
+            WHERE idle.labels && r.preferred_labels AND :runner_would_take(idle, o, r)
+              AND :preferred_count(idle, r) > :preferred_count(runner, r)
+              AND :runner_rank(idle, o, r) <= :runner_rank(runner, o, r)));
 END
 $$;
 
@@ -106,16 +109,17 @@ END
 $$;
 
 -- Returns whether the work of an open job may run again without using a try, after its runner was stopped or has refused
--- the input. A refusal needs a runner that would take the work and has another build. Runners report both facts
--- themselves, so an execution gets at most 20 such runs for work that has not succeeded since.
+-- the input. A refusal needs a runner with another build that would take the work, or is restarting. Runners report
+-- both facts themselves, so an execution gets at most 20 such runs for work that has not succeeded since.
 CREATE FUNCTION :"schema".may_rerun(of_job uuid, is_refusal boolean) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 DECLARE
     refusing text[] := :"schema".builds_after_refusal(of_job);
 BEGIN
     IF is_refusal AND NOT EXISTS (
         SELECT FROM :"schema".open_jobs AS o JOIN :"schema".runner_jobs AS r ON r.job_id = o.id
-        JOIN :"schema".connected_runners AS c ON c.build <> ALL (refusing)
-        WHERE o.id = of_job AND :runner_would_take(c, o, r) AND :runner_rank(c, o, r) < :worst_rank)
+        WHERE o.id = of_job AND (:other_build_may_return(o, r, refusing, now()) OR EXISTS (
+            SELECT FROM :"schema".connected_runners AS c
+            WHERE c.build <> ALL (refusing) AND :runner_would_take(c, o, r) AND :runner_rank(c, o, r) < :worst_rank)))
     THEN
         RETURN false;
     END IF;

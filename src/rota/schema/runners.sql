@@ -141,7 +141,7 @@ CREATE UNLOGGED TABLE :"schema".gateways (
 -- The runners of all replicas. Unlogged: each replica restores its rows within seconds.
 CREATE UNLOGGED TABLE :"schema".runner_connections (
     runner_id         text    PRIMARY KEY,
-    gateway_instance  text    NOT NULL,
+    gateway_instance  text    NOT NULL,  -- empty once it has left
     target            text    NOT NULL,
     org_id            text,  -- null in the pool
     job_types         text[]  NOT NULL,
@@ -154,7 +154,8 @@ CREATE UNLOGGED TABLE :"schema".runner_connections (
     takes_work        boolean NOT NULL,
     slots             integer NOT NULL,  -- in use, or reported as free
     org_cap           integer,  -- its gateway's limit on the pool slots of one organisation
-    build             text  -- the versions of its agent and its ffmpeg; null: its gateway's release does not store them
+    build             text,  -- the versions of its agent and its ffmpeg; null: its gateway's release does not store them
+    stopped_at        timestamptz  -- when it stopped taking work, or left
 );
 CREATE INDEX runner_connections_gateway ON :"schema".runner_connections (gateway_instance, target);
 

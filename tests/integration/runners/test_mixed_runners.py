@@ -158,7 +158,7 @@ async def test_a_stop_uses_no_try_and_bad_input_fails_once_each_build_has_refuse
                 await pool.result(job)
             runners, credits = await pool.sessions(job)
             assert len(runners) == len(set(runners)) == builds and credits == 1
-            await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id")
+            await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id WHERE takes_work")
         assert await pool.result(await pool.app.enqueue("in_step", {"argv": BAD})) == "refused"
         for task, price in (("beside_a_step", 1), ("renamed", 2)):
             job = await pool.app.enqueue(task, {"argv": BAD})
@@ -205,6 +205,9 @@ async def test_input_that_needs_a_newer_ffmpeg_waits_for_it_while_it_is_connecte
         job = await pool.app.enqueue("plain", {"argv": NEW})
         await pool.until("count(*) = 1 FROM rota.session_callers WHERE state = 'queued' AND refusing_builds <> '{}'")
         new.signal(signal.SIGTERM)
+        await pool.until("count(stopped_at) = 1 FROM rota.runner_connections WHERE gateway_instance = ''")
+        assert (await pool.app.status(job)).state != "failed", "the runner may be restarting"
+        await pool.database.fetch("UPDATE rota.runner_connections SET stopped_at = stopped_at - interval '1 minute'")
         with pytest.raises(rota.JobFailed, match="ProgramFailed"):
             await pool.result(job)
         assert await pool.database.fetch("SELECT FROM rota.failing_machines") == []

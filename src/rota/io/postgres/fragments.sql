@@ -353,6 +353,15 @@
          ELSE :"schema".machine_rank('runner', {j}.kind, {c}.runner_id, {r}.execution_id, {j}.tenant, {r}.last_try)
               + CASE WHEN {c}.build = ANY ({r}.refusing_builds) THEN :worst_rank ELSE 0 END END
 
+-- Whether the runner c, a row of runner_connections, has stopped so recently that it may be restarting.
+:may_return(c, now) =
+    ({c}.stopped_at > {now} - interval '30 seconds')
+
+-- Whether such a runner fits that job, and has none of these builds.
+:other_build_may_return(j, r, builds, now) =
+    EXISTS (SELECT FROM :"schema".runner_connections AS away
+            WHERE :may_return(away, {now}) AND away.build <> ALL ({builds}) AND :runner_fits(away, {j}, {r}))
+
 -- Whether the runner c leaves that job to another, busy or not, because that one has a better rank.
 :waits_for_other(c, j, r) =
     (SELECT own.rank > 0 AND EXISTS (SELECT FROM :"schema".connected_runners AS other

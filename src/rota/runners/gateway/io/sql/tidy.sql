@@ -1,6 +1,6 @@
 -- Deletes a batch of old nonces, expired rejections and pool secrets, pairing codes that expired a day ago, and
--- replicas that have not registered for a day. Also deletes the runners of replicas that have been silent for 10 minutes.
--- It also forgets the unserved sessions whose calling jobs have ended.
+-- replicas that have not registered for a day. Also deletes the runners of replicas that have been silent for 10 minutes,
+-- and those that have left. It also forgets the unserved sessions whose calling jobs have ended.
 -- Parameters: $1 nonce retention in seconds float8, $2 limit of nonces integer, $3 now timestamptz or null.
 -- Rows: one: removed (the number of deleted nonces).
 -- Locks: the deleted rows.
@@ -23,6 +23,7 @@ WITH clock AS MATERIALIZED (
         SELECT c.runner_id FROM :"schema".runner_connections AS c
         WHERE NOT EXISTS (SELECT FROM :"schema".gateways AS g CROSS JOIN clock
                           WHERE g.instance = c.gateway_instance AND g.seen_at > clock.now - interval '10 minutes')
+          AND :may_return(c, (SELECT clock.now FROM clock)) IS NOT TRUE
         FOR UPDATE SKIP LOCKED)
 ), unserved AS (
     UPDATE :"schema".runner_jobs SET unserved_at = NULL WHERE job_id = ANY (ARRAY(
