@@ -158,7 +158,7 @@ async def test_a_stop_uses_no_try_and_bad_input_fails_once_each_build_has_refuse
                 await pool.result(job)
             runners, credits = await pool.sessions(job)
             assert len(runners) == len(set(runners)) == builds and credits == 1
-            await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id WHERE takes_work")
+            await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id, stopped_at = NULL")
         assert await pool.result(await pool.app.enqueue("in_step", {"argv": BAD})) == "refused"
         for task, price in (("beside_a_step", 1), ("renamed", 2)):
             job = await pool.app.enqueue(task, {"argv": BAD})

@@ -167,8 +167,9 @@ class WorkerOptions:
     served: Served = ALL_QUEUES
     process_pool: bool = False
     consumer: Consumer | None = None
-    exec_machines: Callable[[], tuple[str, ...]] = tuple
     """Runs the jobs in place of their handlers."""
+    exec_machines: Callable[[], tuple[str, ...]] = tuple
+    """Returns the names of the exec servers that this process is connected to."""
 
 
 class Worker:
