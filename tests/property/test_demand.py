@@ -7,7 +7,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from rota.slots.client import demand
+from rota.slots.client import demand, events
 from rota.slots.client.demand import Demand
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
 from tests.invariants import check_demand
@@ -77,19 +77,19 @@ class Fleet(RuleBasedStateMachine):
         self.ends: dict[str, str] = {}
         self.searches: deque[str] = deque()
 
-    def apply(self, event: demand.Event) -> None:
+    def apply(self, event: events.Event) -> None:
         for command in self.demand.handle(event, self.now):
             match command:
-                case demand.Send(connection, message):
+                case events.Send(connection, message):
                     if connection in self.servers:
                         self.servers[connection].inbox.append(message)
-                case demand.Accept(connection, job_id):
+                case events.Accept(connection, job_id):
                     self.servers[connection].inbox.append(("job", job_id))
-                case demand.Requeue():
+                case events.Requeue():
                     pass
-                case demand.Search(job_id):
+                case events.Search(job_id):
                     self.searches.append(job_id)
-                case demand.Settle(job_id) | demand.Lose(job_id) | demand.Refuse(job_id) | demand.GiveUp(job_id):
+                case events.Settle(job_id) | events.Lose(job_id) | events.Refuse(job_id) | events.GiveUp(job_id):
                     assert job_id in self.open, "each want ends once"
                     self.open.remove(job_id)
                     self.ends[job_id] = type(command).__name__
@@ -107,27 +107,27 @@ class Fleet(RuleBasedStateMachine):
     def greets(self, number: int) -> None:
         if (at := self.pick(number)) is not None:
             self.servers[at].hello_sent = True
-            self.apply(demand.Announced(at, {0: None}, frozenset({"ocr"})))
+            self.apply(events.Announced(at, {0: None}, frozenset({"ocr"})))
 
     @rule(number=st.integers(0, 3))
     def drops(self, number: int) -> None:
         if (at := self.pick(number)) is not None:
             del self.servers[at]
-            self.apply(demand.Dropped(at))
+            self.apply(events.Dropped(at))
 
     @rule(wait_s=st.one_of(st.none(), st.floats(0.0, 5.0)))
     def wants(self, wait_s: float | None) -> None:
         self.jobs += 1
         job_id = f"j{self.jobs}"
         self.open.add(job_id)
-        self.apply(demand.SlotRequested(Want(job_id, "ocr"), None if wait_s is None else self.now + wait_s))
+        self.apply(events.SlotRequested(Want(job_id, "ocr"), None if wait_s is None else self.now + wait_s))
 
     @rule(number=st.integers(0, 50))
     def withdraws(self, number: int) -> None:
         if self.open:
             job_id = sorted(self.open)[number % len(self.open)]
             self.open.remove(job_id)
-            self.apply(demand.Withdrawn(job_id))
+            self.apply(events.Withdrawn(job_id))
 
     @rule(number=st.integers(0, 3))
     def server_receives(self, number: int) -> None:
@@ -146,7 +146,7 @@ class Fleet(RuleBasedStateMachine):
     @rule()
     def search_ends(self) -> None:
         if self.searches:
-            self.apply(demand.Searched(self.searches.popleft()))
+            self.apply(events.Searched(self.searches.popleft()))
 
     @rule(number=st.integers(0, 3), ending=st.sampled_from(["done", "refusal"]))
     def command_ends(self, number: int, ending: str = "done") -> None:
@@ -165,18 +165,18 @@ class Fleet(RuleBasedStateMachine):
     def deliver(self, at: int) -> None:
         match self.servers[at].outbox.popleft():
             case ("offer", str(job_id)):
-                self.apply(demand.Offered(at, job_id))
+                self.apply(events.Offered(at, job_id))
             case ("done", str(job_id)):
-                self.apply(demand.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
+                self.apply(events.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
             case ("refusal", str(job_id)):
-                self.apply(demand.CallEnded(at, job_id, Receipt(ended_by="refused"), may_move=True))
+                self.apply(events.CallEnded(at, job_id, Receipt(ended_by="refused"), may_move=True))
             case ("refuse", str(job_id), ErrorCode() as code):
-                self.apply(demand.Refused(at, job_id, code, ""))
+                self.apply(events.Refused(at, job_id, code, ""))
 
     @rule(seconds=st.floats(0.0, 2.0))
     def time_passes(self, seconds: float) -> None:
         self.now += seconds
-        self.apply(demand.Ticked())
+        self.apply(events.Ticked())
 
     @invariant()
     def invariants_hold(self) -> None:
@@ -205,7 +205,7 @@ class Fleet(RuleBasedStateMachine):
         self.now += demand.RETURN_S
         while self.searches:
             self.search_ends()
-        self.apply(demand.Ticked())
+        self.apply(events.Ticked())
         assert not self.open, f"lost: {self.open}"
         for server in self.servers.values():
             assert not server.offered and not server.running, "a slot leaked"

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Final
 
-from rota.slots.client import demand, pool
+from rota.slots.client import events, pool
 from rota.slots.client.demand import Demand
 from rota.slots.client.pool import Pool
 from rota.slots.messages import Done, Error, Hello, Job, Offer, Query, Receipt, Want, Work
@@ -282,7 +282,7 @@ class Client:
         self._numbers += 1
         job_id = f"{self.name}.{self._numbers}"
         self.calls[job_id] = call
-        self._apply(demand.SlotRequested(Want(job_id, call.service, call.priority)))
+        self._apply(events.SlotRequested(Want(job_id, call.service, call.priority)))
         self._tick_by(self.fleet.time.now + pool.TICK_S)
 
     def withdraws(self) -> None:
@@ -291,18 +291,18 @@ class Client:
             job_id = self.fleet.random.choice(sorted(self.calls))
             del self.calls[job_id]
             self.done += 1
-            self._apply(demand.Withdrawn(job_id))
+            self._apply(events.Withdrawn(job_id))
 
     def receive(self, link: Link, message: Any) -> None:
         match message:
             case Hello():
                 self._greeted(link, message)
             case Offer(job_id):
-                self._apply(demand.Offered(link.client_side_number, job_id))
+                self._apply(events.Offered(link.client_side_number, job_id))
             case Done(job_id, receipt):
-                self._apply(demand.CallEnded(link.client_side_number, job_id, receipt))
+                self._apply(events.CallEnded(link.client_side_number, job_id, receipt))
             case Error(code, text, job_id) if job_id is not None:
-                self._apply(demand.Refused(link.client_side_number, job_id, code, text))
+                self._apply(events.Refused(link.client_side_number, job_id, code, text))
 
     def lost(self, link: Link) -> None:
         self._forget(link)
@@ -315,12 +315,12 @@ class Client:
         self.links[link.client_side_number] = link
         self.fleet.reported_clients[id(link)] = hello.clients
         facts = frozenset(hello.services), hello.draining, hello.instance_id, hello.name
-        self._apply(demand.Announced(link.client_side_number, {link.address: None}, *facts))
+        self._apply(events.Announced(link.client_side_number, {link.address: None}, *facts))
 
     def _forget(self, link: Link) -> None:
         self.dialled.pop((link.address, link.pool_number), None)
         if self.links.pop(link.client_side_number, None) is not None:
-            self._apply(demand.Dropped(link.client_side_number))
+            self._apply(events.Dropped(link.client_side_number))
 
     def _apply_to_pool(self, address: int, event: Any) -> None:
         address_pool = self.pools[address]
@@ -358,21 +358,21 @@ class Client:
     def _apply(self, event: Any) -> None:
         for command in self.demand.handle(event, self.fleet.time.now):
             match command:
-                case demand.Send(connection, message):
+                case events.Send(connection, message):
                     if connection in self.links:
                         self.links[connection].send(message, to_client=False)
-                case demand.Accept(connection, job_id):
+                case events.Accept(connection, job_id):
                     self.links[connection].send(Job(job_id, Work()), to_client=False)
-                case demand.Search(job_id):
-                    self.fleet.time.after(0.0, lambda job_id=job_id: self._apply(demand.Searched(job_id)))
-                case demand.Settle(job_id, receipt):
+                case events.Search(job_id):
+                    self.fleet.time.after(0.0, lambda job_id=job_id: self._apply(events.Searched(job_id)))
+                case events.Settle(job_id, receipt):
                     call = self.calls.pop(job_id, None)
                     if call is not None and receipt.retryable:
                         self.fleet.time.after(1.0, lambda call=call: self.wants(call))
                         self.fleet.retries += 1
                     else:
                         self.done += call is not None
-                case demand.Lose(job_id) | demand.Refuse(job_id):
+                case events.Lose(job_id) | events.Refuse(job_id):
                     call = self.calls.pop(job_id)
                     self.fleet.retries += 1
                     self.fleet.time.after(1.0, lambda call=call: self.wants(call))
@@ -386,7 +386,7 @@ class Client:
         if self._tick_at is None or self._tick_at > self.fleet.time.now:
             return
         self._tick_at = None
-        self._apply(demand.Ticked())
+        self._apply(events.Ticked())
         for address in range(len(self.pools)):
             self._apply_to_pool(address, pool.Ticked(self.demand.waiting_since(address)))
         if self.demand.waiting():

@@ -12,7 +12,7 @@ from unittest.mock import patch
 from rota.interfaces.commands import Call
 from rota.interfaces.machines import Attempt
 from rota.io.without_loop import without_loop
-from rota.slots.client import claim_share, demand
+from rota.slots.client import claim_share, events
 from rota.slots.client.io import health
 from rota.slots.messages import Done, Receipt, Want
 from rota.slots.server.events import CommandEnded
@@ -80,7 +80,7 @@ class Server(fleet.Server):
 class Worker(fleet.Client):
     def __init__(self, pool, name):
         super().__init__(pool, name, len(pool.addresses))
-        self.health = health.ServerHealth(lambda failing: self._apply(demand.HealthChanged(failing)))
+        self.health = health.ServerHealth(lambda failing: self._apply(events.HealthChanged(failing)))
         self.health._best_effort = nullcontext  # Its timeout needs an event loop.
 
     def room(self):
@@ -99,7 +99,7 @@ class Worker(fleet.Client):
         call = Call("cut", name=job.name, tenant=job.tenant, _attempt=attempt, _health=self.fleet.store)
         want = Want(f"{job.name}.{job.epoch}", "cut", tenant=job.tenant)
         self.calls[want.job_id] = call
-        self._apply(demand.SlotRequested(want, None, without_loop(self.health.preference(call, self.demand.offering))))
+        self._apply(events.SlotRequested(want, None, without_loop(self.health.preference(call, self.demand.offering))))
 
     def wants(self, call):
         """Requeues a job that a server has handed back."""

@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 
 from rota.model.machines import FailingMachine
-from rota.slots.client.demand import (  # fmt: skip
+from rota.slots.client.demand import Demand
+from rota.slots.client.events import (
     Accept,
     Announced,
     CallEnded,
     Command,
-    Demand,
     Dropped,
     Event,
     GiveUp,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from rota.slots.client.demand import (
-    RETURN_S,
+from rota.slots.client.demand import RETURN_S
+from rota.slots.client.events import (
     Accept,
     CallEnded,
     CancelRequested,

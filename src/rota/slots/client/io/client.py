@@ -24,7 +24,7 @@ from rota.io import machine_waits, timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.model.metrics import ExecStats
-from rota.slots.client import claim_share, demand, pool
+from rota.slots.client import claim_share, events, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
@@ -136,7 +136,7 @@ class SlotClient:
             return
         ticking.cancel()
         for run in list(self._runs.values()):
-            self._apply(demand.Withdrawn(run.job_id))
+            self._apply(events.Withdrawn(run.job_id))
             run.fail(ExecLost(f"{run.call.service} was abandoned: this program is shutting down."))
         # Let the last messages be written before the sockets close.
         await asyncio.sleep(0)
@@ -191,7 +191,7 @@ class SlotClient:
                     await self._search(want, preference)
             if not run.has_ended:  # The client may have stopped meanwhile.
                 now = lease_clock()
-                self._apply(demand.SlotRequested(want, now + wait_s, preference))
+                self._apply(events.SlotRequested(want, now + wait_s, preference))
                 self._tick_by(now + min(wait_s, pool.TICK_S))
             if run.may_avoid:
                 self._notify_watchers()
@@ -204,7 +204,7 @@ class SlotClient:
             raise
         finally:
             if not run.has_ended or self._demand.placed_on(run.job_id) is not None:
-                self._apply(demand.Withdrawn(run.job_id))
+                self._apply(events.Withdrawn(run.job_id))
             del self._runs[run.job_id]
             await run.close()
             if not run.cancelled:
@@ -213,7 +213,7 @@ class SlotClient:
                     if verdict.error is not None:
                         call.moved()  # Each write can take seconds, which must not add up to a stall.
 
-    async def _search(self, want: Want, preference: demand.Preference) -> None:
+    async def _search(self, want: Want, preference: events.Preference) -> None:
         """Looks for a better server behind the addresses. A broken one has no backlog that would make a pool grow."""
         until = lease_clock() + SEARCH_S
         while self._ticking and lease_clock() < until and self._demand.lacks_good_server(want, preference):
@@ -233,14 +233,14 @@ class SlotClient:
             if not any(point.pool.is_dialling and (has_time or not point.failures) for point in self._endpoints):
                 break
             await asyncio.sleep(SEARCH_POLL_S)
-        self._apply(demand.Searched(job_id))
+        self._apply(events.Searched(job_id))
 
     def _dial_all(self) -> None:
         for endpoint in self._endpoints:
             self._apply_to_pool(endpoint, pool.Needed())
 
-    def _health_changed(self, failing: demand.Failing) -> None:
-        self._apply(demand.HealthChanged(failing))
+    def _health_changed(self, failing: events.Failing) -> None:
+        self._apply(events.HealthChanged(failing))
         self._notify_watchers()
 
     def _new_id(self, name: str | None) -> str:
@@ -250,7 +250,7 @@ class SlotClient:
         return f"{name}.{uuid4().hex[:16]}"
 
     def _stop_run(self, job_id: str) -> None:
-        self._apply(demand.CancelRequested(job_id))
+        self._apply(events.CancelRequested(job_id))
         run = self._runs[job_id]
         if self._demand.placed_on(job_id) is None and not run.has_ended:
             run.settle(Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled before it had a slot."))
@@ -259,7 +259,7 @@ class SlotClient:
         query = self._position_queries.get(job_id)
         if query is None:
             query = self._position_queries[job_id] = _PositionQuery(asyncio.get_running_loop().create_future())
-            query.missing = self._apply(demand.PositionRequested(job_id))
+            query.missing = self._apply(events.PositionRequested(job_id))
             query.future.add_done_callback(lambda _: self._position_queries.pop(job_id, None))
             if query.missing == 0:
                 query.future.set_result(None)
@@ -356,40 +356,40 @@ class SlotClient:
 
     # Driving the state machines
 
-    def _apply(self, event: demand.Event) -> int:
+    def _apply(self, event: events.Event) -> int:
         """Passes an event to the demand state machine and executes its commands. Returns their number."""
         commands = self._demand.handle(event, lease_clock())
         for command in commands:
             match command:
-                case demand.Send(connection, message):
-                    if isinstance(event, demand.Offered) and isinstance(message, Decline):
+                case events.Send(connection, message):
+                    if isinstance(event, events.Offered) and isinstance(message, Decline):
                         self._count_offer("surplus")
                     if (conn := self._connections.get(connection)) is not None:
                         conn.send(encode(message))
-                case demand.Accept(connection, job_id):
+                case events.Accept(connection, job_id):
                     self._count_offer("taken")
                     self._stats.grant.observe((lease_clock() - self._runs[job_id].wanted_at,))
                     self._runs[job_id].machine = self._demand.machines[connection]
                     self._send_job(self._connections[connection], self._runs[job_id])
-                case demand.Requeue(job_id):
+                case events.Requeue(job_id):
                     self._runs[job_id].requeue()
                     self._tick_by(lease_clock() + pool.TICK_S)
                     self._notify_watchers()
-                case demand.Search(job_id):
+                case events.Search(job_id):
                     self._spawn(self._search_last(job_id))
-                case demand.Settle(job_id, receipt):
+                case events.Settle(job_id, receipt):
                     run = self._runs[job_id]
                     self._run_times.observe(run.call.service, receipt.ended_by, receipt.duration_s)
                     run.settle(receipt)
-                case demand.Lose(job_id):
+                case events.Lose(job_id):
                     run = self._runs[job_id]
                     error = f"The connection to the exec server was lost while {run.call.service} ran."
                     run.fail(ExecLost(error))
                     run.verdicts.append(Verdict(run.machine, error))
-                case demand.Refuse(job_id, _, text):
+                case events.Refuse(job_id, _, text):
                     run = self._runs[job_id]
                     run.fail(ExecRefused(f"{run.call.service} was not run: {text}"))
-                case demand.GiveUp(job_id, offered):
+                case events.GiveUp(job_id, offered):
                     self._stats.no_slot += 1
                     self._runs[job_id].fail(self._no_slot(self._runs[job_id], offered=offered))
                 case _:
@@ -427,12 +427,12 @@ class SlotClient:
             work = run.open_pipes(pipes, self._options.pipe_host or conn.local_host)
         except PipeError as error:
             run.fail(NoSlot(str(error), after_s=TOO_MANY_PIPES_WAIT_S))
-            self._apply(demand.Withdrawn(run.job_id))
+            self._apply(events.Withdrawn(run.job_id))
             return
         try:
             frame = encode(Job(run.job_id, work), frame_bytes_max=conn.frame_bytes_max)
         except ProtocolError as error:
-            self._apply(demand.Unsendable(run.job_id, str(error)))
+            self._apply(events.Unsendable(run.job_id, str(error)))
             return
         conn.send(frame)
         call.moved()
@@ -487,7 +487,7 @@ class SlotClient:
     def _forget(self, conn: SocketConnection) -> None:
         self._connections.pop(conn.number, None)
         if self._hellos.pop(conn.number, None) is not None:
-            self._apply(demand.Dropped(conn.number))
+            self._apply(events.Dropped(conn.number))
             self._notify_watchers()
 
     def _on_ended(self, conn: SocketConnection, reason: str | NoBroker) -> None:
@@ -510,7 +510,7 @@ class SlotClient:
     def _dispatch(self, connection: int, message: ServerMessage) -> None:
         match message:
             case Offer(job_id):
-                self._apply(demand.Offered(connection, job_id))
+                self._apply(events.Offered(connection, job_id))
             case Done(job_id, receipt):
                 if self._demand.placed_on(job_id) == connection:
                     self._on_done(connection, self._runs[job_id], receipt)
@@ -524,7 +524,7 @@ class SlotClient:
                 if job_id is None:
                     log.warning("exec server refused a frame", code=code, error=text)
                 else:
-                    self._apply(demand.Refused(connection, job_id, code, text))
+                    self._apply(events.Refused(connection, job_id, code, text))
             case Hello() | Queued() | Overview():
                 pass
             case _:
@@ -533,7 +533,7 @@ class SlotClient:
     def _on_done(self, connection: int, run: ExecRun, receipt: Receipt) -> None:
         if receipt.ok:
             run.verdicts.append(Verdict(run.machine, None))
-            self._apply(demand.CallEnded(connection, run.job_id, receipt))
+            self._apply(events.CallEnded(connection, run.job_id, receipt))
             return
         error = error_of(run.call.service, receipt)
         is_draining = connection in self._hellos and self._hellos[connection].draining
@@ -545,7 +545,7 @@ class SlotClient:
             if not isinstance(error, ExecStopped):
                 error = ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S)
             run.fail(error)
-        self._apply(demand.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
+        self._apply(events.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
 
     def _ending_of(self, run: ExecRun, receipt: Receipt) -> Ending:
         if run.cancelled or run.has_ended or run.has_failed_here:
@@ -584,7 +584,7 @@ class SlotClient:
         services = frozenset(hello.services)
         missing = frozenset(hello.missing)
         self._apply(
-            demand.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name, missing)
+            events.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name, missing)
         )
         if has_changed:
             self._notify_watchers()
@@ -611,7 +611,7 @@ class SlotClient:
         legacy, endpoint.legacy = endpoint.legacy, None
         if legacy is not None:
             self._connections.pop(legacy.number, None)
-            self._apply(demand.Dropped(legacy.number))
+            self._apply(events.Dropped(legacy.number))
             legacy.close()
             self._closing_legacy = [*(conn for conn in self._closing_legacy if not conn.is_closed), legacy]
         if on:
@@ -637,7 +637,7 @@ class SlotClient:
         if endpoint.legacy is conn:
             self._connections[conn.number] = conn
             addresses = {endpoint.number: endpoint.address.service}
-            self._apply(demand.Announced(conn.number, addresses, None, instance=endpoint.address.shown))
+            self._apply(events.Announced(conn.number, addresses, None, instance=endpoint.address.shown))
 
     def _notify_watchers(self) -> None:
         for changed in list(self._watchers):
@@ -666,7 +666,7 @@ class SlotClient:
         for job_id in self._demand.waiting():
             # The wait for a slot is bounded, so it counts as progress. A job must not lose its lease while queued.
             self._runs[job_id].call.moved()
-        self._apply(demand.Ticked())
+        self._apply(events.Ticked())
         for endpoint in self._endpoints:
             self._apply_to_pool(endpoint, pool.Ticked(self._demand.waiting_since(endpoint.number)))
         if self._demand.awaits_server:

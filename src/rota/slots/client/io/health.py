@@ -20,7 +20,7 @@ from rota.interfaces.machines import HealthStore
 from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.slots.client.demand import Failing, Preference
+from rota.slots.client.events import Failing, Preference
 
 REFRESH_S: Final = 2.0
 """How long the list of failing servers is cached. Without failures, reading it is the only statement."""
