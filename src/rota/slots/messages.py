@@ -51,6 +51,13 @@ class EndedBy(StrEnum):
     BROKEN = "broken"  # One of its streams failed.
 
 
+class Fault(StrEnum):
+    """What has caused a refusal, if the exec server can tell."""
+
+    CALL = "call"  # It does not match the service's signature, so each server with that signature refuses it.
+    SERVER = "server"  # The server cannot run the service for this client, whatever the arguments and the input are.
+
+
 class Hello(Struct, frozen=True, tag_field="type", tag="HELLO", omit_defaults=True):
     """Describes the exec server. It is the first message on each connection, and is sent again on changes."""
 
@@ -62,6 +69,7 @@ class Hello(Struct, frozen=True, tag_field="type", tag="HELLO", omit_defaults=Tr
     frame_bytes_max: Count = FRAME_BYTES_MAX
     name: Name | None = None  # Unlike the instance ID, it survives a restart.
     missing: dict[str, str] = {}  # The program of each service that the server cannot start.
+    signatures: dict[str, str] = {}  # For each service, a digest of the rules that its calls must match.
 
 
 class Want(Struct, frozen=True, tag_field="type", tag="WANT", omit_defaults=True):
@@ -153,6 +161,7 @@ class Receipt(Struct, frozen=True, omit_defaults=True, kw_only=True):
     stdout_base64: str | None = None  # All of a short stdout that was not sent, if `stdout_prefix` cannot hold it.
     inputs: dict[str, FileReceipt] = {}
     outputs: dict[str, FileReceipt] = {}
+    fault: str | None = None  # A `Fault`. It only decides where a refused call goes, and is not public.
 
     @property
     def ok(self) -> bool:

@@ -62,6 +62,7 @@ async def real_exec_server(
         name,
         {service.name: service.waitgroup for service in config.services.values()},
         {group.name: group.processes for group in config.waitgroups.values()},
+        signatures={service.name: service.signature for service in config.services.values()},
         **rules,
     )
     legacy = LegacyRoutes()

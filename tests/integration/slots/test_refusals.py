@@ -87,6 +87,38 @@ async def test_a_refused_call_does_not_move_once_a_stream_among_its_inputs_was_r
             await call
 
 
+async def test_an_invalid_call_does_not_wait_for_a_busy_server_with_the_same_rules_or_an_absent_one():
+    async with server("gone") as gone:
+        port = gone.port
+    files = 'inputs = ["in"]\ninput_max = 2'
+    async with (
+        server("idle", more=files) as idle,
+        server("good", script="echo other", more=files) as good,
+        app_of(idle.port, good.port, port) as app,
+        busy(app, good),
+    ):
+        with pytest.raises(rota.ExecRefused, match="nothing"):
+            await app.run("echo", {"nothing": 1}, input=b"x")
+        with pytest.raises(rota.ExecRefused, match="over its limit"):
+            await app.run("echo", input=b"large")
+
+
+@pytest.mark.parametrize("is_announced", [True, False])
+async def test_a_call_whose_program_is_missing_waits_for_a_server_that_has_not_connected(is_announced):
+    async with server("gone") as gone:
+        port = gone.port
+    lacking = '[services.tool]\ncommand = ["/no/such/tool"]\nwaitgroup = "all"'
+    missing = {"tool": "/no/such/tool"} if is_announced else {}
+    async with server("bad", more=lacking, missing=missing) as bad, app_of(bad.port, port) as app:
+        call = asyncio.create_task(app.run("tool", check=False))
+        await until(lambda: app.exec_servers._demand.awaits_server)
+        if is_announced:
+            with pytest.raises(rota.NoSlot, match=f"can start tool.*:{port}"):
+                await app.run("tool", wait_s=0.01)
+        async with server("good", more=lacking.replace("/no/such/tool", "true"), port=port):
+            assert (await call).receipt.ok
+
+
 async def test_a_call_without_a_slot_raises_even_if_it_is_unchecked_and_unread():
     async with server("good") as good, app_of(good.port) as app:
         with pytest.raises(rota.NoSlot):

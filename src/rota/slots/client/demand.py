@@ -6,9 +6,10 @@ the commands running on it are lost: the other wants keep waiting, and are parke
 
 A want leaves out the servers that rest or on which its job has failed, while a better one is connected. See `rank`.
 
-A call that a server has refused waits for the servers that have not. Its refusal is final once none is left: none is
-connected, a search has found none, and none is expected back from a restart. A server that lacks the program is asked
-only then, and only if there is no refusal yet.
+A call that a server has refused waits for the servers that could answer differently. If the call is at fault, those
+need another signature for the service. Its refusal is final once none is left: none is connected, a search has found
+none, and none is expected back from a restart. If only servers are at fault, each address must have a server, too.
+A server that lacks the program is asked only then, and only if there is no refusal yet.
 
 A legacy address appears here as a connection that may offer any service.
 """
@@ -46,7 +47,7 @@ from rota.slots.client.events import (
     Unsendable,
     Withdrawn,
 )
-from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Unwant, Want
+from rota.slots.messages import Cancel, Decline, ErrorCode, Fault, Query, Receipt, Unwant, Want
 
 NOT_RUN: Final = frozenset({ErrorCode.NO_OFFER, ErrorCode.OFFER_EXPIRED})
 """Errors in reply to a JOB that mean the slot went to another want. The want can simply be parked again."""
@@ -76,6 +77,8 @@ class _Entry:
     is_cancelled: bool = False
     refused_by: set[int] = field(default_factory=set)
     """Connections that have refused or returned the call. It never goes there again."""
+    invalid_for: set[str] = field(default_factory=set)
+    """The signatures that the call does not match."""
     refusal: Settle | Refuse | None = None
     """How the call ends if no other server takes it."""
     search: Literal["not begun", "running", "ended"] = "not begun"
@@ -85,6 +88,8 @@ class _Entry:
 class Demand:
     """All wants of this process."""
 
+    addresses: Mapping[int, str | None] = field(default_factory=dict)
+    """The index of each configured address, with the only service to request there, or `None` for all."""
     _entries: dict[str, _Entry] = field(default_factory=dict)
     _connections: dict[int, Announced] = field(default_factory=dict)
     _full: set[int] = field(default_factory=set)
@@ -169,6 +174,19 @@ class Demand:
         """Returns the connected machines that offer a service and have its program."""
         return [self.machines[number] for number in self._ranks(Want("", service), Preference())]
 
+    def others(self, job_id: str, connection: int, receipt: Receipt) -> set[str]:
+        """Returns the connected machines that could end a call otherwise than this connection has."""
+        entry = self._entries[job_id]
+        service = entry.want.service
+        unmatched = self._unmatched(service, connection, receipt)
+        left = self._ranks_left(entry).keys() - {connection}
+        return {self.machines[number] for number in left if not self._has_signature(number, service, unmatched)}
+
+    def absent(self, service: str) -> list[int]:
+        """Returns the addresses that may be asked for a service, and have no connected server."""
+        connected = {address for server in self._connections.values() for address in server.addresses}
+        return [index for index, only in self.addresses.items() if only in (None, service) and index not in connected]
+
     def is_stranded(self, job_id: str) -> bool:
         """Returns whether a call is waiting, and no connected server that can start it is left to ask."""
         entry = self._entries.get(job_id)
@@ -176,7 +194,7 @@ class Demand:
 
     @property
     def awaits_server(self) -> bool:
-        """Whether a call waits for a server that is restarting."""
+        """Whether a call waits for a server that is restarting or has not connected."""
         return any(e.search == "ended" and e.placed is None and not e.parked for e in self._entries.values())
 
     def lacks_good_server(self, want: Want, preference: Preference) -> bool:
@@ -250,7 +268,20 @@ class Demand:
         ranks = self._ranks(entry.want, entry.preference)
         for number in entry.rejected_by | entry.refused_by:
             ranks.pop(number, None)
+        for number in list(ranks):
+            if self._has_signature(number, entry.want.service, entry.invalid_for):
+                del ranks[number]
         return ranks
+
+    def _has_signature(self, connection: int, service: str, signatures: set[str]) -> bool:
+        return self._connections[connection].signatures.get(service) in signatures
+
+    def _unmatched(self, service: str, connection: int, receipt: Receipt) -> set[str]:
+        """Returns the signature that a call does not match according to its receipt, or an empty set."""
+        signature = self._connections[connection].signatures.get(service)
+        if receipt.fault != Fault.CALL or signature is None:
+            return set()
+        return {signature}
 
     def _park(self, entry: _Entry) -> list[Command]:
         """Parks a waiting want on its best connections, and withdraws it from the others."""
@@ -274,7 +305,7 @@ class Demand:
         if entry.search == "not begun":
             entry.search = "running"
             return [*self._park_on(entry, set()), Search(want.job_id)]
-        if entry.search == "running" or self._expects_server(entry):
+        if entry.search == "running" or self._expects_server(entry) or self._awaits_address(entry):
             return self._park_on(entry, set())
         if entry.refusal is None:
             return self._park_on(entry, lacking)
@@ -287,6 +318,12 @@ class Demand:
         leaving += [server for server, left_at in self._departed.values() if self._now - left_at < RETURN_S]
         service = entry.want.service
         return any(server.can_start(service) and server.connection not in entry.refused_by for server in leaving)
+
+    def _awaits_address(self, entry: _Entry) -> bool:
+        """Returns whether nothing speaks against the call itself, and an address has no server to ask yet."""
+        if entry.refusal is not None and not _is_servers_fault(entry.refusal):
+            return False
+        return bool(self.absent(entry.want.service))
 
     def _searched(self, job_id: str) -> list[Command]:
         entry = self._entries.get(job_id)
@@ -395,6 +432,8 @@ class Demand:
             return [refusal]
         if not self._connections[connection].draining:  # Otherwise the call may wait for its restart.
             entry.refused_by.add(connection)
+            if isinstance(refusal, Settle):
+                entry.invalid_for |= self._unmatched(entry.want.service, connection, refusal.receipt)
         entry.parked.discard(connection)
         if self._outweighs(refusal, entry, connection):
             entry.refusal = refusal
@@ -409,7 +448,9 @@ class Demand:
         """Returns whether the caller should get this refusal and not the one before it."""
         if entry.refusal is None or _is_temporary(refusal):
             return True
-        return not (_is_temporary(entry.refusal) or self._rests_for(entry.want, self.machines[connection]))
+        if _is_temporary(entry.refusal) or _is_servers_fault(refusal):
+            return False
+        return _is_servers_fault(entry.refusal) or not self._rests_for(entry.want, self.machines[connection])
 
     def _refused(self, event: Refused) -> list[Command]:
         entry = self._entries.get(event.job_id)
@@ -440,7 +481,8 @@ class Demand:
         commands: list[Command] = []
         for job_id, entry in list(self._entries.items()):
             if entry.placed is None and entry.give_up_at is not None and now >= entry.give_up_at:
-                offered = self.offers(entry.want.service)
+                lacks_server = self.is_stranded(job_id) and self._awaits_address(entry)
+                offered = self.offers(entry.want.service) and not lacks_server
                 commands += self._unpark(entry, set(entry.parked))
                 commands.append(GiveUp(job_id, offered))
                 del self._entries[job_id]
@@ -463,6 +505,11 @@ class Demand:
 def _is_temporary(refusal: Settle | Refuse) -> bool:
     """Returns whether the server may run the call later, whatever the others answer."""
     return isinstance(refusal, Settle) and refusal.receipt.retryable
+
+
+def _is_servers_fault(refusal: Settle | Refuse) -> bool:
+    """Returns whether the server would have refused any call of the service."""
+    return isinstance(refusal, Settle) and refusal.receipt.fault == Fault.SERVER
 
 
 def _worse(ranks: Mapping[int, int]) -> set[int]:

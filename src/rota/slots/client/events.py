@@ -66,6 +66,7 @@ class Announced(Struct, frozen=True):
         instance: Identifies this start of the server.
         name: Stays the same when the server restarts, if it has one.
         missing: The services whose program it lacks.
+        signatures: For each service, a digest of the rules that its calls must match, if the server sends one.
     """
 
     connection: int
@@ -75,6 +76,7 @@ class Announced(Struct, frozen=True):
     instance: str = ""
     name: str | None = None
     missing: frozenset[str] = frozenset()
+    signatures: Mapping[str, str] = {}
 
     def offers(self, service: str) -> bool:
         """Returns whether a want for this service may be parked on this connection."""
@@ -192,7 +194,7 @@ class Refuse(Struct, frozen=True):
 
 
 class GiveUp(Struct, frozen=True):
-    """Command: fail the call, because no slot came in time. `offered` is whether any server offers the service."""
+    """Command: fail the call, because no slot came in time. `offered` is whether a server could have run it."""
 
     job_id: str
     offered: bool

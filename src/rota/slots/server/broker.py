@@ -129,6 +129,7 @@ class Broker:
         return messages.Hello(
             self.rules.instance_id, dict(self.rules.services), dict(self.rules.waitgroups), self._clients_count,
             self.draining, self.rules.frame_bytes_max, name=self.name, missing=dict(self.rules.missing),
+            signatures=dict(self.rules.signatures),
         )  # fmt: skip
 
     # Configuration

@@ -29,6 +29,7 @@ class Rules:
         fast_reserve: Whether some slots are reserved for quick services.
         frame_bytes_max: The largest frame that this exec server accepts.
         missing: The program of each service that cannot be started on this machine.
+        signatures: The `Service.signature` of each service.
     """
 
     instance_id: str
@@ -43,3 +44,4 @@ class Rules:
     fast_reserve: bool = True
     frame_bytes_max: int = messages.FRAME_BYTES_MAX
     missing: Mapping[str, str] = field(default_factory=dict)
+    signatures: Mapping[str, str] = field(default_factory=dict)

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX, EndedBy, FileReceipt, Receipt
+from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX, EndedBy, Fault, FileReceipt, Receipt
 from rota.slots.server.output import Stderr, Stdout
 
 EXTERNAL_SIGNALS: Final = frozenset({"SIGKILL", "SIGTERM", "SIGHUP", "SIGINT", "SIGPWR"})
@@ -22,6 +22,7 @@ class Reason(Struct, frozen=True):
     ended_by: EndedBy
     error: str
     retryable: bool = False
+    fault: Fault | None = None
 
 
 class RunFacts(Struct, frozen=True):
@@ -80,12 +81,13 @@ def receipt(facts: RunFacts) -> Receipt:
         stdout_base64=base64.b64encode(prefix).decode() if withheld and prefix_text.encode() != prefix else None,
         inputs=dict(facts.inputs),
         outputs=dict(facts.outputs),
+        fault=None if facts.reason is None else facts.reason.fault,
     )
 
 
-def refused(error: str, *, retryable: bool = False) -> Receipt:
+def refused(error: str, *, retryable: bool = False, fault: Fault | None = None) -> Receipt:
     """Returns the receipt of a command that was never started."""
-    return Receipt(ended_by=EndedBy.REFUSED, error=error, retryable=retryable)
+    return Receipt(ended_by=EndedBy.REFUSED, error=error, retryable=retryable, fault=fault)
 
 
 def succeeded(status: int | None, reason: Reason | None, success_codes: Collection[int] = ()) -> bool:

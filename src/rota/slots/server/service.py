@@ -7,7 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+import msgspec
+
 from rota.errors import ArgumentsError
+from rota.slots.digest import digest_of
 from rota.slots.server.files import Files
 from rota.slots.server.output import STDERR_BYTES_MAX
 from rota.slots.server.template import (
@@ -36,6 +39,8 @@ DATA_MARGIN_BYTES: Final = 512 * 1024**2
 The kernel also counts memory that is reserved but never touched, such as the stacks of 64 threads, and that should not
 make a command fail.
 """
+SIGNATURE_DIGITS: Final = 16
+"""The length of a signature. Every HELLO has one for each service, and only a few are ever compared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +135,23 @@ class Service:
         """The program: an absolute path, or a name that is looked up on the exec server's PATH."""
         return "".join(piece.literal for piece in self.template.words[0])
 
+    @property
+    def signature(self) -> str:
+        """A digest of the rules that a call must match. Two services with the same one refuse the same calls.
+
+        Clients see it, so it leaves out all that may hold a secret: the command's words, `env` and default values.
+        """
+        template = self.template
+        rules = (
+            [(name, _accepted(declared)) for name, declared in template.types.items()],
+            {name: declared and _accepted(declared) for name, declared in template.options.items()},
+            {name: _accepted(declared) for name, declared in self.env_types.items()},
+            template.leading_placeholders(),
+            self.files,
+            self.limits.input_bytes_max,
+        )
+        return digest_of(msgspec.json.encode(rules, order="deterministic"))[-SIGNATURE_DIGITS:]
+
     def plan(
         self,
         args: Arguments,
@@ -184,3 +206,8 @@ class Service:
         if sum(len(name) + len(value.encode()) + 2 for name, value in env.items()) > ARGUMENTS_BYTES_MAX:
             raise ArgumentsError(f"The environment is over {ARGUMENTS_BYTES_MAX:,} bytes.")
         return env
+
+
+def _accepted(declared: ArgumentType) -> ArgumentType:
+    """Returns a type without the value of its default."""
+    return declared if declared.default is None else replace(declared, default="")

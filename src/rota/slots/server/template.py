@@ -10,6 +10,7 @@ import re
 import string
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import Final, Literal
 
 from rota.errors import ArgumentsError
@@ -251,6 +252,11 @@ class Template:
                 f"The arguments are over {ARGUMENTS_BYTES_MAX:,} bytes: send large data through stdin."
             )
         return Filled(tuple(argv), tuple(paths))
+
+    def leading_placeholders(self) -> list[str]:
+        """Returns the placeholders that begin a word before `--`, where the program could take them for options."""
+        words = takewhile(lambda word: word != (Piece("--"),), self.words)
+        return [word[0].placeholder for word in words if word[0].placeholder and not word[0].literal]
 
     def _rest(self, given: Sequence[Value], paths: list[tuple[str, str]]) -> list[str]:
         """Returns the words for `{*}`, and adds their path arguments to `paths`."""

@@ -17,12 +17,14 @@ from rota.slots.client.events import (
     Settle,
     Ticked,
 )
-from rota.slots.messages import Receipt, Unwant, Want
+from rota.slots.messages import Fault, Receipt, Unwant, Want
 from tests.unit.slots.client.test_demand import Harness
 
 WANT = Want("j", "ocr")
 REFUSAL = Receipt(ended_by="refused", error="unknown argument")
 FULL = Receipt(ended_by="refused", error="full disk", retryable=True)
+INVALID = Receipt(ended_by="refused", error="unknown argument", fault=Fault.CALL)
+UNABLE = Receipt(ended_by="refused", error="cannot be started", fault=Fault.SERVER)
 MISSING = frozenset({"ocr"})
 
 
@@ -118,3 +120,48 @@ def test_if_no_server_has_the_program_one_of_them_refuses_the_call():
     assert harness.wants("j") == [Search("j")]
     assert harness(Searched("j")) == [Send(1, WANT)]
     assert refuses(harness, 1) == [Requeue("j"), Settle("j", REFUSAL)]
+
+
+@pytest.mark.parametrize(
+    ("receipt", "first", "second", "is_asked"),
+    [
+        (INVALID, {"ocr": "a"}, {"ocr": "a"}, False),
+        (INVALID, {"ocr": "a"}, {"ocr": "b"}, True),
+        (INVALID, {"ocr": "a"}, {}, True),
+        (INVALID, {}, {}, True),
+        *[(receipt, {"ocr": "a"}, {"ocr": "a"}, True) for receipt in (REFUSAL, FULL, UNABLE)],
+    ],
+)
+def test_an_invalid_call_is_invalid_for_each_server_with_the_same_signature(receipt, first, second, is_asked):
+    harness = Harness()
+    harness.hello(1, signatures=first)
+    harness.hello(2, signatures=second, instance="second")
+    harness.wants("j")
+    assert harness.demand.others("j", 1, receipt) == ({"second"} if is_asked else set())
+    assert refuses(harness, 1, receipt) == [Requeue("j"), Send(2, WANT) if is_asked else Search("j")]
+
+
+def test_a_missing_program_is_final_once_each_address_has_a_server():
+    harness = Harness()
+    harness.demand.addresses = {0: None, 1: None, 2: "another service"}
+    harness.hello(1, missing=MISSING)
+    harness.wants("j")
+    harness.wants("short", give_up_at=harness.now + RETURN_S)
+    assert harness(Searched("j")) == []
+    harness.now += RETURN_S
+    assert harness(Ticked()) == [GiveUp("short", offered=False)]
+    assert harness.hello(2, address=1, missing=MISSING) == [Send(1, WANT), Send(2, WANT)]
+    assert refuses(harness, 1, UNABLE) == [Requeue("j"), Settle("j", UNABLE)]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "final"),
+    [(UNABLE, UNABLE, None), (UNABLE, INVALID, INVALID), (INVALID, UNABLE, INVALID), (REFUSAL, UNABLE, REFUSAL)],
+)
+def test_a_call_waits_for_an_absent_server_only_if_it_is_not_at_fault(first, second, final):
+    harness = with_servers(2)
+    harness.demand.addresses = dict.fromkeys([1, 2, 3])
+    harness.wants("j")
+    refuses(harness, 1, first)
+    refuses(harness, 2, second)
+    assert harness(Searched("j")) == ([] if final is None else [Settle("j", final)])

@@ -97,7 +97,7 @@ class SlotClient:
     def __init__(self, options: ClientOptions, *, random: Random | None = None) -> None:
         self._options = options
         self._random = random or Random()  # noqa: S311 - jitter
-        self._demand = Demand()
+        self._demand = Demand({number: address.service for number, address in enumerate(options.addresses)})
         self._health = ServerHealth(self._health_changed)
         self._run_times = RunTimes()
         self._endpoints = [
@@ -162,7 +162,7 @@ class SlotClient:
             endpoint.connections.clear()
             endpoint.legacy = None
             endpoint.pool = Pool(self._random, connections_max=self._options.connections_max)
-        self._demand = Demand()
+        self._demand = Demand(self._demand.addresses)
         self._health = ServerHealth(self._health_changed)
         # The client may be restarted on another event loop.
         self._wake, self._tick_at = asyncio.Event(), None
@@ -402,8 +402,10 @@ class SlotClient:
     def _no_slot(self, run: ExecRun, *, offered: bool) -> NoSlot:
         call = run.call
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
-        taken = f"every slot for {call.service} was taken for {wait_s:g} s"
-        reason = taken if offered else self.unavailable_reason(call.service) or taken
+        if offered:
+            reason = f"every slot for {call.service} was taken for {wait_s:g} s"
+        else:
+            reason = self.unavailable_reason(call.service) or self._absence_reason(call.service)
         # The time that it has waited counts, so that a call with a short `wait_s` does not repeat its task more often.
         after_s = max(NO_OTHER_SLOT_WAIT_S, NO_SLOT_WAIT_S - wait_s) if offered and run.may_avoid else NO_SLOT_WAIT_S
         return NoSlot(f"No slot came in time: {reason}.", after_s=after_s)
@@ -415,11 +417,11 @@ class SlotClient:
         if self._hellos:
             known = sorted({name for hello in self._hellos.values() for name in hello.services})
             return f"no connected exec server offers {service} (they offer {', '.join(known) or 'nothing'})"
-        shown = "; ".join(
-            endpoint.address.shown + ("" if endpoint.error is None else f": {endpoint.error}")
-            for endpoint in self._endpoints
-        )
-        return f"no exec server is connected ({shown})"
+        return f"no exec server is connected ({_with_errors(self._endpoints)})"
+
+    def _absence_reason(self, service: str) -> str:
+        absent = [self._endpoints[number] for number in self._demand.absent(service)]
+        return f"no connected exec server can start {service}, and another is absent ({_with_errors(absent)})"
 
     def _send_job(self, conn: Connection, run: ExecRun) -> None:
         call, pipes = run.call, self._pipes[self._bind_host(conn)]
@@ -540,14 +542,14 @@ class SlotClient:
         is_stopping = is_draining and isinstance(error, ExecStopped)
         if not is_stopping and receipt.ended_by not in (EndedBy.CANCELLED, EndedBy.STOPPED):
             run.verdicts.append(Verdict(run.machine, str(error), refused=receipt.ended_by == EndedBy.REFUSED))
-        ending = self._ending_of(run, receipt)
+        ending = self._ending_of(connection, run, receipt)
         if ending is Ending.HAND_BACK:
             if not isinstance(error, ExecStopped):
                 error = ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S)
             run.fail(error)
         self._apply(events.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
 
-    def _ending_of(self, run: ExecRun, receipt: Receipt) -> Ending:
+    def _ending_of(self, connection: int, run: ExecRun, receipt: Receipt) -> Ending:
         if run.cancelled or run.has_ended or run.has_failed_here:
             return Ending.DELIVER
         call = run.call
@@ -556,7 +558,8 @@ class SlotClient:
             is_trial=run.machine == run.trial,
             may_repeat=call._attempt.may_repeat,
             can_resend=run.can_resend(receipt),
-            has_other_server=not failed_on.issuperset(self._demand.offering(call.service)),
+            has_other_server=bool(self._demand.others(run.job_id, connection, receipt) - failed_on),
+            has_absent_server=bool(self._demand.absent(call.service)),
         )
         return ending_of(receipt, facts)
 
@@ -581,11 +584,17 @@ class SlotClient:
         has_changed = self._hellos.get(conn.number) != hello
         self._hellos[conn.number], self._connections[conn.number] = hello, conn
         addresses = {endpoint.number: endpoint.address.service for endpoint, _ in users}
-        services = frozenset(hello.services)
-        missing = frozenset(hello.missing)
-        self._apply(
-            events.Announced(conn.number, addresses, services, hello.draining, hello.instance_id, hello.name, missing)
+        announced = events.Announced(
+            conn.number,
+            addresses,
+            frozenset(hello.services),
+            draining=hello.draining,
+            instance=hello.instance_id,
+            name=hello.name,
+            missing=frozenset(hello.missing),
+            signatures=hello.signatures,
         )
+        self._apply(announced)
         if has_changed:
             self._notify_watchers()
 
@@ -681,6 +690,13 @@ class SlotClient:
         if self._tick_at is None or at < self._tick_at:
             self._tick_at = at
             self._wake.set()
+
+
+def _with_errors(endpoints: Sequence[Endpoint]) -> str:
+    """Lists addresses, each with the error of its last attempt to connect."""
+    return "; ".join(
+        endpoint.address.shown + ("" if endpoint.error is None else f": {endpoint.error}") for endpoint in endpoints
+    )
 
 
 def _store_position(run: ExecRun, future: asyncio.Future[QueuePosition | None]) -> None:

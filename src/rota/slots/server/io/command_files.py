@@ -18,7 +18,7 @@ from rota.errors import PipeError
 from rota.io.tree import opened_folder, walk
 from rota.slots.digest import Digest
 from rota.slots.folders import DEPTH_MAX, check_limits, check_path, header_line, is_folder
-from rota.slots.messages import EndedBy, FileReceipt
+from rota.slots.messages import EndedBy, Fault, FileReceipt
 from rota.slots.server.files import Routes
 from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.receipts import Reason
@@ -32,9 +32,9 @@ MEASURE_PAUSE_S: Final = 0.0005
 class FileProblem(Exception):
     """A file could not be transferred. `reason` goes into the receipt."""
 
-    def __init__(self, ended_by: EndedBy, error: str, *, retryable: bool = False) -> None:
+    def __init__(self, ended_by: EndedBy, error: str, *, retryable: bool = False, fault: Fault | None = None) -> None:
         super().__init__(error)
-        self.reason = Reason(ended_by, error, retryable)
+        self.reason = Reason(ended_by, error, retryable, fault)
 
 
 class CommandFiles:
@@ -137,7 +137,8 @@ class CommandFiles:
             nonlocal count
             count += len(piece)
             if count > (bytes_max := self._limits.input_bytes_max):
-                raise FileProblem(EndedBy.REFUSED, f"The input file '{name}' is over its limit of {bytes_max:,} bytes.")
+                error = f"The input file '{name}' is over its limit of {bytes_max:,} bytes."
+                raise FileProblem(EndedBy.REFUSED, error, fault=Fault.CALL)
             digest.update(piece)
             try:
                 await asyncio.to_thread(file.write, piece)

@@ -19,7 +19,7 @@ from rota.io.process.subreapers.messages import CommandExited, Outputs, RunComma
 from rota.io.process.subreapers.subreaper_pool import Subreaper, SubreaperDied
 from rota.io.process.trees.usage import SAMPLE_INTERVAL_S, UsageSample
 from rota.model.stall import StallDetector
-from rota.slots.messages import EndedBy, Receipt
+from rota.slots.messages import EndedBy, Fault, Receipt
 from rota.slots.server.files import Routes
 from rota.slots.server.io.command_files import CommandFiles, FileProblem
 from rota.slots.server.io.pipe_client import PipeClient
@@ -296,7 +296,7 @@ class CommandRun:
         if self._files is not None:
             self._files.close()
         assert self._on_done is not None, "the command has been started"
-        self._on_done(self._receipt() if self._refusal is None else refused(self._refusal))
+        self._on_done(self._receipt() if self._refusal is None else refused(self._refusal, fault=Fault.SERVER))
 
     def _take(self, stdout: bytes, stderr: bytes) -> None:
         if stdout:

@@ -20,7 +20,7 @@ from rota.io.logs.log import get_logger
 from rota.io.process.subreapers.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
 from rota.io.process.trees.usage import NO_USAGE, SAMPLE_INTERVAL_S, proportional_memory_bytes, sample_usage
 from rota.io.scratch import Scratch
-from rota.slots.messages import EndedBy, Receipt, Work
+from rota.slots.messages import EndedBy, Fault, Receipt, Work
 from rota.slots.server.io.command_run import CommandRun, cannot_start
 from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.io.state_files import RunningRecord
@@ -143,7 +143,9 @@ class Commands:
         service = self._services.get(name)
         if service is None:
             available = ", ".join(self._services)
-            self._ended(job_id, refused(f"There is no service '{name[:80]}' here: there are {available}."))
+            self._ended(
+                job_id, refused(f"There is no service '{name[:80]}' here: there are {available}.", fault=Fault.SERVER)
+            )
             return
         self._record.open()
         subject = subject_of(name, job) if self._record.enabled else ""
@@ -163,14 +165,16 @@ class Commands:
         try:
             plan = service.plan(job.args, scratch=folder, slot=slot, env=job.env, timeout_s=job.timeout_s)
             routes = service.files.routes(job)
-            self._check(plan, job)
+            refusal = self._refuse_pipes(job) or _refuse_paths(plan)
         except ArgumentsError as error:
-            self._scratch.give_back(folder)
-            self._ended(job_id, refused(str(error)))
-            return
+            refusal = refused(str(error), fault=Fault.CALL)
         except BaseException:
             self._scratch.give_back(folder)
             raise
+        if refusal is not None:
+            self._scratch.give_back(folder)
+            self._ended(job_id, refusal)
+            return
         if service.slot_numbers:
             self._slots[job_id] = service.waitgroup, slot
         self._launch(_Job(job_id, subject, folder, CommandRun(routes, plan, folder, self._pipe_client)))
@@ -228,15 +232,15 @@ class Commands:
             self._idle.set()
         self._ended(job.id, receipt)
 
-    def _check(self, plan: Plan, job: Work) -> None:
-        self._pipe_client.check("stdin", job.stdin)
-        self._pipe_client.check("stdout", job.stdout)
-        for name, url in (*job.inputs.items(), *job.outputs.items()):
-            self._pipe_client.check(f"pipe for '{name}'", url)
-        for path, folder in plan.paths:
-            # A symlink inside the folder may point outside it.
-            if not Path(os.path.realpath(path)).is_relative_to(os.path.realpath(folder)):
-                raise ArgumentsError(f"The path leads out of {folder}, so it is refused.")
+    def _refuse_pipes(self, job: Work) -> Receipt | None:
+        try:
+            self._pipe_client.check("stdin", job.stdin)
+            self._pipe_client.check("stdout", job.stdout)
+            for name, url in (*job.inputs.items(), *job.outputs.items()):
+                self._pipe_client.check(f"pipe for '{name}'", url)
+        except ArgumentsError as error:
+            return refused(str(error), fault=Fault.SERVER)
+        return None
 
     async def _watch(self) -> None:
         while self._running:
@@ -267,13 +271,21 @@ class Commands:
             self._moved(job_id, moved)
 
 
+def _refuse_paths(plan: Plan) -> Receipt | None:
+    for path, folder in plan.paths:
+        # A symlink inside the folder may point outside it.
+        if not Path(os.path.realpath(path)).is_relative_to(os.path.realpath(folder)):
+            return refused(f"The path leads out of {folder}, so it is refused.")
+    return None
+
+
 def _no_scratch(service: Service, job: Work, error: OSError) -> Receipt:
     """Refuses a call for lack of a scratch folder. An invalid call is refused for good, as on a healthy server."""
     try:
         service.plan(job.args, scratch="", env=job.env, timeout_s=job.timeout_s)
         service.files.routes(job)
     except ArgumentsError as invalid:
-        return refused(str(invalid))
+        return refused(str(invalid), fault=Fault.CALL)
     advice = "Free some disk" if error.errno in DISK_FULL else "Check server.scratch"
     return refused(f"No scratch folder can be made: {error.strerror} ({error.filename}). {advice}.", retryable=True)
 

@@ -58,6 +58,7 @@ def rules_of(config: ExecConfig, instance_id: str) -> Rules:
         fast_reserve=server.fast_reserve,
         frame_bytes_max=server.frame_bytes_max,
         missing=missing_programs(config),
+        signatures={name: service.signature for name, service in config.services.items()},
     )
 
 
