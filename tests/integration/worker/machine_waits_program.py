@@ -139,6 +139,26 @@ if os.environ["MACHINE"] == "exec":
     async def step_with_its_own_loop(ctx):
         await limited(ctx, lambda: asyncio.run(use(ctx)), read_only=True)
 
+    @task(ONLY_WAIT)
+    async def reports_its_position(ctx):
+        async def report(run):
+            while True:
+                await run.position()
+                await asyncio.sleep(0.1)
+
+        note_start(ctx)
+        async with ctx.exec("busy") as run:
+            reporter = asyncio.create_task(report(run))
+            await run.started()
+            reporter.cancel()
+
+    @task(ONLY_WAIT)
+    async def pipes(ctx):
+        note_start(ctx)
+        async with ctx.exec("busy") as first:
+            await first.started()
+            await ctx.run("copy", input=first.stdout)
+
     @task(ALSO_WORK)
     async def command_runs_too(ctx):
         async with ctx.exec("hang"):

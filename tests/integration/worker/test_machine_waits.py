@@ -23,6 +23,9 @@ waitgroup = "scarce"
 [services.busy]
 command = ["true"]
 waitgroup = "scarce"
+[services.copy]
+command = ["cat"]
+waitgroup = "plenty"
 [services.hang]
 command = ["sleep", "600"]
 waitgroup = "plenty"

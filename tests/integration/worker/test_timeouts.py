@@ -251,6 +251,22 @@ async def test_a_blocking_coroutine_that_cannot_be_interrupted_fails_when_it_ret
     assert row.state is State.FAILED and "the event loop was blocked" in row.last_error
 
 
+@pytest.mark.parametrize("awaits", ["sleep", "result", "results"])
+async def test_a_timeout_in_gather_or_result_does_not_blame_a_blocked_loop(bench, awaits):
+    @bench.app.job(timeout_s=0.2, max_tries=1)
+    async def waits(ctx: rota.Context):
+        if awaits == "sleep":
+            await asyncio.gather(asyncio.sleep(600), asyncio.sleep(600))
+        elif awaits == "result":
+            await bench.app.result(ctx.job.id)
+        else:
+            await asyncio.gather(bench.app.result(ctx.job.id), return_exceptions=True)
+
+    async with working(bench.app):
+        row = await bench.ends((await bench.app.enqueue(waits)).id)
+    assert row.last_error.startswith("JobTimeout") and "blocked" not in row.last_error
+
+
 async def test_a_job_from_another_program_fails_if_its_handler_needs_a_thread(bench):
     bench.app.job(isolation="thread", max_tries=3)(where)
     job_id = await bench.value("SELECT id FROM rota.enqueue('where', timeout_s => 5)")

@@ -188,7 +188,8 @@ class TryTimeout:
             self.exceeded = self.expired
             cancelled_by_caller = self._timers is not None and self._timers.stop()
         if self._timers is None or not self._timers.abandoned:
-            return self._conclude(*ended, detail="" if owns_thread else NOT_INTERRUPTED)
+            was_cancelled = self._timers is not None and self._timers.has_cancelled
+            return self._conclude(*ended, detail="" if owns_thread or was_cancelled else NOT_INTERRUPTED)
         with suppress(Exception, asyncio.CancelledError):
             # This runs the remaining `finally` blocks, each up to its first `await`.
             coroutine.close()
@@ -285,6 +286,11 @@ class _Timers:
         self._timeout, self._task = timeout, task
         self._cancellations = 0
         self._timer = task.get_loop().call_later(timeout.left_s, self._interrupt)
+
+    @property
+    def has_cancelled(self) -> bool:
+        """Whether the task was cancelled at the limit, which shows that the event loop was running."""
+        return self._cancellations > 0
 
     def stop(self) -> bool:
         """Withdraws the timer and its cancellations. Returns whether the task was also cancelled by someone else."""
