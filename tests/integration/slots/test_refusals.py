@@ -1,6 +1,7 @@
 """A call that one exec server refuses, stops or fails as a trial goes to another, without the task noticing."""
 
 import asyncio
+import errno
 import signal
 from contextlib import asynccontextmanager
 
@@ -229,6 +230,31 @@ async def test_an_unchecked_command_that_a_shutdown_stops_runs_elsewhere(migrate
                 await bad.stop()
             assert await bench.app.result(job, timeout_s=WAIT_S) == "hi"
         assert await MachineStore(await bench.app.database()).failing() == []
+
+
+@pytest.mark.ci
+async def test_a_full_disk_requeues_an_unchecked_call_while_a_server_is_absent(migrated_dsn, monkeypatch):
+    monkeypatch.setattr(client, "STOPPED_WAIT_S", 0.01)
+    starts = []
+
+    def full():
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    async with server("bad") as bad, server("gone") as gone, bench_of(migrated_dsn, bad, gone) as bench:
+        port = gone.port
+        await gone.stop()
+        monkeypatch.setattr(bad.driver.runner._scratch, "take", full)
+
+        @bench.app.job(max_tries=1)
+        async def echo(ctx: rota.Context) -> str:
+            starts.append(ctx.job.id)
+            return (await ctx.run("echo", TEXT, check=False)).output.decode()
+
+        async with bench.working():
+            job = await bench.app.enqueue("echo")
+            await until(lambda: len(starts) > 1)
+            async with server("good", port=port):
+                assert await bench.app.result(job, timeout_s=WAIT_S) == "hi"
 
 
 @pytest.mark.ci

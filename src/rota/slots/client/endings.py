@@ -27,14 +27,12 @@ class CallFacts(Struct, frozen=True, kw_only=True):
         may_repeat: Whether it belongs to a job that may run more than once.
         can_resend: Whether its input can be read again, and none of its output has been passed on.
         has_other_server: Whether a server is connected that could run it, and on which its job has not failed.
-        has_absent_server: Whether an address has no connected server.
     """
 
     is_trial: bool
     may_repeat: bool
     can_resend: bool
     has_other_server: bool
-    has_absent_server: bool = False
 
 
 def ending_of(receipt: Receipt, call: CallFacts) -> Ending:
@@ -44,14 +42,13 @@ def ending_of(receipt: Receipt, call: CallFacts) -> Ending:
     is_failed_trial = call.is_trial and call.may_repeat
     if receipt.ended_by != EndedBy.REFUSED and not is_failed_trial:
         return Ending.DELIVER
-    is_temporary = receipt.ended_by == EndedBy.REFUSED and receipt.retryable
-    may_await_server = call.may_repeat and call.has_absent_server
-    if may_await_server and is_temporary and not call.has_other_server:
-        return Ending.HAND_BACK  # This server may recover before the absent one connects.
     if call.can_resend:
         return Ending.MOVE
     if call.may_repeat and call.has_other_server:
         return Ending.HAND_BACK
-    if may_await_server and receipt.fault == Fault.SERVER:
-        return Ending.HAND_BACK
     return Ending.DELIVER
+
+
+def blames_server(receipt: Receipt) -> bool:
+    """Returns whether a receipt is a refusal that a healthy server would not have sent."""
+    return receipt.ended_by == EndedBy.REFUSED and (receipt.retryable or receipt.fault == Fault.SERVER)

@@ -25,19 +25,3 @@ USUAL = {"is_trial": False, "may_repeat": True, "can_resend": True, "has_other_s
 )
 def test_ending(ended_by, facts, ending):
     assert ending_of(Receipt(ended_by=ended_by), CallFacts(**USUAL | facts)) is ending
-
-
-@pytest.mark.parametrize(
-    ("refusal", "can_resend", "ending"),
-    [
-        ({"retryable": True}, True, Ending.HAND_BACK),
-        ({"fault": "server"}, True, Ending.MOVE),
-        ({"fault": "server"}, False, Ending.HAND_BACK),
-        ({"fault": "call"}, False, Ending.DELIVER),
-    ],
-)
-def test_a_job_does_not_get_a_servers_fault_while_another_server_is_absent(refusal, can_resend, ending):
-    call = CallFacts(
-        is_trial=False, may_repeat=True, can_resend=can_resend, has_other_server=False, has_absent_server=True
-    )
-    assert ending_of(Receipt(ended_by="refused", **refusal), call) is ending

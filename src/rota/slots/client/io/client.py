@@ -18,7 +18,7 @@ from random import Random
 from typing import Final, assert_never
 from uuid import uuid4
 
-from rota.errors import ExecLost, ExecRefused, ExecStopped, NoSlot, ProtocolError
+from rota.errors import ExecError, ExecLost, ExecRefused, ExecStopped, NoSlot, ProtocolError
 from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.io import machine_waits, timeouts
 from rota.io.clock import lease_clock
@@ -28,7 +28,7 @@ from rota.slots.client import claim_share, events, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
-from rota.slots.client.endings import CallFacts, Ending, ending_of
+from rota.slots.client.endings import CallFacts, Ending, blames_server, ending_of
 from rota.slots.client.io.call import STOPPED_WAIT_S, ExecRun, Verdict, error_of
 from rota.slots.client.io.connection import Connection, NoBroker, SocketConnection
 from rota.slots.client.io.endpoint import Endpoint
@@ -378,9 +378,7 @@ class SlotClient:
                 case events.Search(job_id):
                     self._spawn(self._search_last(job_id))
                 case events.Settle(job_id, receipt):
-                    run = self._runs[job_id]
-                    self._run_times.observe(run.call.service, receipt.ended_by, receipt.duration_s)
-                    run.settle(receipt)
+                    self._settle(self._runs[job_id], receipt)
                 case events.Lose(job_id):
                     run = self._runs[job_id]
                     error = f"The connection to the exec server was lost while {run.call.service} ran."
@@ -395,6 +393,15 @@ class SlotClient:
                 case _:
                     assert_never(command)
         return len(commands)
+
+    def _settle(self, run: ExecRun, receipt: Receipt) -> None:
+        """Delivers a receipt, or requeues the job if a server that is not connected may still run the call."""
+        call = run.call
+        self._run_times.observe(call.service, receipt.ended_by, receipt.duration_s)
+        may_requeue = call._attempt.may_repeat and not run.cancelled
+        if may_requeue and blames_server(receipt) and self._demand.absent(call.service):
+            run.fail(_handed_back(error_of(call.service, receipt)))
+        run.settle(receipt)
 
     def _count_offer(self, answer: str) -> None:
         self._stats.offers[answer] = self._stats.offers.get(answer, 0) + 1
@@ -544,9 +551,7 @@ class SlotClient:
             run.verdicts.append(Verdict(run.machine, str(error), refused=receipt.ended_by == EndedBy.REFUSED))
         ending = self._ending_of(connection, run, receipt)
         if ending is Ending.HAND_BACK:
-            if not isinstance(error, ExecStopped):
-                error = ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S)
-            run.fail(error)
+            run.fail(_handed_back(error))
         self._apply(events.CallEnded(connection, run.job_id, receipt, may_move=ending is Ending.MOVE))
 
     def _ending_of(self, connection: int, run: ExecRun, receipt: Receipt) -> Ending:
@@ -559,7 +564,6 @@ class SlotClient:
             may_repeat=call._attempt.may_repeat,
             can_resend=run.can_resend(receipt),
             has_other_server=bool(self._demand.others(run.job_id, connection, receipt) - failed_on),
-            has_absent_server=bool(self._demand.absent(call.service)),
         )
         return ending_of(receipt, facts)
 
@@ -690,6 +694,13 @@ class SlotClient:
         if self._tick_at is None or at < self._tick_at:
             self._tick_at = at
             self._wake.set()
+
+
+def _handed_back(error: ExecError) -> ExecStopped:
+    """Returns the form of an error that requeues a job without using a try."""
+    if isinstance(error, ExecStopped):
+        return error
+    return ExecStopped(f"Another exec server must run this call. {error}", after_s=STOPPED_WAIT_S)
 
 
 def _with_errors(endpoints: Sequence[Endpoint]) -> str:
