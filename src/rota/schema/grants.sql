@@ -41,8 +41,7 @@ CREATE FUNCTION :"schema".grant_rules()
            (86, false, 'SELECT',  'gateways',        NULL,      '{connected_runners}'),
            (86, false, 'INSERT',  'servers',         'SELECT',  '{connected_runners, session_callers}'),
            (86, false, 'SELECT',  'runner_jobs',     NULL,      '{session_callers}'),
-           (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}'),
-           (96, false, 'INSERT',  'gateways',        'SELECT',  '{tries}')
+           (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.

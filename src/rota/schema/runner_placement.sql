@@ -38,7 +38,9 @@ END
 $$;
 
 -- Returns whether a run of a worker's job has timed out or stalled, or one of its steps has timed out since `since`.
-CREATE FUNCTION :"schema".has_timed_out(caller uuid, run bigint, since timestamptz) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+-- A gateway may not read tries itself.
+CREATE FUNCTION :"schema".has_timed_out(caller uuid, run bigint, since timestamptz) RETURNS boolean
+    LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     timeouts CONSTANT text[] := '{rota.errors.JobTimeout, TimeoutError, Stalled}';
 BEGIN

@@ -66,8 +66,8 @@ _PRIVILEGES: Final = {
         _WRITE: """open_jobs ended_jobs gateways runner_jobs runner_sessions runner_rejections usage_records
             runner_devices runner_nonces pairing_codes pool_credentials runner_audit disabled_organisations
             runner_connections machine_failures failing_machines""",
-        "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners session_callers steps tries",
-        _CALL: "wake_session_callers",
+        "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners session_callers steps",
+        _CALL: "wake_session_callers has_timed_out",
     },
     Use.CONSOLE: {
         _WRITE: """console_accounts console_sessions console_links console_tokens auth_failures console_audit
