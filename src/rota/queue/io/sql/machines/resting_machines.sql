@@ -4,5 +4,5 @@
 -- Locks: none.
 -- Index: none; the table is small.
 SELECT pool, service, machine, last_error, resting_since, only_tenant FROM :"schema".failing_machines
-WHERE CASE WHEN resting_since IS NOT NULL THEN NOT :"schema".machine_has_left(pool, machine, $1) END
+WHERE CASE WHEN resting_since IS NOT NULL THEN NOT :"schema".machine_has_left(pool, machine, failed_at, $1) END
 ORDER BY failed_at DESC LIMIT 1000
