@@ -1,5 +1,7 @@
 """Which of several runners a claim gives a job to: labels, retries, resting and trials."""
 
+from datetime import timedelta
+
 import pytest
 
 from rota.errors import JobTimeout
@@ -267,3 +269,13 @@ async def test_a_resting_runner_is_reported_only_while_it_is_connected(fleet):
     assert await fleet.store.resting() == [], "it takes the jobs of other tenants"
     await fleet.store.database.fetch("UPDATE rota.failing_machines SET only_tenant = NULL")
     assert await fleet.store.resting() == [RestingRunner("bad", "CloudPool", 1)]
+
+
+async def test_simultaneous_failures_all_count_in_whatever_order_they_get_the_lock(fleet):
+    fetch = fleet.store.database.fetch
+    for work, earlier in (("a", 0), ("b", 1), ("c", 2)):
+        at = fleet.now - timedelta(milliseconds=earlier)
+        await fetch("SELECT rota.machine_failed('runner', 'video.compile', 'bad', $1, '', 'hung', $2)", work, at)
+    for work in "abc":
+        await run(fleet, "good", work)
+    assert await fetch("SELECT FROM rota.failing_machines WHERE resting_since IS NOT NULL")

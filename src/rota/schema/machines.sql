@@ -52,6 +52,7 @@ BEGIN
     VALUES (of_pool, of_service, of_machine, at, at, left(coalesce(error, ''), 500))
     ON CONFLICT ON CONSTRAINT failing_machines_pkey DO UPDATE
     SET failed_at = at, last_error = excluded.last_error,
+        failing_since = least(m.failing_since, at),  -- simultaneous failures get the lock in any order
         trial_at = CASE WHEN m.resting_since IS NOT NULL
                         THEN at + make_interval(secs => least(600, 30 << least(m.trials, 5))) END;
 END
