@@ -103,6 +103,6 @@ def test_every_openapi_route_has_a_summary_and_responses() -> None:
 
 @pytest.mark.parametrize(("queued", "desired"), [(0, 0), (1, 3)])
 def test_the_unused_slots_of_resting_pool_runners_are_desired_again_while_there_is_work(queued, desired):
-    resting = [RestingRunner("pool:bad", "CloudPool", 2), RestingRunner("desk", "OrgRunner", 4)]
+    resting = [RestingRunner("pool:bad", "CloudPool", 2), RestingRunner("desktop", "OrgRunner", 4)]
     depths = [Depth("CloudPool", "video.compile", "queued", queued)]
     assert responses.scaling(depths, GatewayStats(), buffer=0, resting=resting).desired_cloud_pool_slots == desired
