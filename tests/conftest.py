@@ -48,6 +48,9 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 # Without ROTA_DSN, Rota falls back to these variables: no test may reach a developer's own database.
 for name in [name for name in os.environ if name == "DATABASE_URL" or name.startswith("PG")]:
     del os.environ[name]
+# Nor may a test reach a Docker engine that it has not been given. See tests/docker/engines.py.
+os.environ["DOCKER_HOST"] = "unix:///dev/null"
+os.environ.pop("DOCKER_CONTEXT", None)
 # Some tests run pytest on a project of their own, which would spend seconds on importing this plugin.
 os.environ["PYTEST_ADDOPTS"] = "-p no:schemathesis -p no:langsmith_plugin"
 # By default hypothesis fails a test whose examples are slow to generate or run, which depends on the machine's load.

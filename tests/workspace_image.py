@@ -1,7 +1,7 @@
 """Fixtures for tests that run containers. Import the ones that a test file uses.
 
 workspace_image    the default runtime image, as an `Image` with a root folder
-runtime_environ    for Podman and bubblewrap in turn: the variables with which a runner uses that image
+runtime_environ    for Podman, bubblewrap and Docker in turn: the variables with which a runner uses that image
 
 The image is built once per content and kept in the temp folder, where all test processes and later runs find it.
 Older images are deleted, from Podman too, when no other test process is using that folder.
@@ -21,9 +21,11 @@ import pytest
 from rota.runners.media.io.tools import find_tools
 from rota.runners.workspaces.image.io import build, engines
 from rota.runners.workspaces.image.io.store import ImageStore
+from tests.docker.engines import shared_engine
 from tests.postgres_servers import unavailable
 
-RUNTIMES = ("podman", "bubblewrap")
+DOCKER = pytest.param("docker", marks=pytest.mark.soak)
+RUNTIMES = ("podman", "bubblewrap", DOCKER)
 STORE = ImageStore(Path(tempfile.gettempdir()) / f"rota-test-image-{os.getuid()}")
 
 
@@ -82,20 +84,29 @@ def _environ_for(runtime):
         unavailable("podman", "Podman is not installed")
     if runtime == "bubblewrap" and not shutil.which("bwrap"):
         unavailable("sandbox", "bubblewrap is not installed")
+    engine = shared_engine() if runtime == "docker" else {}
     image = default_image()
-    environ = {
+    environ = engine | {
         "ROTA_RUNNER_CONTAINER": runtime,
         "ROTA_RUNNER_IMAGE": image.digest,
         "ROTA_RUNNER_IMAGE_STORE": str(STORE.folder),
     }
     if runtime == "podman":
         environ |= {"ROTA_RUNNER_PODMAN_MIN": "4.3", "CONTAINERS_CONF": str(podman_config())}
+    if runtime in engines.ENGINES:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("CONTAINERS_CONF", environ["CONTAINERS_CONF"])
-            if not engines.working_engines("podman"):
-                unavailable("podman", "`podman info` fails")
-            build.load_into("podman", STORE, image, _report)
+            configure_client(environ, patch)
+            if not engines.working_engines(runtime):
+                unavailable(runtime, f"`{runtime} info` fails")
+            build.load_into(runtime, STORE, image, _report)
     return environ
+
+
+def configure_client(environ, monkeypatch):
+    """Sets those variables of `environ_for` that Podman's or Docker's client reads from the real environment."""
+    for name, value in environ.items():
+        if not name.startswith("ROTA_"):
+            monkeypatch.setenv(name, value)
 
 
 @pytest.fixture(scope="session")
@@ -106,5 +117,5 @@ def workspace_image():
 
 @pytest.fixture(params=RUNTIMES)
 def runtime_environ(request):
-    """The variables for each runtime in turn. Podman reads CONTAINERS_CONF from the real environment."""
+    """The variables for each runtime in turn. In this process, they also need `configure_client`."""
     return environ_for(request.param)

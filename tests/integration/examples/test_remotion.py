@@ -19,7 +19,7 @@ from tests.integration.runners.local_apps import local_app, runtime_settings
 from tests.integration.runners.workspace_deployment import deploy, until
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
-from tests.workspace_image import RUNTIMES, environ_for
+from tests.workspace_image import environ_for
 
 SLOW_S = 900
 BROWSER = Path("/usr/lib/chromium/chromium-headless-shell")
@@ -98,7 +98,7 @@ def check_sound(film):
         assert statistics.pstdev(half_second) * math.sqrt(2) == pytest.approx(0.4, abs=0.02)
 
 
-@pytest.mark.parametrize("runtime", RUNTIMES)
+@pytest.mark.parametrize("runtime", ["podman", "bubblewrap"])
 async def test_the_edited_film_is_delivered_although_its_runner_is_killed(
     project, image, runtime, migrated_dsn, tmp_path
 ):

@@ -8,6 +8,7 @@ import psutil
 
 import rota
 from rota.settings import Settings
+from tests.workspace_image import configure_client
 
 COMPILE = "video.compile"
 TONE = ["-f", "lavfi", "-i", "sine=duration=1"]
@@ -34,9 +35,7 @@ def local_environ(folder, **more):
 
 def runtime_settings(environ, monkeypatch):
     """Applies the variables of `runtime_environ`, and returns those that are settings."""
-    for name, value in environ.items():
-        if not name.startswith("ROTA_"):
-            monkeypatch.setenv(name, value)
+    configure_client(environ, monkeypatch)
     return {name.removeprefix("ROTA_").lower(): value for name, value in environ.items() if name.startswith("ROTA_")}
 
 

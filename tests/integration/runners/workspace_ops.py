@@ -24,7 +24,7 @@ from rota.runners.workspaces.io.detect import detect_runtime
 from rota.runners.workspaces.runtime import ContainerLimits
 from rota.settings.loading import load
 from tests.integration.object_servers import folder_store
-from tests.workspace_image import RUNTIMES, environ_for
+from tests.workspace_image import RUNTIMES, configure_client, environ_for
 
 MIB = 1 << 20
 LIMIT_S = 120
@@ -110,8 +110,7 @@ class Workspaces:
 @contextlib.asynccontextmanager
 async def _workspaces(name, tmp_path, monkeypatch):
     environ = await asyncio.to_thread(environ_for, name)
-    if "CONTAINERS_CONF" in environ:
-        monkeypatch.setenv("CONTAINERS_CONF", environ["CONTAINERS_CONF"])
+    configure_client(environ, monkeypatch)
     if name not in _probed:
         _probed[name] = await detect_runtime(load(environ=environ, folder=tmp_path), scratch=tmp_path)
     assert _probed[name].runtime is not None, _probed[name].missing

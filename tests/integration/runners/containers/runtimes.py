@@ -11,12 +11,12 @@ from rota.runners.workspaces.io.detect import detect_runtime
 from rota.runners.workspaces.ownership import creator_of
 from rota.runners.workspaces.runtime import ContainerLimits
 from rota.settings import Settings
-from tests.workspace_image import environ_for
+from tests.workspace_image import DOCKER, environ_for
 
 MIB = 1 << 20
 LIMITS = ContainerLimits(pids=64, memory_bytes=128 * MIB, cpus=1)
 WITHOUT_CGROUPS = "bubblewrap without cgroups"
-RUNTIMES = ("podman", "bubblewrap", WITHOUT_CGROUPS)
+RUNTIMES = ("podman", "bubblewrap", WITHOUT_CGROUPS, DOCKER)
 _detected = {}
 
 
@@ -100,7 +100,7 @@ async def until(condition):
 
 async def names_in(runtime, pid=None):
     """Returns the names of the containers or cgroups that a process has in a runtime."""
-    if runtime.name == "podman":
+    if runtime.name != "bubblewrap":
         names = (await runtime.call(["ps", "--all", "--format={{.Names}}"])).stdout.split()
     else:
         names = [name for parent in runtime.cgroup_parents.values() for name in os.listdir(parent)]

@@ -8,7 +8,8 @@ import sys
 import psutil
 import pytest
 
-from tests.integration.runners.containers.runtimes import names_in, runtime_named, sandbox_of, until
+from tests.docker.engines import OWN_ENGINE
+from tests.integration.runners.containers.runtimes import names_in, sandbox_of, until
 from tests.pages import ROOT
 
 OWNER = """
@@ -32,7 +33,8 @@ asyncio.run(main(sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3] == "True"))
 def killed_owner(name, folder, *, fork):
     """Yields the pid of a process that was killed while its container ran a command, and that command's process."""
     argv = [sys.executable, "-c", OWNER, name, str(folder), str(fork)]
-    with subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as owner:
+    environ, pipe = os.environ | {OWN_ENGINE: os.environ["DOCKER_HOST"]}, subprocess.PIPE  # It uses the same engine.
+    with subprocess.Popen(argv, cwd=ROOT, env=environ, stdin=pipe, stdout=pipe, text=True) as owner:
         try:
             assert owner.stdout.readline() == "running\n"
             processes = psutil.process_iter(["cmdline"])
@@ -47,13 +49,12 @@ async def has_ended(process):
     return not process.is_running()
 
 
-@pytest.mark.parametrize("name", ["podman", "bubblewrap"])
+@pytest.mark.parametrize("runtime", ["podman", "bubblewrap", "docker"], indirect=True)
 @pytest.mark.parametrize("fork", [False, True], ids=["stdin closes", "stdin stays open"])
-async def test_a_killed_process_leaves_nothing_and_a_live_one_keeps_its_container(name, fork, tmp_path):
-    runtime = await runtime_named(name, tmp_path)
+async def test_a_killed_process_leaves_nothing_and_a_live_one_keeps_its_container(runtime, fork, tmp_path):
     async with sandbox_of(runtime, tmp_path / "live") as live:
         await live.sh("touch /tmp/same")
-        with killed_owner(name, tmp_path, fork=fork) as (pid, command):
+        with killed_owner(runtime.name, tmp_path, fork=fork) as (pid, command):
             if not fork:
                 await until(lambda: has_ended(command))
 

@@ -1,0 +1,82 @@
+"""Docker engines for the tests. Each function yields or returns the variables that point a client at the engine."""
+
+import atexit
+import contextlib
+import functools
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from rota.runners.workspaces import cgroups
+from rota.runners.workspaces.io.cgroups import find_parents
+from tests.integration.programs import run, until
+from tests.pages import ROOT
+from tests.postgres_servers import unavailable
+
+OWN_ENGINE = "ROTA_DEV_DOCKER_HOST"
+PROGRAMS = ("dockerd", "containerd", "runc", "iptables", "ip", "unshare")
+PLUGINS = ("buildx", "compose")
+
+
+@functools.cache
+def shared_engine():
+    """The engine that ROTA_DEV_DOCKER_HOST names, or else a private one that lasts as long as this process."""
+    stack = contextlib.ExitStack()
+    atexit.register(stack.close)
+    if not (address := os.environ.get(OWN_ENGINE)):
+        return stack.enter_context(private_engine())
+    environ = stack.enter_context(_client_of(address))
+    done = run(["docker", "version"], folder=ROOT, environ=environ)
+    assert done.status == 0, f"{OWN_ENGINE} names no working engine: {done.err}"
+    return environ
+
+
+@contextlib.contextmanager
+def private_engine():
+    """A new, empty engine, which has no route to this machine's network."""
+    if missing := [name for name in PROGRAMS if not shutil.which(name)]:
+        unavailable("dockerd", f"a private Docker engine needs {', '.join(missing)}")
+    if os.geteuid() != 0:
+        unavailable("dockerd", "a private Docker engine needs root")
+    if find_parents().keys() != set(cgroups.V1_CONTROLLERS):
+        unavailable("cgroup1", "a private Docker engine needs a writable cgroup v1")
+    with contextlib.ExitStack() as stack:
+        # The path of a socket must be short, so this is not one of pytest's folders.
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rota-docker-")))
+        environ = stack.enter_context(_client_of(f"unix://{folder}/docker.sock", folder))
+        log = stack.enter_context(tempfile.TemporaryFile())
+        argv = [sys.executable, "-m", "tests.docker.keeper", folder]
+        keeper = stack.enter_context(
+            subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True)
+        )
+        stack.callback(keeper.terminate)
+
+        def answers():
+            assert keeper.poll() is None, os.pread(log.fileno(), 1 << 20, 0).decode()
+            return run(["docker", "version"], folder=ROOT, environ=environ).status == 0
+
+        until(answers, "the private Docker engine answers")
+        yield environ
+
+
+def require_plugin(name, environ):
+    """Skips the test unless Docker's client has this plugin."""
+    if run(["docker", name, "version"], folder=ROOT, environ=environ).status != 0:
+        unavailable(name, f"docker-{name} is not installed")
+
+
+@contextlib.contextmanager
+def _client_of(address, parent=None):
+    """The client gets a configuration of its own, without the developer's contexts, builders and credentials."""
+    if not shutil.which("docker"):
+        unavailable("docker", "Docker's client is not installed")
+    with tempfile.TemporaryDirectory(prefix="rota-docker-client-", dir=parent) as config:
+        Path(config, "config.json").write_text("{}")  # Podman reads it too, and fails without it.
+        (plugins := Path(config, "cli-plugins")).mkdir()
+        for name in PLUGINS:
+            if program := shutil.which(f"docker-{name}"):
+                (plugins / f"docker-{name}").symlink_to(program)
+        yield {"DOCKER_HOST": address, "DOCKER_CONFIG": config}
