@@ -12,6 +12,7 @@ from rota.runners.workspaces.runtime import USER_ID, WORKSPACE, ContainerLimits,
 
 EngineName = Literal["podman", "docker"]
 LABEL: Final = "rota.container"
+HOST_NAME: Final = "workspace"
 OPEN_FILES_MAX: Final = 65_536
 PROCESSES_MAX: Final = 1_048_576
 
@@ -101,7 +102,7 @@ def run_arguments(
         raise Unusable(f"{engine.name} cannot mount a folder with a colon in its path. Change runner_scratch.")
     return [
         "run", "--rm", "--interactive", "--sig-proxy=false", "--pull=never", f"--name={name}", f"--label={LABEL}=1",
-        "--log-driver=none", "--no-healthcheck", "--init=false", "--hostname=workspace",
+        "--log-driver=none", "--no-healthcheck", "--init=false", f"--hostname={HOST_NAME}",
         "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--user={}:{}".format(*engine.user),
         "--network=none", "--ipc=private",
         f"--pids-limit={limits.pids}", f"--cpus={min(limits.cpus, engine.cpus_max):.2f}",
@@ -130,6 +131,7 @@ def _podman(facts: Any, host: Host) -> Engine:
     # Podman would otherwise pass on the host's proxy variables, hosts file and notification socket.
     options = ["--http-proxy=false", "--no-hosts", "--pid=private", "--read-only-tmpfs=false", "--image-volume=ignore"]
     options.append("--detach-keys=")  # Podman looks for them in stdin even without a terminal.
+    options.append("--security-opt=mask=/run/secrets")  # On Fedora and RHEL, it gets the host's subscription keys.
     global_options = []
     if local:
         # Podman's default limits are above the hard limits of a process that may not raise them.
@@ -167,7 +169,13 @@ def _docker(facts: Any, host: Host) -> Engine:
             "Use Podman or bubblewrap."
         )
     vm = not host.linux or "Docker Desktop" in facts.get("OperatingSystem", "")
-    options = ("--cgroupns=private",) if facts.get("CgroupVersion") == "2" else ()
+    # Docker covers the image's hosts file and resolv.conf, and copies each resolver setting that is not given from the
+    # host. These values are the resolver's defaults.
+    options: tuple[str, ...] = (
+        f"--add-host={HOST_NAME}:127.0.0.1", "--dns=127.0.0.1", "--dns-search=.", "--dns-option=ndots:1",
+    )  # fmt: skip
+    if facts.get("CgroupVersion") == "2":
+        options += ("--cgroupns=private",)
     user, owner = _users(host)
     version = str(facts["ServerVersion"])
     # Docker refuses a limit above its number of CPUs, and its virtual machine may have fewer than this machine.

@@ -35,6 +35,33 @@ async def test_host_files_are_out_of_reach_by_path_link_and_parent(sandbox, tmp_
     assert secret.stat().st_nlink == 1
 
 
+async def test_the_containers_name_resolves_and_the_hosts_resolver_is_hidden(sandbox):
+    lookup = "for (const name of [`localhost`, os.hostname()]) dns.lookup(name, 4, (_, ip) => console.log(ip))"
+    assert await sandbox.run("node", "-e", lookup) == Result(0, None, "127.0.0.1\n" * 2, "")
+    resolver = await sandbox.run("grep", "^[a-z]", "/etc/resolv.conf")
+    assert set(resolver.stdout.splitlines()) <= {"nameserver 127.0.0.1", "options ndots:1"}
+
+
+async def test_the_runtime_mounts_no_other_files(sandbox):
+    mounts = (await sandbox.run("cut", "-d", " ", "-f", "2", "/proc/self/mounts")).stdout.split()
+    # Bubblewrap mounts each of the image's top folders.
+    nested = {path for path in mounts if path.count("/") > 1 and not path.startswith(("/proc/", "/sys/", "/dev/"))}
+    assert nested <= {"/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/run/.containerenv", "/run/secrets"}
+    assert (await sandbox.sh("find /run -type f -size +0; cat /etc/hostname")).stdout.strip() in ("", "workspace")
+
+
+@pytest.mark.parametrize("runtime", ["podman"], indirect=True)
+async def test_the_subscription_secrets_that_podman_copies_are_hidden(runtime, tmp_path):
+    """Fedora and RHEL install such a mounts.conf."""
+    (tmp_path / "subscription").mkdir()
+    (tmp_path / "subscription/key.pem").write_text("s3cret")
+    (tmp_path / "mounts.conf").write_text(f"{tmp_path}/subscription:/run/secrets\n")
+    options = (*runtime.engine.global_options, f"--default-mounts-file={tmp_path}/mounts.conf")
+    runtime = replace(runtime, engine=replace(runtime.engine, global_options=options))
+    async with sandbox_of(runtime, tmp_path / "session") as sandbox:
+        assert await sandbox.run("find", "/run/secrets") == Result(0, None, "/run/secrets\n", "")
+
+
 async def test_commands_have_no_privileges_and_cannot_get_any(sandbox):
     status = dict(line.split(":\t") for line in (await sandbox.sh("cat /proc/self/status")).stdout.splitlines())
     assert {status[name] for name in ("CapPrm", "CapEff", "CapBnd", "SigBlk")} == {"0" * 16}
@@ -60,6 +87,9 @@ async def test_commands_are_not_root_on_the_host_either(sandbox):
 async def test_nothing_of_the_runners_environment_gets_in(runtime, tmp_path, monkeypatch):
     for name in ("https_proxy", "ROTA_RUNNER_CREDENTIAL"):
         monkeypatch.setenv(name, "s3cret")
+    # Docker's client turns these into variables of the container.
+    (tmp_path / "config.json").write_text('{"proxies": {"default": {"httpsProxy": "s3cret"}}}')
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     async with sandbox_of(runtime, tmp_path / "session") as sandbox:
         assert sorted((await sandbox.run("env")).stdout.split()) == sorted(ENVIRONMENT)
         assert (await sandbox.run("ls", "/proc/self/fd")).stdout.split() == ["0", "1", "2", "3"]  # ls has opened 3.

@@ -56,6 +56,17 @@ def test_the_runner_and_the_container_can_use_each_others_files(engine, mode, us
     assert ("--userns=keep-id:uid=1001,gid=1001" in arguments(engine)) == maps_user
 
 
+def test_an_engine_copies_nothing_from_the_host_and_the_containers_name_resolves():
+    assert set(arguments(docker(ROOT))) >= {
+        "--hostname=workspace", "--add-host=workspace:127.0.0.1", "--dns=127.0.0.1", "--dns-search=.",
+        "--dns-option=ndots:1",
+    }  # fmt: skip
+    for engine in (podman(ROOT), podman(USER, rootless=True, serviceIsRemote=True)):
+        assert {"--no-hosts", "--http-proxy=false", "--security-opt=mask=/run/secrets"} <= set(arguments(engine))
+        # Podman refuses these without a network, or together with --no-hosts.
+        assert not [option for option in arguments(engine) if option.startswith(("--dns", "--add-host"))]
+
+
 def test_the_cpu_limit_is_within_dockers_number_of_cpus():
     assert "--cpus=1.00" in arguments(docker(USER, NCPU=1))
     assert "--cpus=1.50" in arguments(docker(USER, NCPU=8))
