@@ -1,4 +1,4 @@
-"""`rota runner build-image` and `prune-images`, with real npm and Podman."""
+"""`rota runner build-image` and `prune-images`, with real npm, Podman and Docker."""
 
 import asyncio
 import functools
@@ -16,6 +16,7 @@ import pytest
 from rota.errors import RunnerError
 from rota.runners.media.io.tools import find_tools
 from rota.runners.workspaces.image.io.additions import Additions
+from rota.runners.workspaces.image.io.archive import tag_of
 from rota.runners.workspaces.image.io.build import build_from_machine
 from rota.runners.workspaces.image.io.store import CURRENT, ImageStore, find_image
 from rota.runners.workspaces.image.io.templates import DATA
@@ -23,10 +24,11 @@ from rota.runners.workspaces.image.layout import TEMPLATE_PACKAGES
 from rota.runners.workspaces.io.detect import detect_runtime
 from rota.runners.workspaces.runtime import TEMPLATES, Image
 from rota.settings import Settings
+from tests.docker.engines import require_plugin
 from tests.integration.programs import ROTA, run, run_rota
 from tests.integration.runners.containers.runtimes import sandbox_of, settings_for
 from tests.integration.runners.local_apps import local_app
-from tests.workspace_image import default_image, environ_for
+from tests.workspace_image import configure_client, default_image, environ_for
 
 BUILD_S = 280
 USE_TEMPLATE = f"cd /tmp && cp -RP {TEMPLATES}/greeting/. . && npm run --silent build"
@@ -243,6 +245,50 @@ def test_podman_builds_on_a_base_image_and_prunes_it(folder, template, base):
         assert run(["podman", "image", "exists", digest], folder=folder, environ=podman, timeout_s=BUILD_S).status == 1
     finally:
         run(["podman", "rmi", digest], folder=folder, environ=podman, timeout_s=BUILD_S)
+
+
+@pytest.fixture
+def docker(monkeypatch):
+    """Docker's variables, and the name of the default image there."""
+    environ = environ_for("docker")
+    configure_client(environ, monkeypatch)
+    return SimpleNamespace(environ={"ROTA_RUNNER_CONTAINER": "docker"}, base=tag_of(environ["ROTA_RUNNER_IMAGE"]))
+
+
+def docker_images():
+    return set(subprocess.check_output(["docker", "images", "--all", "--quiet", "--no-trunc"], text=True).split())
+
+
+@pytest.mark.soak
+def test_docker_builds_on_a_base_image_and_saves_loads_and_prunes_it(folder, template, docker):
+    require_plugin("buildx", {})
+    before = docker_images()
+    # The variable asks for the legacy builder, which cannot build this image.
+    args = ("--base", docker.base, "--template", f"greeting={template}", "--save", "image.tar")
+    done = build(folder, *args, environ=docker.environ | {"DOCKER_BUILDKIT": "0"})
+    assert done.status == 0, done.err
+    digest = done.out.strip()
+    try:
+        assert docker_images() - before == {digest}
+        ImageStore(folder / "state/images").record(CURRENT, default_image().digest)
+        state = {"ROTA_RUNNER_STATE": str(folder / "state")}
+        pruned = run_rota(["runner", "prune-images"], folder=folder, environ=docker.environ | state)
+        assert (pruned.out, docker_images()) == (f"{digest}\n", before), pruned.err
+
+        assert build(folder, "--load", "image.tar", environ=docker.environ).out == f"{digest}\n"
+        assert asyncio.run(output_in(folder, "docker", USE_TEMPLATE)) == "hello from a package\n"
+    finally:
+        run(["docker", "rmi", digest], folder=folder)
+
+
+@pytest.mark.soak
+def test_docker_without_buildx_is_named_before_the_build(folder, docker):
+    (folder / "client/cli-plugins").mkdir(parents=True)
+    (folder / "client/cli-plugins/docker-buildx").touch()  # It hides a plugin that is installed for all users.
+    before = docker_images()
+    done = build(folder, "--base", docker.base, environ=docker.environ | {"DOCKER_CONFIG": str(folder / "client")})
+    assert (done.status, "--base needs Docker's buildx plugin." in done.err) == (1, True), done.err
+    assert docker_images() == before
 
 
 @pytest.mark.matrix

@@ -50,7 +50,7 @@ def save(engine: str, digest: str, archive: Path) -> None:
 
 def build_on(engine: str, base: str, templates: Mapping[str, Path], *, scratch: Path) -> str:
     """Builds the Containerfile on a base image, and returns the digest. The engine's output goes to stderr."""
-    draft = f"{REPOSITORY}:draft-{os.getpid()}"
+    command, draft = _build_command(engine), f"{REPOSITORY}:draft-{os.getpid()}"
     with tempfile.TemporaryDirectory(dir=scratch) as folder:
         context = Path(folder)
         (context / "hosts").write_text(layout.FILES["/etc/hosts"])
@@ -61,16 +61,25 @@ def build_on(engine: str, base: str, templates: Mapping[str, Path], *, scratch: 
         for name, project in templates.items():
             if has_packages(project):
                 copy_project(project, context / "projects" / name)
-        argv = [engine, "build", "--file", str(DATA / "Containerfile"), "--build-arg", f"BASE={base}"]
+        argv = [*command, "--file", str(DATA / "Containerfile"), "--build-arg", f"BASE={base}"]
         argv += ["--build-arg", f"PACKAGES_SHA256={sha256_of(DATA / 'packages')}"]
         argv += ["--force-rm", "--tag", draft, str(context)]
-        argv += ["--layers=false"] if engine == "podman" else []  # Otherwise each step leaves an unnamed image.
         if subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=STDERR, check=False).returncode != 0:  # noqa: S603
             raise RunnerError(f"{engine} cannot build the image on {base}. Its output above gives the reason.")
     digest = _id_of(engine, draft)
     output_of(engine, "tag", digest, tag_of(digest), failure=f"{engine} cannot name the image")
     output_of(engine, "rmi", draft, failure=f"{engine} cannot rename the image")
     return digest
+
+
+def _build_command(engine: str) -> list[str]:
+    """Returns the command with which an engine builds the Containerfile. Raises `RunnerError` if it has none."""
+    if engine == "podman":
+        return [engine, "build", "--layers=false"]  # Otherwise each step leaves an unnamed image.
+    # Docker would fall back to its legacy builder, which fails at `RUN --mount` and leaves the earlier steps' images.
+    command = ["env", "DOCKER_BUILDKIT=1", engine, "build"]
+    output_of(*command, "--help", failure="--base needs Docker's buildx plugin. Install it, or use Podman")
+    return command
 
 
 def _id_of(engine: str, name: str) -> str:
