@@ -8,7 +8,7 @@ import signal
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
-from rota.io.process.supervision.supervisor import stop_signals
+from rota.io.native import signals
 
 T = TypeVar("T")
 
@@ -20,20 +20,20 @@ def on_signals(stop: Callable[[], None]) -> None:
     twice, and service managers send it together with SIGTERM, in either order. If the process was started with SIGHUP
     ignored (nohup), it stays ignored.
     """
-    loop, received = asyncio.get_running_loop(), set[signal.Signals]()
+    received = set[signal.Signals]()
 
     def on_signal(number: signal.Signals) -> None:
-        if not received or (number is not signal.SIGHUP and received != {signal.SIGHUP}):
+        is_repeated = not signals.is_hangup(number) and not all(map(signals.is_hangup, received))
+        if not received or is_repeated:
             stop()
         received.add(number)
 
-    for number in stop_signals():
-        loop.add_signal_handler(number, on_signal, number)
+    signals.on_stop_signals(on_signal)
 
 
 def interrupt_on_signals() -> None:
     """Makes every stop signal raise `KeyboardInterrupt`, so that blocking code cleans up. `on_signals` ends that."""
-    for number in stop_signals():
+    for number in signals.stop_signals():
         signal.signal(number, signal.default_int_handler)
 
 

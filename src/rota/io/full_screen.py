@@ -13,7 +13,7 @@ from typing import Final
 from rich.console import Console, RenderableType
 from rich.live import Live
 
-from rota.io.process.supervision.supervisor import stop_signals
+from rota.io.native import signals
 
 QUIT_KEYS: Final = frozenset(b"qQ")
 
@@ -41,8 +41,12 @@ class FullScreen:
         """
         loop = asyncio.get_running_loop()
         with contextlib.ExitStack() as stack:
-            handlers: dict[int, Callable[..., None]] = dict.fromkeys((*stop_signals(), signal.SIGQUIT), self._stop)
-            handlers |= {signal.SIGTSTP: self._suspend, signal.SIGWINCH: lambda _: self._draw()}
+            handlers: dict[int, Callable[..., None]] = dict.fromkeys(signals.stop_signals(), self._stop)
+            handlers |= {
+                signal.SIGQUIT: self._stop,
+                signal.SIGTSTP: self._suspend,
+                signal.SIGWINCH: lambda _: self._draw(),
+            }
             for number, handler in handlers.items():
                 loop.add_signal_handler(number, handler, number)
                 stack.callback(loop.remove_signal_handler, number)

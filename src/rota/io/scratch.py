@@ -7,7 +7,6 @@ free lock, and is removed by the next process that starts. If a temp cleaner rem
 import asyncio
 import contextlib
 import errno
-import fcntl
 import os
 import stat
 import tempfile
@@ -16,6 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from rota.io.native import files
 from rota.io.tree import remove_tree
 
 LOCK: Final = "lock"
@@ -123,8 +123,10 @@ class Scratch:
         while self._removals:
             await asyncio.wait(set(self._removals))
         if self._folder is not None:
-            await asyncio.to_thread(remove_tree, str(self._folder))
+            folder = str(self._folder)
+            await asyncio.to_thread(remove_tree, folder)
             self._forget()
+            _remove_rest(folder)
 
     def _forget(self) -> None:
         self._folder = None
@@ -142,7 +144,7 @@ class Scratch:
         while True:
             folder = Path(tempfile.mkdtemp(prefix=self._prefix, dir=self._root))
             self._lock = os.open(folder / LOCK, os.O_CREAT | os.O_RDWR, 0o600)
-            fcntl.flock(self._lock, fcntl.LOCK_EX)
+            files.lock(self._lock, wait=True)
             if (folder / LOCK).exists():
                 self._folder = folder
                 return folder
@@ -164,7 +166,15 @@ def _remove_if_abandoned(folder: Path) -> None:
     with contextlib.suppress(OSError):
         lock = os.open(folder / LOCK, os.O_RDWR)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            files.lock(lock, wait=False)
             remove_tree(str(folder))
         finally:
             os.close(lock)
+        _remove_rest(str(folder))
+
+
+def _remove_rest(folder: str) -> None:
+    """Removes an emptied folder after its lock has been closed. Windows does not remove a file that is open."""
+    with contextlib.suppress(OSError):
+        if os.listdir(folder) == [LOCK]:
+            remove_tree(folder)

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from rota.io.native import dir_fd
+
 OPEN_LEVELS: Final = 16
 """A walk keeps this many levels of folders open. It returns to deeper ones through `..`, to save descriptors."""
 _REPLACED: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP})
@@ -41,7 +43,10 @@ class Entry(NamedTuple):
 
     def remove(self) -> None:
         """Removes the entry. A folder must be empty. May raise `OSError`."""
-        (os.rmdir if stat.S_ISDIR(self.status.st_mode) else os.unlink)(self.name, dir_fd=self.parent)
+        if stat.S_ISDIR(self.status.st_mode):
+            dir_fd.remove_folder(self.name, self.parent)
+        else:
+            dir_fd.remove_file(self.name, self.parent)
 
 
 @dataclass(slots=True)
@@ -51,22 +56,14 @@ class _Level:
     names: list[str]
 
 
-def _open(name: str | Path, parent: int | None) -> int:
-    # The flags are not a constant, because Windows lacks them and `rota.testing` imports this module.
-    return os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
-
-
 def open_folder(name: str | Path, parent: int | None = None) -> int:
     """Returns a descriptor of a folder in which the owner may do anything. Raises `OSError` if it is a link."""
     try:
-        descriptor = _open(name, parent)
+        descriptor = dir_fd.open_folder(name, parent)
     except PermissionError:
-        grant_owner(name, parent, stat.S_IRWXU)
-        descriptor = _open(name, parent)
-    with contextlib.suppress(OSError):
-        mode = stat.S_IMODE(os.fstat(descriptor).st_mode)
-        if mode & stat.S_IRWXU != stat.S_IRWXU:
-            os.fchmod(descriptor, mode | stat.S_IRWXU)
+        dir_fd.grant_owner(name, parent, stat.S_IRWXU)
+        descriptor = dir_fd.open_folder(name, parent)
+    dir_fd.restore_access(descriptor)
     return descriptor
 
 
@@ -78,15 +75,6 @@ def opened_folder(name: str | Path, parent: int | None = None) -> Iterator[int]:
         yield descriptor
     finally:
         os.close(descriptor)
-
-
-def grant_owner(name: str | Path, parent: int | None, permissions: int) -> None:
-    """Tries to add permissions to a folder, or to a file that has no other hard link. It never follows a link."""
-    # The last two are how Python reports a symbolic link, or a C library that would follow one.
-    with contextlib.suppress(OSError, RuntimeError, ValueError):
-        status = os.stat(name, dir_fd=parent, follow_symlinks=False)
-        if stat.S_ISDIR(status.st_mode) or status.st_nlink == 1:
-            os.chmod(name, stat.S_IMODE(status.st_mode) | permissions, dir_fd=parent, follow_symlinks=False)
 
 
 def walk(
@@ -115,7 +103,7 @@ def walk(
                 continue
             name = level.names.pop()
             try:
-                status = os.stat(name, dir_fd=level.descriptor, follow_symlinks=False)
+                status = dir_fd.status(name, level.descriptor)
                 if stat.S_ISDIR(status.st_mode) and (depth is None or len(levels) < depth):
                     levels.append(_enter(name, level.descriptor))
                     folders.append(name)
@@ -139,13 +127,13 @@ def remove_tree(path: str | Path) -> None:
             for entry in walk(folder, ignore_errors=True):
                 with contextlib.suppress(OSError):
                     entry.remove()
-        os.rmdir(path)
+        dir_fd.remove_folder(path, None)
 
 
 def _enter(name: str, parent: int) -> _Level:
     descriptor = open_folder(name, parent)
     try:
-        return _Level(descriptor, os.fstat(descriptor), os.listdir(descriptor))
+        return _Level(descriptor, os.fstat(descriptor), dir_fd.names(descriptor))
     except OSError:
         os.close(descriptor)
         raise
@@ -160,7 +148,7 @@ def _leave(levels: list[_Level]) -> int | None:
     level, parent = levels.pop(), levels[-1]
     if parent.descriptor is None:
         with contextlib.suppress(OSError):
-            parent.descriptor = _open("..", level.descriptor)
+            parent.descriptor = dir_fd.open_folder("..", level.descriptor)
             if not os.path.samestat(os.fstat(parent.descriptor), parent.status):
                 _close(parent)
     _close(level)

@@ -132,7 +132,7 @@ async def test_a_process_survives_another_removing_its_folder_during_startup(
             others.pop().open()
         lock(descriptor, how)
 
-    monkeypatch.setattr("rota.io.scratch.fcntl.flock", late)
+    monkeypatch.setattr("fcntl.flock", late)
     other, scratch = others[0], Scratch(tmp_path)
     folder = Path(scratch.take())
     assert folder.is_dir()

@@ -21,8 +21,8 @@ from rota.formats.text import visible
 from rota.interfaces.commands import Call, QueuePosition, Receipt, Run, Stdin
 from rota.io import terminal
 from rota.io.logs import log
+from rota.io.native import signals
 from rota.io.process.cleanup import flush
-from rota.io.process.supervision.supervisor import stop_signals
 from rota.settings import Settings
 from rota.slots.client.io.call import ExecRun
 from rota.slots.client.io.client import SlotClient
@@ -223,12 +223,10 @@ class _Cancellation:
 
 async def _exec(client: SlotClient, call: Call, target: Path | None) -> int:
     cancellation: _Cancellation | None = None
-    loop = asyncio.get_running_loop()
     try:
         async with client.exec(call) as run:
             cancellation = _Cancellation(run)
-            for number in stop_signals():
-                loop.add_signal_handler(number, cancellation.on_signal, number)
+            signals.on_stop_signals(cancellation.on_signal)
             watching = asyncio.create_task(_show_wait(client, call.service, run))
             try:
                 await _copy(run, target, cancellation)

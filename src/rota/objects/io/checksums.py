@@ -3,9 +3,9 @@
 import asyncio
 import base64
 import hashlib
-import os
 from typing import Final
 
+from rota.io.native import files
 from rota.objects.store import CHUNK_BYTES
 
 HASH_INLINE_BYTES: Final = 64 * 1024
@@ -27,7 +27,7 @@ async def md5_of_file(descriptor: int, size: int) -> str:
     digest = hashlib.md5(usedforsecurity=False)
 
     def add(at: int) -> None:
-        digest.update(os.pread(descriptor, min(CHUNK_BYTES, size - at), at))
+        digest.update(files.read_at(descriptor, min(CHUNK_BYTES, size - at), at))
 
     for at in range(0, size, CHUNK_BYTES):
         await asyncio.to_thread(add, at)

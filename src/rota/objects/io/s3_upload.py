@@ -8,13 +8,13 @@ import contextlib
 import functools
 import hashlib
 import math
-import os
 import tempfile
 from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Callable, Mapping
 from typing import Final
 from xml.sax.saxutils import escape
 
 from rota.errors import ObjectError, ObjectNotFound
+from rota.io.native import files
 from rota.objects.io.checksums import HASH_INLINE_BYTES, md5_of, md5_of_file
 from rota.objects.io.chunks import chunks_of, parts_of
 from rota.objects.io.s3_client import Request, S3Client, StreamedBody
@@ -104,7 +104,7 @@ class Upload:
 
             async def chunks() -> AsyncGenerator[bytes, None]:
                 for at in range(0, self._size, CHUNK_BYTES):
-                    yield await asyncio.to_thread(os.pread, file.fileno(), CHUNK_BYTES, at)
+                    yield await asyncio.to_thread(files.read_at, file.fileno(), CHUNK_BYTES, at)
 
             body = StreamedBody(chunks, self._size, self._digest.hexdigest())
             headers = self._headers | {"content-md5": await md5_of_file(file.fileno(), self._size)}

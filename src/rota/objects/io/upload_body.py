@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
-import fcntl
-import termios
 from collections.abc import AsyncIterable, Callable
 
 from aiohttp.abc import AbstractStreamWriter
 from aiohttp.payload import Payload
+
+from rota.io.native import files
 
 
 class UploadBody(Payload):
@@ -62,5 +62,5 @@ class UploadBody(Payload):
         unsent = b""
         if self._transport is not None and not self._transport.is_closing():
             with contextlib.suppress(OSError, ValueError, AttributeError):
-                unsent = fcntl.ioctl(self._transport.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
+                unsent = files.unsent(self._transport.get_extra_info("socket").fileno())
         return self.sent, unsent

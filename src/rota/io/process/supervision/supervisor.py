@@ -423,9 +423,3 @@ def _signal(child: Child, number: signal.Signals) -> None:
     if child.returncode is None:
         with contextlib.suppress(ProcessLookupError):
             child.send_signal(number)
-
-
-def stop_signals() -> list[signal.Signals]:
-    """Returns the signals that request a shutdown: SIGTERM, SIGINT and, unless it is ignored (`nohup`), SIGHUP."""
-    hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]
-    return [signal.SIGTERM, signal.SIGINT, *hangup]

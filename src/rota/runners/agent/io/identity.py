@@ -8,7 +8,6 @@ import base64
 import contextlib
 import os
 import stat
-import tempfile
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -17,11 +16,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.errors import SettingsError
 from rota.formats.textfiles import decode
+from rota.io.native import dir_fd, private_files
 
 FILE_NAME: Final = "device.json"
 NEXT_NAME: Final = "device.next.json"
 """Holds the new key during a rotation, so that the key survives if the gateway's response is lost."""
-MODE: Final = 0o600
 PENDING_NAME: Final = "device.begun.json"
 """Holds the key of a pairing request that has not been answered yet."""
 FILE_BYTES_MAX: Final = 64 * 1024
@@ -96,10 +95,9 @@ def end_pairing(folder: Path) -> None:
 
 def _write(folder: Path, name: str, content: Identity | PendingPairing) -> Path:
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    descriptor, temporary = tempfile.mkstemp(prefix=FILE_NAME, dir=folder)  # created with mode 0600
+    descriptor, temporary = private_files.create(folder, prefix=FILE_NAME)
     try:
         with os.fdopen(descriptor, "wb") as file:
-            os.fchmod(file.fileno(), MODE)
             file.write(msgspec.json.format(msgspec.json.encode(content)) + b"\n")
             file.flush()
             os.fsync(file.fileno())
@@ -128,21 +126,20 @@ def read_identity(folder: Path, *, name: str = FILE_NAME) -> Identity | None:
 
 def _read(path: Path, kind: type[Stored]) -> Stored | None:
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK)
+        descriptor = dir_fd.open_to_read(path, None)
     except FileNotFoundError:
         return None
     except OSError as error:
         raise SettingsError(f"{path} cannot be read: {error.strerror}.") from None
     with os.fdopen(descriptor, "rb") as file:
-        status = os.fstat(descriptor)
-        if not stat.S_ISREG(status.st_mode):
+        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             raise SettingsError(
                 f"{path} is not a regular file. Remove it, and pair this device with `rota runner pair CODE`."
             )
-        if status.st_mode & 0o077:
+        if not private_files.is_private(descriptor):
             raise SettingsError(
                 f"{path} holds this device's private key, but can be read by others. Pair the device again, or "
-                "set the file's mode to 0600 if you are sure that the key was not exposed."
+                f"{private_files.HOW_TO_PROTECT} if you are sure that the key was not exposed."
             )
         content = file.read(FILE_BYTES_MAX)
     try:

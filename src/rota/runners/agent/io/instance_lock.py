@@ -5,13 +5,13 @@ forever. The operating system releases the lock when the process exits, for what
 """
 
 import contextlib
-import fcntl
 import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from rota.errors import SettingsError
+from rota.io.native import files
 
 LOCK_NAME: Final = "lock"
 
@@ -25,7 +25,7 @@ def lock_state_folder(folder: Path) -> Iterator[None]:
     """
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        descriptor = os.open(folder / LOCK_NAME, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
+        descriptor = os.open(folder / LOCK_NAME, os.O_CREAT | os.O_RDWR, 0o600)
     except OSError as error:
         raise SettingsError(f"The state folder {folder} cannot be used: {error.strerror}.") from None
     try:
@@ -37,7 +37,7 @@ def lock_state_folder(folder: Path) -> Iterator[None]:
 
 def _lock(folder: Path, descriptor: int) -> None:
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        files.lock(descriptor, wait=False)
     except BlockingIOError:
         raise SettingsError(
             f"The state folder {folder} is used by another runner on this machine. To run more jobs at once, "

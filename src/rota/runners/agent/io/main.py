@@ -16,8 +16,8 @@ from rota.io.health.state import DRAINING, Health
 from rota.io.host import memory_bytes
 from rota.io.logs.log import get_logger
 from rota.io.logs.rotating import RotatingLog
+from rota.io.native import signals
 from rota.io.net.tls import trusted
-from rota.io.process.supervision.supervisor import stop_signals
 from rota.io.scratch import Scratch
 from rota.runners.agent.address import GatewayAddress, parse_gateway
 from rota.runners.agent.events import Notify
@@ -256,8 +256,8 @@ def _memory_bytes_per_slot(settings: Settings) -> int:
 def _on_signals(drain: Callable[..., None], display: Display, *, grace_s: float, pooled: bool) -> None:
     received: list[int] = []
 
-    def stop(number: int) -> None:
-        if number == signal.SIGHUP and received:
+    def stop(number: signal.Signals) -> None:
+        if signals.is_hangup(number) and received:
             return
         deadline_s = 0.0 if received else None if number == signal.SIGINT else grace_s
         one_shot_s = ONE_SHOT_DRAIN_S if pooled and not received else 0.0
@@ -270,6 +270,4 @@ def _on_signals(drain: Callable[..., None], display: Display, *, grace_s: float,
                 display.show(Notify("draining", ONE_SHOT_NOTICE.format(one_shot_s)))
         drain("stopped here", deadline_s=deadline_s, one_shot_s=one_shot_s)
 
-    loop = asyncio.get_running_loop()
-    for number in stop_signals():
-        loop.add_signal_handler(number, stop, number)
+    signals.on_stop_signals(stop)

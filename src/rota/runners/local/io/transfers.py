@@ -3,11 +3,11 @@
 import asyncio
 import contextlib
 import hashlib
-import os
 from collections.abc import AsyncIterator, Callable
 from typing import BinaryIO
 
 from rota.errors import ObjectError, ObjectNotFound
+from rota.io.native import files
 from rota.objects.store import CHUNK_BYTES
 from rota.runners.agent.io.sessions.transfers import OnBytes, Transfers
 from rota.runners.codes import OpCode
@@ -61,7 +61,7 @@ class LocalTransfers(Transfers):
         digest = hashlib.sha256()
 
         def read(at: int) -> bytes:
-            chunk = os.pread(file.fileno(), min(CHUNK_BYTES, size - at), at)
+            chunk = files.read_at(file.fileno(), min(CHUNK_BYTES, size - at), at)
             digest.update(chunk)
             return chunk
 

@@ -9,6 +9,7 @@ import stat
 from collections.abc import Sequence
 from pathlib import Path
 
+from rota.io.native import dir_fd, files
 from rota.runners.argv.files import HEAD_BYTES, PROBED_BYTES, TEXT_BYTES_MAX, Entry
 
 NAMES_MAX = 100_000
@@ -18,17 +19,17 @@ class SessionFolder:
     """A view of a folder on disk. Nothing is cached."""
 
     def __init__(self, folder: Path) -> None:
-        self._folder = folder
+        self._folder = files.unlimited_path(folder)
 
     def entry(self, path: str) -> Entry | None:
         """Describes a path without following a final symlink. Returns None if it does not exist."""
         real = self._folder / path
         try:
-            status = real.lstat()
+            status = dir_fd.status(real, None)
         except (OSError, ValueError):
             return None
         if stat.S_ISLNK(status.st_mode):
-            return Entry(kind="link", target=os.readlink(real))
+            return Entry(kind="link", target=dir_fd.link_target(real))
         if stat.S_ISDIR(status.st_mode):
             return Entry(kind="folder")
         # A file with several hard links may also be a file outside the session, so no op reads or writes it.
@@ -39,9 +40,10 @@ class SessionFolder:
     def paths(self) -> Sequence[str]:
         """Returns the relative paths of everything except folders, at most `NAMES_MAX` of them."""
         names: list[str] = []
-        for folder, folders, files in os.walk(self._folder):
-            links = [name for name in folders if os.path.islink(os.path.join(folder, name))]
-            names += [os.path.relpath(os.path.join(folder, name), self._folder) for name in (*files, *links)]
+        for folder, folders, others in os.walk(self._folder):
+            links = {name for name in folders if _is_link(os.path.join(folder, name))}
+            folders[:] = [name for name in folders if name not in links]
+            names += [os.path.relpath(os.path.join(folder, name), self._folder) for name in (*others, *sorted(links))]
             if len(names) > NAMES_MAX:
                 break
         return [name.replace(os.sep, "/") for name in names[:NAMES_MAX]]
@@ -62,10 +64,16 @@ class SessionFolder:
 
     @staticmethod
     def _read(path: Path, size: int) -> bytes | None:
-        flags = os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0)
         try:
-            descriptor = os.open(path, flags)
+            descriptor = dir_fd.open_to_read(path, None)
         except OSError:
             return None
         with os.fdopen(descriptor, "rb") as file:
             return file.read(size)
+
+
+def _is_link(path: str) -> bool:
+    try:
+        return stat.S_ISLNK(dir_fd.status(path, None).st_mode)
+    except OSError:
+        return False

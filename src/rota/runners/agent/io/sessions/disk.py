@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from rota.io.native import files
 from rota.io.tree import opened_folder, walk
 
 MIB: Final = 1024 * 1024
@@ -69,13 +70,12 @@ class DiskQuota:
 
 def is_full(folder: Path) -> bool:
     """Returns whether the folder's file system is out of space or inodes. May raise `OSError`."""
-    disk = os.statvfs(folder)
-    return disk.f_bavail * disk.f_frsize < FULL_BYTES or (disk.f_files > 0 and disk.f_favail == 0)
+    return files.free_bytes(folder) < FULL_BYTES
 
 
 def usage_of(status: os.stat_result) -> int:
     """Returns the disk usage of one file or folder, without a folder's content."""
-    return status.st_blocks * 512 + NAME_BYTES
+    return files.allocated_bytes(status) + NAME_BYTES
 
 
 def used_bytes(folder: Path | str) -> int:

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from rota.errors import PathNotAllowed
-from rota.io.tree import grant_owner, open_folder
+from rota.io.native import dir_fd, files
+from rota.io.tree import open_folder
 from rota.runners.agent.io.sessions.hard_links import HardLinks
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
@@ -24,8 +25,6 @@ from rota.runners.paths import existing_spelling, session_path
 
 PART_PREFIX: Final = ".part-"
 """The start of an incomplete file's name. The dot hides it from the glob patterns of a running command."""
-_READ: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-_CREATE: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 def canonical_path(path: str) -> str:
@@ -41,7 +40,7 @@ def spelling_in(root: Path, name: str) -> str:
 
     def exists(candidate: str) -> bool:
         with contextlib.suppress(OSError), parent_of(root, candidate) as (folder, last):
-            os.stat(last, dir_fd=folder, follow_symlinks=False)
+            dir_fd.status(last, folder)
             return True
         return False
 
@@ -63,10 +62,10 @@ def open_to_read(root: Path, path: str, links: HardLinks | None = None) -> Binar
     try:
         with parent_of(root, name) as (folder, last):
             try:
-                descriptor = os.open(last, _READ, dir_fd=folder)
+                descriptor = dir_fd.open_to_read(last, folder)
             except PermissionError:
-                grant_owner(last, folder, stat.S_IRUSR)
-                descriptor = os.open(last, _READ, dir_fd=folder)
+                dir_fd.grant_owner(last, folder, stat.S_IRUSR)
+                descriptor = dir_fd.open_to_read(last, folder)
     except OSError as error:
         raise _invalid(path, _describe(error)) from None
     try:
@@ -78,7 +77,6 @@ def open_to_read(root: Path, path: str, links: HardLinks | None = None) -> Binar
     except BaseException:
         os.close(descriptor)
         raise
-    os.set_blocking(descriptor, True)
     return os.fdopen(descriptor, "rb", buffering=0)
 
 
@@ -91,7 +89,7 @@ def size_of(root: Path, path: str) -> int | None:
     name = spelling_in(root, canonical_path(path))
     try:
         with parent_of(root, name) as (folder, last):
-            status = os.stat(last, dir_fd=folder, follow_symlinks=False)
+            status = dir_fd.status(last, folder)
     except FileNotFoundError:
         return None
     except OSError as error:
@@ -132,15 +130,15 @@ class NewFile:
         self._ended = False
         try:
             with parent_of(root, self._name, made=self.made_folders) as (folder, last):
-                self._folder_blocks = os.fstat(folder).st_blocks
+                self._folder_bytes = files.allocated_bytes(os.fstat(folder))
                 with contextlib.suppress(FileNotFoundError):
-                    self.replaced = os.stat(last, dir_fd=folder, follow_symlinks=False)
+                    self.replaced = dir_fd.status(last, folder)
                 replaced_mode = 0 if self.replaced is None else self.replaced.st_mode
                 if stat.S_ISDIR(replaced_mode):
                     raise _invalid(path, "it is a folder")
                 mode = 0o700 if stat.S_ISREG(replaced_mode) and replaced_mode & stat.S_IXUSR else 0o600
-                self._file = os.fdopen(os.open(self._temporary_name, _CREATE, mode, dir_fd=folder), "wb", buffering=0)
-                _inherit_owner(self._file.fileno(), folder)
+                self._file = os.fdopen(dir_fd.create(self._temporary_name, folder, mode=mode), "wb", buffering=0)
+                dir_fd.inherit_owner(self._file.fileno(), folder)
         except OSError as error:
             raise failure_for(path, error) from None
 
@@ -162,8 +160,8 @@ class NewFile:
         self._file.close()
         try:
             with parent_of(self._root, self._name) as (folder, last):
-                os.replace(self._temporary_name, last, src_dir_fd=folder, dst_dir_fd=folder)
-                self.folder_growth_bytes = (os.fstat(folder).st_blocks - self._folder_blocks) * 512
+                dir_fd.replace(self._temporary_name, last, folder)
+                self.folder_growth_bytes = files.allocated_bytes(os.fstat(folder)) - self._folder_bytes
         except OSError as error:
             raise failure_for(self._path, error) from None
         self._ended = True
@@ -176,10 +174,10 @@ class NewFile:
         self._file.close()
         with contextlib.suppress(OSError):
             with parent_of(self._root, self._name) as (folder, _):
-                os.unlink(self._temporary_name, dir_fd=folder)
+                dir_fd.remove_file(self._temporary_name, folder)
             for made in reversed(self.made_folders):
                 with parent_of(self._root, made) as (folder, last):
-                    os.rmdir(last, dir_fd=folder)
+                    dir_fd.remove_folder(last, folder)
 
 
 @contextlib.contextmanager
@@ -201,12 +199,12 @@ def parent_of(root: Path, name: str, *, made: list[str] | None = None) -> Iterat
             is_new = False
             if made is not None:
                 with contextlib.suppress(FileExistsError):
-                    os.mkdir(folder, 0o700, dir_fd=current)
+                    dir_fd.make_folder(folder, current)
                     made.append("/".join(folders[: index + 1]))
                     is_new = True
             child = _open_child(folder, current)
             if is_new:
-                _inherit_owner(child, current)
+                dir_fd.inherit_owner(child, current)
             os.close(current)
             current = child
         yield current, last
@@ -218,17 +216,9 @@ def _open_child(name: str, parent: int) -> int:
     try:
         return open_folder(name, parent)
     except NotADirectoryError:
-        if stat.S_ISLNK(os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode):
+        if stat.S_ISLNK(dir_fd.status(name, parent).st_mode):
             raise OSError(errno.ELOOP, os.strerror(errno.ELOOP)) from None
         raise
-
-
-def _inherit_owner(descriptor: int, parent: int) -> None:
-    status = os.fstat(parent)
-    if status.st_uid != os.geteuid():
-        # Some file systems show one fixed owner, and refuse to change it.
-        with contextlib.suppress(OSError):
-            os.fchown(descriptor, status.st_uid, status.st_gid)
 
 
 def failure_for(path: str, error: OSError) -> OpFailure:

@@ -5,13 +5,13 @@ will number, so a folder is made for each likely number. The folders that no str
 """
 
 import contextlib
-import os
 import posixpath
 import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from rota.io.native import dir_fd
 from rota.runners.agent.io.sessions.files import make_folders, parent_of
 
 REPRESENTATIONS_MAX: Final = 64
@@ -39,7 +39,7 @@ def remove_unused(root: Path, folders: Sequence[str]) -> None:
     """Removes those results of `make_output_folders` that are empty. This blocks."""
     for name in reversed(folders):
         with contextlib.suppress(OSError), parent_of(root, name) as (parent, last):
-            os.rmdir(last, dir_fd=parent)
+            dir_fd.remove_folder(last, parent)
 
 
 def _with_number(folder: str, number: int) -> str:

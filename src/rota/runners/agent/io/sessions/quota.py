@@ -6,18 +6,16 @@ If several ops are writing when the quota runs out, the one that has written the
 
 import asyncio
 import contextlib
-import os
+import stat
 import threading
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Collection, Iterator
 from pathlib import Path
 
 from rota.io.cancellation import run_shielded
+from rota.io.tree import Entry, opened_folder, walk
 from rota.runners.agent.io.sessions.disk import MIB, used_bytes
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-
-Snapshot = dict[str, tuple[int, int, int] | None]
-"""The inode, modification time and size of every file, and None for every folder. Folders precede their content."""
 
 
 class DiskLedger:
@@ -74,7 +72,7 @@ class OpWrites:
 
     def __init__(self, folder: Path, ledger: DiskLedger, bytes_max: int) -> None:
         self._folder, self._ledger, self._bytes_max = folder, ledger, bytes_max
-        self._before = _snapshot(folder)
+        self._before = {entry.path: _state(entry) for entry in _entries(folder)}
         self.used_before = used_bytes(folder)
 
     def check(self, used: int) -> None:
@@ -108,11 +106,11 @@ class OpWrites:
         Returns:
             The session's disk usage afterwards.
         """
-        kept = {os.path.join(self._folder, path) for path in keep}
-        for path, state in reversed(_snapshot(self._folder).items()):
-            if path not in kept and (path not in self._before or self._before[path] != state):
+        for entry in _entries(self._folder):
+            is_unchanged = entry.path in self._before and self._before[entry.path] == _state(entry)
+            if not is_unchanged and entry.path not in keep:
                 with contextlib.suppress(OSError):
-                    (os.rmdir if state is None else os.unlink)(path)
+                    entry.remove()
         return used_bytes(self._folder)
 
 
@@ -140,13 +138,12 @@ async def op_writes(folder: Path, ledger: DiskLedger, *, bytes_max: int) -> Asyn
         raise
 
 
-def _snapshot(folder: Path) -> Snapshot:
-    entries: Snapshot = {}
-    for path, _, names in os.walk(folder):
-        entries[path] = None
-        for name in names:
-            with contextlib.suppress(OSError):
-                full_path = os.path.join(path, name)
-                state = os.lstat(full_path)
-                entries[full_path] = (state.st_ino, state.st_mtime_ns, state.st_size)
-    return entries
+def _entries(folder: Path) -> Iterator[Entry]:
+    with contextlib.suppress(OSError), opened_folder(folder) as root:
+        yield from walk(root, ignore_errors=True)
+
+
+def _state(entry: Entry) -> tuple[int, int, int] | None:
+    """Returns what changes when a file is written or replaced, or None for a folder."""
+    status = entry.status
+    return None if stat.S_ISDIR(status.st_mode) else (status.st_ino, status.st_mtime_ns, status.st_size)

@@ -25,6 +25,7 @@ from yarl import URL
 
 from rota.errors import SettingsError
 from rota.formats.hosts import is_loopback_host, is_machine_local
+from rota.io.native import files
 from rota.io.net.lazy_session import LazySession
 from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to
@@ -271,7 +272,7 @@ def _hash_and_write(chunk: bytes, update: Callable[[bytes], None], write: Callab
 
 
 def _read_and_hash(file: BinaryIO, at: int, size: int, update: Callable[[bytes], None]) -> bytes:
-    chunk = os.pread(file.fileno(), size, at)
+    chunk = files.read_at(file.fileno(), size, at)
     update(chunk)
     return chunk
 

@@ -14,7 +14,8 @@ from typing import BinaryIO, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from rota.io.tree import grant_owner, opened_folder, walk
+from rota.io.native import dir_fd
+from rota.io.tree import opened_folder, walk
 from rota.objects.store import CHUNK_BYTES
 from rota.runners.agent.io.sessions.dispatch import Checkpoint
 from rota.runners.agent.io.sessions.files import failure_for, parent_of
@@ -187,7 +188,7 @@ class CommandChanges:
             try:
                 descriptor = os.open(last, flags, dir_fd=parent)
             except PermissionError:
-                grant_owner(last, parent, stat.S_IRUSR)
+                dir_fd.grant_owner(last, parent, stat.S_IRUSR)
                 descriptor = os.open(last, flags, dir_fd=parent)
                 os.fchmod(descriptor, change.mode)
         return os.fdopen(descriptor, "rb", buffering=0)

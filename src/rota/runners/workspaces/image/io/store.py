@@ -6,7 +6,6 @@ The file `current` holds the digest of the image that was built or loaded last.
 """
 
 import contextlib
-import fcntl
 import re
 import shutil
 from collections.abc import Iterator
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from rota.errors import RunnerError
+from rota.io.native import files
 from rota.runners.workspaces.image.io.commands import Report
 from rota.runners.workspaces.runtime import Image
 from rota.settings import Settings, path_of
@@ -80,10 +80,10 @@ class ImageStore:
             self.folder.mkdir(parents=True, exist_ok=True)
             with (self.folder / "lock").open("w") as lock:
                 try:
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    files.lock(lock.fileno(), wait=False)
                 except BlockingIOError:
                     report(f"Waiting for another build in {self.folder}")
-                    fcntl.flock(lock, fcntl.LOCK_EX)
+                    files.lock(lock.fileno(), wait=True)
                 shutil.rmtree(draft, ignore_errors=True)  # A killed build leaves it behind.
                 draft.mkdir()
                 try:

@@ -1,0 +1,1 @@
+"""The POSIX implementation of `rota.io.native`."""

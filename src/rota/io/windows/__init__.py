@@ -1,0 +1,1 @@
+"""The Windows implementation of `rota.io.native`, and job objects."""
