@@ -27,6 +27,7 @@ from rota.runners.argv.tables.encoder_parameters import KINDS
 from rota.runners.argv.tables.options import INFORMATION, ON_BY_DEFAULT
 from rota.runners.argv.tee import nested_format
 from rota.runners.argv.values import check_value
+from rota.runners.argv.windows_names import check_windows_names
 
 Tool = Literal["ffmpeg", "ffprobe"]
 
@@ -59,13 +60,14 @@ class Compiled:
     """The paths and name patterns that the command writes. Their parent folders must be created first."""
 
 
-def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles) -> Compiled:
+def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles, *, windows_names: bool = False) -> Compiled:
     """Validates a command line and returns the one to run instead.
 
     Args:
         tool: `ffmpeg` or `ffprobe`.
         argv: The arguments, without the program name.
         files: The session's files.
+        windows_names: Whether the command will run on a system that resolves names as Windows does.
 
     Raises:
         ArgvNotAllowed: The command line is rejected. The error names the argument and the reason.
@@ -81,6 +83,8 @@ def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles) -> Compile
     else:
         raise ArgvNotAllowed(tool[:40], "unknown tool: use ffmpeg or ffprobe")
     access.check_no_overwrite()
+    if windows_names:
+        check_windows_names(access, compiled)
     _check_size(compiled)
     return Compiled(
         argv=tuple(compiled), reads=_unique(access.reads), writes=_unique([*access.writes, *access.templates])

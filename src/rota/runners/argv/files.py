@@ -135,6 +135,8 @@ class FileAccess:
     """Regular expressions for other names that may be written: numbered files, segments and multi-pass logs."""
     templates: list[str] = field(default_factory=list)
     """The name templates, such as `frame%03d.png`, that `patterns` were derived from."""
+    sequences: dict[str, str] = field(default_factory=dict)
+    """The numbered inputs, such as `frame%03d.png`, each with a regular expression for the paths that it may read."""
     _names: Sequence[str] | None = None
     _characters: int = 0
     _comparisons: int = 0
@@ -148,10 +150,11 @@ class FileAccess:
         """
         if self._names is None:
             self._names = self.files.paths()
-        self._count_comparisons(argument, len(self._names))
+        self.count_comparisons(argument, len(self._names))
         return self._names
 
-    def _count_comparisons(self, argument: str, count: int) -> None:
+    def count_comparisons(self, argument: str, count: int) -> None:
+        """Records comparisons with a pattern. Raises `ArgvNotAllowed` beyond `COMPARISONS_MAX`."""
         self._comparisons += 1 + count
         if self._comparisons > COMPARISONS_MAX:
             raise ArgvNotAllowed(argument, "the command has too many file name patterns for a session of this size")
@@ -310,7 +313,7 @@ class FileAccess:
             if _folded(path) in read:
                 raise ArgvNotAllowed(_short(path), _OVERWRITE)
         for pattern in dict.fromkeys(self.patterns):
-            self._count_comparisons(_short(pattern), len(read))
+            self.count_comparisons(_short(pattern), len(read))
             exact_pattern, folded_pattern = re.compile(pattern), re.compile(_folded(pattern))
             for folded, path in read.items():
                 if folded_pattern.fullmatch(folded) or exact_pattern.fullmatch(path):

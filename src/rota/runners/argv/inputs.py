@@ -130,6 +130,8 @@ def _images(
     for found in matches(path, glob=glob, names=names):
         real, entry = access.read(argument, "./" + found)
         demuxer_of(argument, real, entry)
+    if not glob:
+        access.sequences[path] = numbered_expression(path)
     kind = "glob" if glob else "sequence"
     return [*PROTOCOLS, "-format_whitelist", "image2", "-f", "image2", "-pattern_type", kind], "./" + path
 

@@ -13,10 +13,10 @@ from rota.runners.argv.files import FileAccess, wildcard
 MANY_FILES = frozenset({"hls", "dash", "segment", "stream_segment", "ssegment", "image2", "webm_chunk"})
 """The muxers that write other files besides the named output."""
 
-_CONVERSION = re.compile(r"%(?:0?\d*d|[aAbBFHIYjmdMpSsTuwyGV]|v|%)")
+CONVERSION = re.compile(r"%(?:0?\d*d|[aAbBFHIYjmdMpSsTuwyGV]|v|%)")
 """The allowed conversions: numbers, the variant name, and date fields that cannot produce a slash."""
 
-_DASH_FIELD = re.compile(r"\$(?:RepresentationID|Number|Bandwidth|Time|ext|SubNumber)?(?:%0?\d*d)?\$")
+DASH_FIELD = re.compile(r"\$(?:RepresentationID|Number|Bandwidth|Time|ext|SubNumber)?(?:%0?\d*d)?\$")
 
 
 def written_files(muxer: str, name: str, *, argument: str, access: FileAccess) -> str:
@@ -54,20 +54,20 @@ def written_pattern(name: str, *, argument: str, access: FileAccess) -> str:
     Raises:
         ArgvNotAllowed: The name leads outside the session, or has a conversion that could.
     """
-    if "%" in _CONVERSION.sub("", name):
+    if "%" in CONVERSION.sub("", name):
         raise ArgvNotAllowed(argument, "a name may contain only numbers (%03d), dates (%Y%m%d-%H%M%S), %v and %%")
-    bare = _DASH_FIELD.sub("", _CONVERSION.sub("", name))
+    bare = DASH_FIELD.sub("", CONVERSION.sub("", name))
     if "%" not in name and bare == name:
         return access.write(argument, name)
     folder, last = posixpath.split(name)
-    if _CONVERSION.sub("", folder.replace("%v", "")) != folder.replace("%v", ""):
+    if CONVERSION.sub("", folder.replace("%v", "")) != folder.replace("%v", ""):
         raise ArgvNotAllowed(argument, "numbers and dates are allowed only in the last part of a name")
     if "%T" in last:
         raise ArgvNotAllowed(argument, "%T produces colons, which are not allowed in names")
-    if "%v" in name.lower() or _DASH_FIELD.search(folder):
+    if "%v" in name.lower() or DASH_FIELD.search(folder):
         # The variants' names become parts of folders and of further files, so any link could be on the way.
         access.check_links(argument, prefix="")
-    pieces = re.split(_CONVERSION.pattern + r"|\$(?:\w*)(?:%0?\d*d)?\$", last)
+    pieces = re.split(CONVERSION.pattern + r"|\$(?:\w*)(?:%0?\d*d)?\$", last)
     return access.write_pattern(argument, name, wildcard(pieces))
 
 

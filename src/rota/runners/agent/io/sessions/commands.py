@@ -13,6 +13,7 @@ from typing import Final, Literal, Protocol
 
 from rota.errors import ArgvNotAllowed
 from rota.formats.text import HeadTailBuffer
+from rota.io.native import dir_fd
 from rota.io.process.trees.usage import UsageSample, read_bytes
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import is_full
@@ -121,7 +122,7 @@ class CommandOp:
     def _compile(self, tool: str) -> Compiled:
         files = SessionFolder(self._folder)
         try:
-            compiled = compile_argv(tool, self._args.argv, files)
+            compiled = compile_argv(tool, self._args.argv, files, windows_names=dir_fd.HAS_WINDOWS_NAMES)
         except ArgvNotAllowed as error:
             raise OpFailure(OpCode.ARGV_NOT_ALLOWED, str(error)[:2000]) from None
         # Case is ignored, as on macOS.
