@@ -18,17 +18,22 @@ INTERNAL_ERROR: Final = "internal_error"
 STDERR_BYTES: Final = 4096
 """How much of the end of stderr is needed to recognise a fault."""
 
+# These numbers are the same on Linux and macOS. The `signal` module of Windows lacks some, and has another for SIGABRT.
+ABORT_SIGNAL: Final = 6
+ARITHMETIC_SIGNAL: Final = 8
+KILL_SIGNAL: Final = 9
+SEGMENTATION_SIGNAL: Final = 11
+FILE_SIZE_SIGNAL: Final = 25
+
 _NOT_STARTED: Final = frozenset({125, 126, 127})
 """The exit codes of the launcher, a shell and the dynamic loader for a program that they cannot start."""
 _INTERRUPTED: Final = 255
 """ffmpeg's exit code after SIGTERM or SIGINT. Recent versions also use it for some errors, which they log."""
-_FATAL_SIGNALS: Final = frozenset({
-    signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGILL, signal.SIGTRAP, signal.SIGABRT, signal.SIGBUS,
-    signal.SIGFPE, signal.SIGKILL, signal.SIGUSR1, signal.SIGSEGV, signal.SIGUSR2, signal.SIGPIPE, signal.SIGALRM,
-    signal.SIGTERM, signal.SIGXCPU, signal.SIGXFSZ, signal.SIGSYS,
-})  # fmt: skip
-"""Bubblewrap reports a signal as 128 plus its number. Other codes above 128 are ffmpeg's error numbers."""
-_CRASHES: Final = frozenset({signal.SIGSEGV, signal.SIGABRT, signal.SIGFPE})
+_FATAL_SIGNALS: Final = frozenset({*range(1, 16), 24, 25, 31})
+"""Linux's SIGHUP to SIGTERM, SIGXCPU, SIGXFSZ and SIGSYS. Bubblewrap reports a signal as 128 plus its number. Other
+codes above 128 are ffmpeg's error numbers.
+"""
+_CRASHES: Final = frozenset({SEGMENTATION_SIGNAL, ABORT_SIGNAL, ARITHMETIC_SIGNAL})
 """The signals of a bug that a particular command or input triggers."""
 _SILENT_LEVEL: Final = re.compile(r"(?:.*\+)?(?:quiet|panic|fatal|-\d+|[0-9]|1[0-5])")
 """A log level at which ffmpeg does not print its errors."""
@@ -68,7 +73,7 @@ def fault_of(tool: str, exit_code: int, stderr: bytes, argv: Sequence[str] = ())
         message = f"{tool} ran out of a resource of this machine: {last_line(shortage[0].encode())}"
         return OpFailure(code, message, retryable=code != OpCode.OUT_OF_MEMORY)
     number = signal_of(exit_code)
-    if number == signal.SIGKILL:
+    if number == KILL_SIGNAL:
         return OpFailure(
             OpCode.OUT_OF_MEMORY, f"The system killed {tool}, probably because the machine ran out of memory."
         )

@@ -51,6 +51,15 @@ def sample_usage(roots: Collection[int]) -> dict[int, UsageSample]:
     }
 
 
+def usage_of(pids: Collection[int]) -> UsageSample:
+    """Returns the usage of these processes. Those that have exited are left out."""
+    processes = []
+    for pid in pids:
+        with contextlib.suppress(psutil.Error):
+            processes.append(psutil.Process(pid))
+    return _total(processes)
+
+
 def read_bytes(pids: Collection[int]) -> int:
     """Returns how many bytes these processes have read, also from the page cache. It is 0 except on Linux."""
     total = 0

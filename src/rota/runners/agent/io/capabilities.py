@@ -15,14 +15,13 @@ from typing import Final
 import msgspec
 
 from rota.errors import MediaError
-from rota.io.process.system.system_check import log_missing_features
 from rota.model.runner_labels import parse_labels
 from rota.runners.agent.io.inventory import find_fontset, find_templates
 from rota.runners.agent.io.sessions.disk import MIB
 from rota.runners.codes import JobType
 from rota.runners.media.io.container_run import find_image_tools
+from rota.runners.media.io.native import launcher
 from rota.runners.media.io.run import ToolRunner
-from rota.runners.media.io.sandbox_probe import working_sandbox
 from rota.runners.media.io.supervision import MediaTools
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox
@@ -35,7 +34,7 @@ from rota.version import __version__
 
 VERSION_TIMEOUT_S: Final = 20.0
 """The timeout for `ffmpeg -version`, which takes a second or two with a cold disk cache."""
-_ARCHES: Final = {"x86_64": "amd64", "AMD64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
+_ARCHES: Final = {"x86_64": "amd64", "AMD64": "amd64", "aarch64": "arm64", "arm64": "arm64", "ARM64": "arm64"}
 _SYSTEMS: Final = {"linux": "linux", "darwin": "darwin", "win32": "windows"}
 
 
@@ -74,12 +73,12 @@ def probe(settings: Settings) -> HostCapabilities:
     Args:
         settings: Provides the path of ffmpeg, the number of slots and the output size limit.
     """
-    log_missing_features()
+    launcher.log_missing_features()
     tools, isolation, version, missing = None, None, "none", ""
     try:
         tools = find_tools(settings.ffmpeg)
         version = _version_of(tools)
-        isolation = working_sandbox(tools.ffmpeg, tools.ffprobe)
+        isolation = launcher.working_sandbox(tools.ffmpeg, tools.ffprobe)
     except MediaError as error:
         tools, missing = None, str(error)
     name, arch = system()
@@ -148,8 +147,8 @@ def _version_of(tools: Tools) -> str:
     for program in (tools.ffprobe, tools.ffmpeg):
         try:
             output = subprocess.run(  # noqa: S603 - these are the configured ffmpeg and ffprobe
-                [program, "-version"], env={}, stdin=subprocess.DEVNULL, capture_output=True, check=True,
-                timeout=VERSION_TIMEOUT_S,
+                [program, "-version"], env=launcher.environment(), stdin=subprocess.DEVNULL, capture_output=True,
+                check=True, timeout=VERSION_TIMEOUT_S,
             ).stdout.decode(errors="replace")  # fmt: skip
         except (OSError, subprocess.SubprocessError) as error:
             raise MediaError(f"{program} cannot be used: {error}. Set ROTA_FFMPEG to a working ffmpeg.") from None

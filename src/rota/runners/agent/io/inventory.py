@@ -65,8 +65,13 @@ async def find_fontset(tools: MediaTools, configured: str, *, scratch: Path) -> 
             log.warning("runner_fontset is set, but ffmpeg has no drawtext filter or no font", fontset=configured)
         return configured
     # Fontconfig silently replaces a missing family, so only the names of the loaded files prove anything.
-    loaded = all(f"/{family.replace(' ', '')}.ttf".encode() in output for family in FAMILIES)
-    return FONTSET if draws and loaded else NO_FONTSET
+    return FONTSET if draws and names_all_fonts(bytes(output)) else NO_FONTSET
+
+
+def names_all_fonts(log: bytes) -> bool:
+    """Returns whether ffmpeg's log names the file of each family in `FAMILIES`, with either separator of paths."""
+    text = log.replace(b"\\", b"/")
+    return all(f"/{family.replace(' ', '')}.ttf".encode() in text for family in FAMILIES)
 
 
 def _temporary_folder(scratch: Path) -> tempfile.TemporaryDirectory[str]:

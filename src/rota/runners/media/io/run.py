@@ -1,13 +1,12 @@
 """Runs ffmpeg and ffprobe for a session, in the sandbox and within limits on time, memory and disk space.
 
-The tools run on a subreaper (`rota.io.process.subreapers.command`), so none of their processes survives a run, even if
+This system's launcher (`rota.runners.media.io.native`) sees to it that none of their processes survives a run, even if
 the runner is killed. Their output is parsed by `rota.runners.media.ffmpeg_output`.
 """
 
 import asyncio
 import contextlib
 import os
-import signal
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -17,16 +16,14 @@ from typing import Final
 from rota.formats.text import HeadTailBuffer
 from rota.io import timeouts
 from rota.io.host import memory_bytes
-from rota.io.process.subreapers import low_priority
-from rota.io.process.subreapers.command import RunningCommand, start_command
-from rota.io.process.subreapers.subreaper_pool import SubreaperDied, SubreaperPool
-from rota.io.process.trees.usage import sample_usage
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
+from rota.runners.media.io.native import launcher
 from rota.runners.media.io.supervision import (
     VERSION_FILE_BYTES,
     VERSION_TIMEOUT_S,
     OnUsage,
+    RunningTool,
     Tool,
     ToolExit,
     admit,
@@ -37,6 +34,7 @@ from rota.runners.media.io.supervision import (
 from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Limits, Sandbox
 from rota.runners.media.tool_faults import (
+    FILE_SIZE_SIGNAL,
     INTERNAL_ERROR,
     STDERR_BYTES,
     cannot_start,
@@ -71,9 +69,8 @@ class ToolRunner:
     ) -> None:
         self._is_low_priority = is_low_priority
         self._programs = {"ffmpeg": str(tools.ffmpeg), "ffprobe": str(tools.ffprobe)}
-        self._sandbox = isolation
         self._memory_bytes_max = int(memory_bytes() * MEMORY_SHARE) if memory_bytes_max is None else memory_bytes_max
-        self._pool = SubreaperPool()
+        self._launcher = launcher.Launcher(isolation)
         self._checked_states = self._file_states()
         self._suspect = False
 
@@ -109,7 +106,7 @@ class ToolRunner:
             )  # fmt: skip
         duration_ms = round((time.monotonic() - started_at) * 1000)
         code = self._exit_code(tool, running)
-        if signal_of(code) == signal.SIGXFSZ:
+        if signal_of(code) == FILE_SIZE_SIGNAL:
             raise over_quota()
         # If this runner had killed the tool, an error would have been raised above.
         if not is_crash(code) and (fault := fault_of(tool, code, tail.tail, argv)) is not None:
@@ -142,7 +139,7 @@ class ToolRunner:
 
     async def close(self) -> None:
         """Stops all running commands. Safe to repeat."""
-        await self._pool.close()
+        await self._launcher.close()
 
     def _file_states(self) -> list[tuple[int, int] | None]:
         states: list[tuple[int, int] | None] = []
@@ -173,31 +170,27 @@ class ToolRunner:
         stdout: Callable[[bytes], object],
         stderr: Callable[[bytes], object],
         fd3: Callable[[bytes], object] | None = None,
-    ) -> AsyncIterator[RunningCommand]:
+    ) -> AsyncIterator[RunningTool]:
         """Runs a tool in the sandbox for the duration of an `async with` block."""
         program = self._programs[tool]
-        command = self._sandbox.command(program, argv, folder=str(folder), limits=limits)
-        if limits.low_priority:
-            command = [*low_priority.command(), *command]
         try:
             # Bubblewrap would run an empty file as a shell script, which succeeds.
             if await asyncio.to_thread(os.path.getsize, program) == 0:
                 raise cannot_start(tool, f"{program} is empty")
-            async with start_command(
-                self._pool, command, env={}, folder=folder, stdout=stdout, stderr=stderr, fd3=fd3
+            async with self._launcher.start(
+                program, argv, folder=folder, limits=limits, stdout=stdout, stderr=stderr, fd3=fd3
             ) as running:
                 yield running
-            running.exited.result()
-        except (SubreaperDied, OSError) as error:
+        except OSError as error:
             self._suspect = True
             raise OpFailure(INTERNAL_ERROR, f"{tool} cannot be run here: {error}", retryable=True) from None
 
-    def _exit_code(self, tool: str, running: RunningCommand) -> int:
-        exited = running.exited.result()
-        if exited.status is None:
+    def _exit_code(self, tool: str, running: RunningTool) -> int:
+        try:
+            return running.exit_code(tool)
+        except OpFailure:
             self._suspect = True
-            raise cannot_start(tool, str(exited.error))
-        return os.waitstatus_to_exitcode(exited.status)
+            raise
 
     async def _check_starts(self, tool: str, folder: Path) -> None:
         """Raises `OpFailure` if a tool fails even without an input.
@@ -214,8 +207,8 @@ class ToolRunner:
             self._suspect = True
             raise cannot_start(tool, last_line(tail.tail) or f"`{tool} -version` ends with exit code {code}")
 
-    async def _check_usage(self, running: RunningCommand, on_usage: OnUsage | None) -> None:
-        usage = (await asyncio.to_thread(sample_usage, [running.subreaper_pid]))[running.subreaper_pid]
+    async def _check_usage(self, running: RunningTool, on_usage: OnUsage | None) -> None:
+        usage = await asyncio.to_thread(running.usage)
         if on_usage is not None:
             await on_usage(usage)
         used = usage.memory_bytes

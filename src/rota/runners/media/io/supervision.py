@@ -40,6 +40,23 @@ class ToolExit:
     duration_ms: int
 
 
+class RunningTool(Protocol):
+    """A tool that a launcher has started. See `rota.runners.media.io.native`."""
+
+    @property
+    def exited(self) -> "asyncio.Future[Any]":
+        """Done when the tool has exited. Wait for it with `asyncio.wait`, which does not cancel it."""
+        ...
+
+    def exit_code(self, tool: str) -> int:
+        """Returns the exit code, or minus the fatal signal. Raises `OpFailure` if the system did not let it run."""
+        ...
+
+    def usage(self) -> UsageSample:
+        """Measures the tool and its children. This blocks."""
+        ...
+
+
 class MediaTools(Protocol):
     """Runs ffmpeg and ffprobe for all sessions of one process. Create it in the event loop that uses it."""
 
@@ -95,7 +112,7 @@ class MediaTools(Protocol):
 async def admit(argv: Sequence[str], bytes_left: Callable[[], int]) -> int:
     """Returns how many bytes a command may write, or raises `OpFailure` if it cannot be started."""
     if any(len(word.encode()) > ARGUMENT_BYTES_MAX for word in argv) or sum(map(len, argv)) > ARGV_BYTES_MAX:
-        raise OpFailure(OpCode.ARGV_NOT_ALLOWED, "The command line exceeds the system's length limit.")
+        raise too_long()
     left = await asyncio.to_thread(bytes_left)
     if left <= 0:
         raise over_quota()
@@ -134,6 +151,11 @@ async def supervise(
 def cpu_limit_s(timeout_s: float) -> int:
     """Returns the CPU time that a command can have used when its timeout has passed, with a margin."""
     return int(min(timeout_s, 86_400) * cpu_count()) + 10
+
+
+def too_long() -> OpFailure:
+    """Returns the failure of a command line that this system cannot pass to a program."""
+    return OpFailure(OpCode.ARGV_NOT_ALLOWED, "The command line exceeds the system's length limit.")
 
 
 def over_quota() -> OpFailure:

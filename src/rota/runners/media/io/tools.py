@@ -9,6 +9,7 @@ import os
 import platform
 import shutil
 import stat
+import sysconfig
 import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -19,8 +20,10 @@ from rota.errors import MediaError
 from rota.io.install_hint import MEDIA_PACKAGE, install_command
 from rota.settings import path_of
 
-_OS_NAMES: Mapping[str, str] = {"Linux": "linux", "Darwin": "osx"}
+_OS_NAMES: Mapping[str, str] = {"Linux": "linux", "Darwin": "osx", "Windows": "win"}
 _CPU_NAMES: Mapping[str, str] = {"x86_64": "x64", "AMD64": "x64", "aarch64": "arm64", "arm64": "arm64"}
+_SUFFIX: str = sysconfig.get_config_var("EXE") or ""
+"""How the name of a program ends on this system: `.exe` on Windows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,7 +48,7 @@ def find_tools(ffmpeg: str | None = None, *, cache_dir: Path | None = None) -> T
     """
     if ffmpeg is not None:
         return _tools_from_setting(ffmpeg)
-    on_path = {name: shutil.which(name) for name in ("ffmpeg", "ffprobe")}
+    on_path = {name: shutil.which(name + _SUFFIX) for name in ("ffmpeg", "ffprobe")}
     if on_path["ffmpeg"] and on_path["ffprobe"]:
         return Tools(ffmpeg=_absolute(on_path["ffmpeg"]), ffprobe=_absolute(on_path["ffprobe"]), source="PATH")
     packaged = _tools_from_package(cache_dir or Path("~/.cache/rota"))
@@ -101,9 +104,9 @@ def _tools_from_setting(setting: str) -> Tools:
     given = path_of(setting)
     if os.sep not in setting and not given.exists():
         given = Path(shutil.which(setting) or setting)
-    ffmpeg = given / "ffmpeg" if given.is_dir() else given
+    ffmpeg = given / f"ffmpeg{_SUFFIX}" if given.is_dir() else given
     beside = ffmpeg.with_name(ffmpeg.name.replace("ffmpeg", "ffprobe"))
-    ffprobe = beside if given.is_dir() or beside.exists() else Path(shutil.which("ffprobe") or beside)
+    ffprobe = beside if given.is_dir() or beside.exists() else Path(shutil.which(f"ffprobe{_SUFFIX}") or beside)
     for tool in (ffmpeg, ffprobe):
         if not tool.is_file():
             raise MediaError(
@@ -121,7 +124,7 @@ def _tools_from_package(cache_dir: Path) -> Tools | None:
     folders = list(spec.submodule_search_locations or ()) if spec else []
     names = (_OS_NAMES.get(platform.system()), _CPU_NAMES.get(platform.machine()))
     for folder in map(Path, folders):
-        ffmpeg, ffprobe = (folder / f"{tool}-{names[0]}-{names[1]}" for tool in ("ffmpeg", "ffprobe"))
+        ffmpeg, ffprobe = (folder / f"{tool}-{names[0]}-{names[1]}{_SUFFIX}" for tool in ("ffmpeg", "ffprobe"))
         if ffmpeg.is_file() and ffprobe.is_file():
             return Tools(
                 ffmpeg=_make_executable(ffmpeg, cache_dir),

@@ -1,7 +1,6 @@
 """Runs one command in a workspace's container, within its timeout and the disk quota, and reports its progress."""
 
 import asyncio
-import signal
 import time
 from collections.abc import Sequence
 from functools import partial
@@ -17,13 +16,14 @@ from rota.runners.agent.io.sessions.workspace_container import WorkspaceContaine
 from rota.runners.agent.io.sessions.workspace_files import WorkspaceFiles
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
+from rota.runners.media.tool_faults import KILL_SIGNAL
 from rota.runners.workspaces.command_output import CommandOutput
 from rota.runners.workspaces.runtime import CommandExit, Container
 
 QUOTA_INTERVAL_S: Final = 0.25
 """The pause between two measurements of the workspace. A command can exceed the quota by what it writes meanwhile."""
 PROGRESS_INTERVAL_S: Final = 2.0
-KILLED: Final = 128 + signal.SIGKILL
+KILLED: Final = 128 + KILL_SIGNAL
 
 
 class WorkspaceCommand:
