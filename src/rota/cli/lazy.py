@@ -18,6 +18,7 @@ from rota.cli.database_option import DatabaseName
 from rota.cli.env_file import EnvFile
 from rota.cli.pass_through import PassThroughCommand
 from rota.formats.hints import in_help
+from rota.io.posix_only import is_posix, require_posix
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +32,7 @@ class Entry:
         takes_unknown_options: Whether unknown options are passed on to the program that the command runs.
         adds: Subcommands of this group that are defined in other modules.
         options_from: A module whose `parameters()` returns options that the command's function does not declare.
+        needs_posix: Whether it runs only on Linux and macOS. Elsewhere, it is refused without being imported.
     """
 
     module: str
@@ -39,9 +41,12 @@ class Entry:
     takes_unknown_options: bool = False
     adds: Mapping[str, "Entry"] = field(default_factory=dict)
     options_from: str | None = None
+    needs_posix: bool = False
 
     def load(self, name: str) -> Any:
         """Imports the command, and returns it as a command object of typer's bundled copy of click."""
+        if self.needs_posix and not is_posix():
+            return _refused(name, self.help)
         found = getattr(import_module(f"rota.cli.{self.module}"), self.attribute)
         parent = typer.Typer(rich_markup_mode=None)
         if not isinstance(found, typer.Typer):
@@ -63,6 +68,18 @@ class Entry:
         if self.adds:
             group.commands = _LazyCommands(self.adds, own=group.commands)
         return group
+
+
+def _refused(name: str, short_help: str) -> Any:
+    """Returns a command that is listed like the real one, and points to WSL 2 whatever its arguments are."""
+
+    def refuse() -> None:
+        require_posix("This command")
+
+    parent = typer.Typer(rich_markup_mode=None)
+    settings = {"allow_extra_args": True, "ignore_unknown_options": True}
+    parent.command(name, short_help=short_help, add_help_option=False, context_settings=settings)(refuse)
+    return get_group(parent).commands[name]
 
 
 @cache

@@ -24,8 +24,10 @@ from rota.version import __version__
 
 COMMANDS: Final = {
     "migrate": Entry("migrate", "app", "Create or upgrade Rota's tables."),
-    "worker": Entry("worker", "worker", "Start a worker, which runs your jobs.", options_from="celery_flags"),
-    "dev": Entry("dev", "dev", "Start a database, a worker and the console for development."),
+    "worker": Entry(
+        "worker", "worker", "Start a worker, which runs your jobs.", options_from="celery_flags", needs_posix=True
+    ),
+    "dev": Entry("dev", "dev", "Start a database, a worker and the console for development.", needs_posix=True),
     "jobs": Entry(
         "queue.jobs", "app", "Add, list, inspect, retry, cancel and delete jobs.",
         adds={
@@ -40,7 +42,7 @@ COMMANDS: Final = {
     ),
     "schedules": Entry("queue.schedules", "app", "List, run, pause and create schedules."),
     "passes": Entry("queue.passes", "app", "List, run and pause the schedules in the code."),
-    "console": Entry("console", "console", "Serve the web console and the admin API."),
+    "console": Entry("console", "console", "Serve the web console and the admin API.", needs_posix=True),
     "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),
     "errors": Entry("queue.errors", "errors", "List failures grouped by cause, or show one group."),
     "doctor": Entry("doctor", "doctor", "Check the database and the workers for problems."),
@@ -55,16 +57,23 @@ COMMANDS: Final = {
     "objects": Entry("objects", "app", "Upload, download, list and delete files in the object store."),
     "sanitize": Entry("sanitize", "sanitize", "Make a restored copy of production safe for staging."),
     "transfer": Entry("transfer", "transfer", "Move queued Celery tasks from one broker to another."),
-    "execserver": Entry("slots.execserver", "execserver", "Start an exec server, which runs commands for workers."),
+    "execserver": Entry(
+        "slots.execserver", "execserver", "Start an exec server, which runs commands for workers.", needs_posix=True
+    ),
     "exec": Entry(
         "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True
     ),
     "slots": Entry("slots.status", "slots", "Show the exec servers and their running and waiting calls."),
-    "config": Entry("slots.execserver", "config_app", "Check an exec server's configuration file."),
-    "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners."),
+    "config": Entry("slots.execserver", "config_app", "Check an exec server's configuration file.", needs_posix=True),
+    "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners.", needs_posix=True),
     "runner": Entry(
         "runners.runner", "app", "Run this machine as a runner, or manage runners.",
         adds={
+            "build-image": Entry(
+                "runners.image", "build_image", "Build the runtime image for workspaces, and print its digest.",
+                needs_posix=True,
+            ),
+            "prune-images": Entry("runners.image", "prune_images", "Delete old runtime images.", needs_posix=True),
             "check-argv": Entry(
                 "runners.check_argv", "check_argv", "Check whether runners allow an ffmpeg command.",
                 takes_unknown_options=True,
@@ -80,7 +89,7 @@ COMMANDS: Final = {
             "credits": Entry("runners.credits", "show_credits", "Show reserved and settled credits."),
         },
     ),
-    "demo": Entry("demo", "app", "Try Rota with sample jobs."),
+    "demo": Entry("demo", "app", "Try Rota with sample jobs.", needs_posix=True),
     "completion": Entry("completion", "completion", "Print a completion script for bash, zsh or fish."),
 }  # fmt: skip
 """The commands. Each is imported only when it is run."""

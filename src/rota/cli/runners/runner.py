@@ -7,7 +7,6 @@ import typer
 
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
-from rota.cli.runners.image import build_image, prune_images
 from rota.cli.runtime import run as run_loop
 from rota.errors import SettingsError
 from rota.formats.units import MINUTE_S, parse_duration
@@ -181,10 +180,6 @@ def resume() -> None:
     """Accept jobs again after a pause."""
     set_paused(state_folder(read_settings()), paused=False)
     terminal.write("resumed: the runner accepts new jobs\n")
-
-
-app.command("build-image", short_help="Build the runtime image for workspaces, and print its digest.")(build_image)
-app.command("prune-images", short_help="Delete old runtime images.")(prune_images)
 
 
 def _settings(gateway: str | None, name: str | None) -> Settings:

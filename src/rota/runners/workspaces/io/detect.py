@@ -6,10 +6,9 @@ from typing import Final
 
 from rota.io.host import usable_resources
 from rota.io.logs.log import get_logger
+from rota.io.posix_only import is_posix
 from rota.runners.media.io.run import MEMORY_SHARE
 from rota.runners.workspaces.image.io.store import find_image
-from rota.runners.workspaces.io.bubblewrap import BubblewrapRuntime
-from rota.runners.workspaces.io.oci import OciRuntime
 from rota.runners.workspaces.io.probe import check_runtime
 from rota.runners.workspaces.runtime import ContainerLimits, Image, Runtime, RuntimeName, Unusable
 from rota.settings import Settings
@@ -50,6 +49,8 @@ async def detect_runtime(settings: Settings, *, scratch: Path) -> Detected:
     """Returns the first runtime that passes the live probe. The probe makes a temporary folder in `scratch`."""
     if settings.runner_container == "none":
         return Detected(None, "Containers are turned off (runner_container is none).")
+    if not is_posix():
+        return Detected(None, "Workspaces do not run on Windows. Run their runner in WSL 2.")
     if (image := find_image(settings)) is None:
         return Detected(
             None,
@@ -70,6 +71,10 @@ async def detect_runtime(settings: Settings, *, scratch: Path) -> Detected:
 
 
 async def _probed(name: RuntimeName, image: Image, settings: Settings, scratch: Path) -> Runtime:
+    # A runner on Windows imports this module too.
+    from rota.runners.workspaces.io.bubblewrap import BubblewrapRuntime  # noqa: PLC0415
+    from rota.runners.workspaces.io.oci import OciRuntime  # noqa: PLC0415
+
     if name != "bubblewrap":
         floor = settings.runner_podman_min if name == "podman" else settings.runner_docker_min
         engine = await OciRuntime.find(name, image, version_min=floor)
