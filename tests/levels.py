@@ -24,6 +24,7 @@ FILES: Final = {
         "compat/test_handover.py",
         "compat/test_previous_release.py",
         "compat/test_workspace_releases.py",
+        "deploy/test_docker_manual.py",
         "deploy/test_image.py",
         "faults/test_celery_crashes.py",
         "faults/test_fleet.py",
@@ -54,6 +55,7 @@ FILES: Final = {
         "integration/steps/test_langgraph.py",
         "integration/worker/test_rate_window.py",
         "integration/worker/test_traces.py",
+        "wine/*",
     ),
     "ci": (
         "budgets/monitoring/*",
