@@ -1,16 +1,23 @@
-"""The rules for Windows's file attributes and access control lists. They are pure, so any system can test them."""
+"""The rules for Windows's names, file attributes, access control lists and line ends. Any system can test them."""
 
 import os
+import re
 import stat
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 FORBIDDEN_CHARACTERS: Final = frozenset('<>:"/\\|?*')
 """What no name may contain. A colon would select a stream of a file, and the others are separators or wildcards."""
+_DEVICE: Final = re.compile(r"(?:con|prn|aux|nul|conin\$|conout\$|(?:com|lpt)[0-9¹²³]) *(?:\..*)?", re.IGNORECASE)
 _ADMINISTRATION: Final = frozenset({"S-1-5-18", "S-1-5-32-544"})
 """The system and the administrators, who can read any file, as root can."""
 _OWNER_RIGHTS: Final = "S-1-3-4"
 """Stands for the file's owner. Python puts it into the list of a private folder, whose files inherit it."""
+
+
+def is_plain_name(name: str) -> bool:
+    """Returns whether a name is not that of a drive, a stream or a device, and is stored as it is spelled."""
+    return FORBIDDEN_CHARACTERS.isdisjoint(name) and not name.endswith((".", " ")) and not _DEVICE.fullmatch(name)
 
 
 def with_links(status: os.stat_result) -> os.stat_result:
@@ -28,3 +35,22 @@ def private_acl(user: str) -> str:
 def is_private_acl(accounts: Iterable[str], *, user: str) -> bool:
     """Returns whether a file is private, given the SIDs of its owner and of the accounts that its list allows."""
     return set(accounts) <= {user, _OWNER_RIGHTS, *_ADMINISTRATION}
+
+
+class UnixLines:
+    """Passes on a stream that a C runtime has written in text mode, without the CR that it has put before each LF."""
+
+    def __init__(self, take: Callable[[bytes], object]) -> None:
+        self._take = take
+        self._held = b""
+
+    def write(self, chunk: bytes) -> None:
+        """Takes the next chunk. A CR at its end is held back."""
+        text = (self._held + chunk).replace(b"\r\n", b"\n")
+        self._held = b"\r" if text.endswith(b"\r") else b""
+        self._take(text.removesuffix(self._held))
+
+    def flush(self) -> None:
+        """Passes on what is held back at the end of the stream."""
+        if self._held:
+            self._take(self._held)

@@ -4,6 +4,8 @@ aiohttp's own messages include object representations such as `ssl:<ssl.SSLConte
 and the cause instead.
 """
 
+import os
+
 import aiohttp
 
 from rota.io.net.roots import missing_roots_hint
@@ -21,3 +23,10 @@ def describe_connection_error(error: Exception) -> str:
             return f"{error.host}:{error.port} cannot be reached ({reason})"
         case _:
             return str(error) or type(error).__name__
+
+
+def system_reason(error: OSError) -> str:
+    """Returns the system's words for an error, without the address that asyncio adds. It is empty if there are none."""
+    if getattr(error, "winerror", None):  # Its `errno` is only a rough translation, often "Invalid argument".
+        return str(error.strerror)
+    return os.strerror(error.errno) if error.errno else ""

@@ -80,12 +80,13 @@ async def start_command(
 
 def _run(job: JobObject, create: Callable[[], int], descriptors: contextlib.ExitStack) -> int:
     """Runs a command to its end, and then ends what it has left in its job."""
-    with descriptors:  # Its pipes end only if this process has closed its own copies.
-        process = create()
-    status = wait_for_exit(process)
-    job.terminate()
-    job.wait_until_empty()
-    return status
+    try:
+        with descriptors:  # Its pipes end only if this process has closed its own copies.
+            process = create()
+        return wait_for_exit(process)
+    finally:
+        job.terminate()
+        job.wait_until_empty()
 
 
 async def _stop(job: JobObject, exited: asyncio.Future[int]) -> None:

@@ -1,6 +1,6 @@
 """Operations on a name in an open folder, for Windows, which has no `dir_fd`. See `rota.io.posix.dir_fd`.
 
-The folder's path is read from its handle for each operation. Two rules keep a name within that folder, and to one file:
+An open folder remembers its path instead. Two rules keep a name within that folder, and to one file:
 
 - Every reparse point, such as a junction or a symbolic link, counts as a link, and is never opened.
 - A name must be spelled as it is on the disk. Another case or a short name is an error, not another way to the file.
@@ -40,27 +40,26 @@ _FILE_NAME: Final = 8
 """The position of the name in a `WIN32_FIND_DATA` of pywin32."""
 
 
+class _Folder(int):
+    """The descriptor of a folder, with the path under which it was opened."""
+
+    path: str
+
+
 def open_folder(name: str | Path, parent: int | None) -> int:
     """Returns a descriptor of a folder."""
-    descriptor = open_to_read(name, parent)
+    path = _path(name, parent)
+    descriptor = _Folder(_open(path))
+    descriptor.path = path
     if not stat.S_ISDIR(os.fstat(descriptor).st_mode):
         os.close(descriptor)
-        raise _error(errno.ENOTDIR)
+        raise OSError(errno.ENOTDIR, os.strerror(errno.ENOTDIR))
     return descriptor
 
 
 def open_to_read(name: str | Path, parent: int | None) -> int:
     """Returns a descriptor for reading."""
-    path = _path(name, parent)
-    with as_os_error():
-        handle = win32file.CreateFileW(
-            path, win32file.GENERIC_READ, _SHARE_ALL, None, win32file.OPEN_EXISTING, _FOLDERS_AND_LINKS
-        )
-    descriptor = msvcrt.open_osfhandle(handle.Detach(), os.O_RDONLY | os.O_NOINHERIT)
-    if stat.S_ISLNK(with_links(os.fstat(descriptor)).st_mode):
-        os.close(descriptor)
-        raise _error(errno.ELOOP)
-    return descriptor
+    return _open(_path(name, parent))
 
 
 def create(name: str, parent: int, *, mode: int) -> int:
@@ -115,6 +114,18 @@ def inherit_owner(descriptor: int, parent: int) -> None:
     """Does nothing. Only a container's folder has another owner."""
 
 
+def _open(path: str) -> int:
+    with as_os_error():
+        handle = win32file.CreateFileW(
+            path, win32file.GENERIC_READ, _SHARE_ALL, None, win32file.OPEN_EXISTING, _FOLDERS_AND_LINKS
+        )
+    descriptor = msvcrt.open_osfhandle(handle.Detach(), os.O_RDONLY | os.O_NOINHERIT)
+    if stat.S_ISLNK(with_links(os.fstat(descriptor)).st_mode):
+        os.close(descriptor)
+        raise OSError(errno.ELOOP, "It is a link")
+    return descriptor
+
+
 def _path(name: str | Path, parent: int | None) -> str:
     if parent is None:
         return str(unlimited_path(Path(name)))
@@ -134,8 +145,8 @@ def _path(name: str | Path, parent: int | None) -> str:
 
 
 def _path_of(folder: int) -> str:
-    with as_os_error():
-        return str(win32file.GetFinalPathNameByHandle(msvcrt.get_osfhandle(folder), 0))
+    assert isinstance(folder, _Folder), "a folder is opened with open_folder"
+    return folder.path
 
 
 def _when_free(operation: Callable[..., None], *paths: str) -> None:
@@ -147,7 +158,3 @@ def _when_free(operation: Callable[..., None], *paths: str) -> None:
             if error.winerror not in _BUSY or time.monotonic() > deadline:
                 raise
         time.sleep(BUSY_RETRY_S)
-
-
-def _error(number: int) -> OSError:
-    return OSError(number, os.strerror(number))

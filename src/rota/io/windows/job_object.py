@@ -11,7 +11,6 @@ assert sys.platform == "win32"
 import win32api
 import win32con
 import win32job
-import win32process
 
 from rota.io.windows.errors import as_os_error
 
@@ -33,13 +32,10 @@ class JobObject:
     Args:
         memory_bytes: The memory that its processes may commit together.
         low_priority: Whether they yield the CPU to other programs.
-
-    Attributes:
-        priority_class: The flag with which to create its first process.
     """
 
     def __init__(self, *, memory_bytes: int, low_priority: bool) -> None:
-        self.priority_class: int = win32process.BELOW_NORMAL_PRIORITY_CLASS if low_priority else 0
+        self.is_low_priority = low_priority
         # A thread that measures the job may outlast its command, and must not use the number of a closed handle.
         self._lock = threading.Lock()
         with as_os_error():

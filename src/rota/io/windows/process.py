@@ -33,6 +33,7 @@ _JOB_LIST: Final = 0x0002000D
 _EXTENDED_STARTUPINFO_PRESENT: Final = 0x00080000
 _FLAGS: Final = (
     _EXTENDED_STARTUPINFO_PRESENT
+    | win32con.CREATE_SUSPENDED  # until it has the priority that its children will inherit
     | win32con.CREATE_UNICODE_ENVIRONMENT
     | win32con.CREATE_NO_WINDOW  # With a hidden console of its own, it does not receive this process's Ctrl-C.
 )
@@ -106,14 +107,20 @@ def create_process(
                 None,
                 None,
                 True,
-                _FLAGS | job.priority_class,
+                _FLAGS,
                 variables,
                 str(folder),
                 ctypes.byref(startup),
                 ctypes.byref(created),
             )
         )
-    win32api.CloseHandle(created.thread)
+    with as_os_error():
+        try:
+            if job.is_low_priority:
+                win32process.SetPriorityClass(created.process, win32process.BELOW_NORMAL_PRIORITY_CLASS)
+            win32process.ResumeThread(created.thread)
+        finally:
+            win32api.CloseHandle(created.thread)
     return int(created.process)
 
 

@@ -6,7 +6,6 @@ Everything but the proxy comes from `S3Settings`. Redirects are not followed.
 import asyncio
 import functools
 import hashlib
-import os
 import socket
 from collections.abc import AsyncIterable, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -20,6 +19,7 @@ from yarl import URL
 
 from rota.errors import ObjectError
 from rota.io.backoff import Backoff
+from rota.io.net.errors import system_reason
 from rota.io.net.lazy_session import LazySession
 from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to
@@ -271,7 +271,8 @@ class S3Client:
             case aiohttp.ClientConnectorError(os_error=socket.gaierror()):
                 return S3Error(f"the name {host} cannot be resolved")
             case aiohttp.ClientConnectorError():
-                return S3Error(f"{host} is unreachable" + (f" ({os.strerror(error.errno)})" if error.errno else ""))
+                reason = system_reason(error.os_error)
+                return S3Error(f"{host} is unreachable" + (f" ({reason})" if reason else ""))
             case aiohttp.ConnectionTimeoutError():
                 return S3Error(f"{host} did not accept a connection in {CONNECT_S:g} s", stalled=True)
             case TimeoutError():

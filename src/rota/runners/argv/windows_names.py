@@ -16,7 +16,8 @@ from rota.runners.argv.files import FileAccess
 from rota.runners.argv.output_patterns import CONVERSION, DASH_FIELD
 from rota.runners.paths import session_path
 
-_SHORT_NAME: Final = re.compile(r"[^.]{0,6}~\d{1,6}(?:\.[^.]{1,3})?")
+_SHORT_NAME: Final = re.compile(r"(?=[^.]*~)[^.]{2,8}(?:\.[^.]{1,3})?")
+"""A name in the 8.3 format, with a tilde. File systems differ in what they put after it."""
 _VARIANT_NAME: Final = re.compile(r"(?:^|[ ,])name:([^ ,]+)")
 _ARGUMENT: Final = "the command's file names"
 

@@ -17,8 +17,8 @@ from rota.runners.media.tool_faults import (
     cannot_start,
 )
 
-_SYSTEM_ERRORS: Final = range(0xC0000000, 0xC0010000)
-"""ffmpeg's own negative error codes are outside this range."""
+_SYSTEM_PREFIXES: Final = frozenset({0x4000, 0x4001, 0x8000, 0xC000})
+"""The upper half of a status of Windows itself, such as that of a shutdown. No error code of ffmpeg has one."""
 _CRASHES: Final[Mapping[int, int]] = {
     3: ABORT_SIGNAL,  # abort() of msvcrt
     0xC0000409: ABORT_SIGNAL,  # abort() of the universal C runtime, or an overrun of the stack
@@ -49,7 +49,7 @@ def exit_code_of(tool: str, status: int) -> int:
         raise cannot_start(tool, _NOT_STARTED[status])
     if status in _NO_MEMORY:
         raise OpFailure(OpCode.OUT_OF_MEMORY, f"Windows ended {tool}, because the machine ran out of memory.")
-    if status in _SYSTEM_ERRORS:
+    if status >> 16 in _SYSTEM_PREFIXES:
         raise OpFailure(INTERNAL_ERROR, f"Windows ended {tool} with the status 0x{status:08X}.", retryable=True)
     # ffmpeg exits with a negative error code, of which Linux keeps the lowest byte.
     return status & 0xFF or int(status != 0)

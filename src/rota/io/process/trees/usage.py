@@ -55,17 +55,18 @@ def usage_of(pids: Collection[int]) -> UsageSample:
     """Returns the usage of these processes. Those that have exited are left out."""
     processes = []
     for pid in pids:
-        with contextlib.suppress(psutil.Error):
+        with contextlib.suppress(psutil.Error, OSError):
             processes.append(psutil.Process(pid))
     return _total(processes)
 
 
 def read_bytes(pids: Collection[int]) -> int:
-    """Returns how many bytes these processes have read, also from the page cache. It is 0 except on Linux."""
+    """Returns how many bytes these processes have read, also from the page cache. It is 0 on macOS."""
     total = 0
     for pid in pids:
         with contextlib.suppress(psutil.Error, OSError, AttributeError):
-            total += psutil.Process(pid).io_counters().read_chars
+            counters = psutil.Process(pid).io_counters()
+            total += getattr(counters, "read_chars", counters.read_bytes)  # Windows has only the second.
     return total
 
 
@@ -95,7 +96,7 @@ def proportional_memory_bytes(pids: Collection[int]) -> int:
 def _total(processes: list[psutil.Process]) -> UsageSample:
     cpu_s, memory_bytes = 0.0, 0
     for process in processes:
-        with contextlib.suppress(psutil.Error):
+        with contextlib.suppress(psutil.Error, OSError):
             times = process.cpu_times()
             cpu_s += times.user + times.system + times.children_user + times.children_system
             memory_bytes += process.memory_info().rss

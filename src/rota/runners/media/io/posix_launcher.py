@@ -36,6 +36,7 @@ class Launcher:
     @contextlib.asynccontextmanager
     async def start(
         self,
+        tool: str,
         program: str,
         argv: Sequence[str],
         *,

@@ -178,7 +178,7 @@ class ToolRunner:
             if await asyncio.to_thread(os.path.getsize, program) == 0:
                 raise cannot_start(tool, f"{program} is empty")
             async with self._launcher.start(
-                program, argv, folder=folder, limits=limits, stdout=stdout, stderr=stderr, fd3=fd3
+                tool, program, argv, folder=folder, limits=limits, stdout=stdout, stderr=stderr, fd3=fd3
             ) as running:
                 yield running
         except OSError as error:

@@ -14,6 +14,7 @@ from pathlib import Path
 assert sys.platform == "win32"
 
 from rota.errors import MediaError
+from rota.formats.windows import UnixLines
 from rota.io.logs.log import get_logger
 from rota.io.process.trees.usage import UsageSample, usage_of
 from rota.io.windows.command import start_command
@@ -56,6 +57,7 @@ class Launcher:
     @contextlib.asynccontextmanager
     async def start(
         self,
+        tool: str,
         program: str,
         argv: Sequence[str],
         *,
@@ -69,12 +71,18 @@ class Launcher:
         command = [program, *argv]
         if is_too_long(command):
             raise too_long()
-        outputs = [stdout, stderr] if fd3 is None else [stdout, stderr, fd3]
+        # A job must read the same text as on Linux. ffmpeg writes its outputs in binary mode, and ffprobe does not.
+        report, log_lines = UnixLines(stdout), UnixLines(stderr)
+        outputs = [report.write if tool == "ffprobe" else stdout, log_lines.write]
+        if fd3 is not None:
+            outputs.append(fd3)
         job = JobObject(memory_bytes=limits.memory_bytes, low_priority=limits.low_priority)
         self._jobs.add(job)
         try:
             async with start_command(job, command, env=environment(), folder=folder, outputs=outputs) as exited:
                 yield _InJob(job, exited)
+            report.flush()
+            log_lines.flush()
         finally:
             self._jobs.remove(job)
             job.close()

@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import functools
 import hashlib
-import os
 import re
 import socket
 import ssl
@@ -26,6 +25,7 @@ from yarl import URL
 from rota.errors import SettingsError
 from rota.formats.hosts import is_loopback_host, is_machine_local
 from rota.io.native import files
+from rota.io.net.errors import system_reason
 from rota.io.net.lazy_session import LazySession
 from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to
@@ -361,7 +361,7 @@ def _transport_failure(error: Exception, code: str) -> OpFailure:
 def _describe_os_error(error: aiohttp.ClientConnectorError) -> str:
     if isinstance(error.os_error, socket.gaierror):
         return "its host name cannot be resolved"
-    return os.strerror(error.os_error.errno) if error.os_error.errno else type(error.os_error).__name__
+    return system_reason(error.os_error) or type(error.os_error).__name__
 
 
 def _caused_by(error: BaseException | None, cause: Exception) -> bool:
