@@ -34,3 +34,25 @@ jobs:
           init-shell: none
           generate-run-shell: false
       - run: .ci/run
+
+  # The media sessions of a runner, and the clients. The other tests need Linux.
+  desktop:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          environment-name: rota
+          create-args: --channel conda-forge python=3.12 pip
+          init-shell: bash
+      - shell: bash -el {0}
+        run: |
+          python -m pip install --constraint constraints.txt '.[media]' pytest pytest-asyncio pytest-timeout
+          python -m pytest -rs --confcutdir tests/desktop tests/desktop
