@@ -89,7 +89,11 @@ services:
     command: [worker]
     # A Celery app drains for up to an hour, and any other for 25 seconds.
     stop_grace_period: 3635s
-    depends_on: *migrated
+    # Compose stops these after the worker, whose last jobs need them.
+    depends_on:
+      <<: *migrated
+      execserver: { condition: service_started }
+      runner: { condition: service_started }
 
   console:
     <<: [*service, *program]
