@@ -104,7 +104,7 @@ class EnvFiles:
         self._added = set(added)
         # Python reads these two only at startup, and this process must agree with its children.
         sys.path[:0] = [path for path in added.get("PYTHONPATH", "").split(os.pathsep) if path and path not in sys.path]
-        if "TZ" in added:
+        if "TZ" in added and hasattr(time, "tzset"):
             time.tzset()
 
 

@@ -17,6 +17,7 @@ from rota.cli.lazy import Entry, LazyGroup
 from rota.errors import SettingsError
 from rota.formats.hints import PLAIN, ROTA
 from rota.io import command_name
+from rota.io.native import streams
 from rota.io.process import gc_tuning
 from rota.io.process.supervision.init import fork_if_init
 from rota.io.terminal import write
@@ -159,6 +160,7 @@ def main() -> None:
     """Entry point of the `rota` script."""
     fork_if_init()
     gc_tuning.begin()
+    streams.normalize()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             # A character that the terminal cannot display must not crash the command.
@@ -169,7 +171,8 @@ def main() -> None:
     usage_name = None if ROTA.text == PLAIN else ROTA.text
     with exiting_on_error(as_json=as_json):
         # In standalone mode, typer prints usage errors itself, as text.
-        sys.exit(app(prog_name=usage_name, standalone_mode=not as_json) or 0)
+        # Unless it is given the arguments, it expands wildcards and variables in them on Windows, even in a payload.
+        sys.exit(app(sys.argv[1:], prog_name=usage_name, standalone_mode=not as_json) or 0)
 
 
 def _wants_json(args: Sequence[str]) -> bool:

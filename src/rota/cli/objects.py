@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import os
 import posixpath
-import select
 import stat
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
@@ -25,6 +24,7 @@ from rota.errors import ObjectError
 from rota.formats.hints import ROTA
 from rota.formats.text import visible
 from rota.io import terminal
+from rota.io.native import files, streams
 from rota.objects.io.client import Objects, Progress
 from rota.objects.io.files import Source
 from rota.objects.keys import check_key
@@ -96,8 +96,11 @@ def get(
         except BrokenPipeError:
             terminal.exit_on_broken_pipe()
         return
-    if file.endswith("/") or os.path.isdir(file):
-        file = os.path.join(file, posixpath.basename(key)).removeprefix("./")
+    if file.endswith(("/", os.sep)) or os.path.isdir(file):
+        name = posixpath.basename(key)
+        if not files.is_plain_name(name):
+            raise typer.BadParameter(f"no file can be called {name!r} on this system, so name one.", param_hint="FILE")
+        file = os.path.join(file, name).removeprefix(f".{os.sep}")
     with _progress_bar(key, hidden=quiet or as_json) as progress:
         info = _run(lambda objects: objects.get(key, file, progress=progress))
     text = f"Downloaded {key} to {file} ({decimal(info.size_bytes)})."
@@ -198,7 +201,7 @@ def _standard_input() -> Source:
         return sys.stdin.buffer
 
     def read() -> bytes | None:
-        return os.read(descriptor, CHUNK_BYTES) if select.select([descriptor], [], [], INPUT_POLL_S)[0] else None
+        return streams.read_within(descriptor, CHUNK_BYTES, INPUT_POLL_S)
 
     async def chunks() -> AsyncIterator[bytes]:
         while (chunk := await asyncio.to_thread(read)) != b"":

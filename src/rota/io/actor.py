@@ -1,7 +1,8 @@
 """Identifies the person who cancels, retries or pauses jobs. The name is recorded but never used for authorization."""
 
-import os
 import socket
+
+from rota.io import native
 
 
 def current_actor() -> str:
@@ -11,5 +12,5 @@ def current_actor() -> str:
     try:
         user = psutil.Process().username()
     except (psutil.Error, OSError):  # /proc is not mounted.
-        user = str(os.getuid())
+        user = native.programs.user_id()
     return f"{user}@{socket.gethostname()}"

@@ -65,7 +65,7 @@ class _Out(Console):
 
 out = _Out(
     highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else UNLIMITED_WIDTH,
-    soft_wrap=not sys.stdout.isatty(),
+    soft_wrap=not sys.stdout.isatty(), legacy_windows=None if sys.stdout.isatty() else False,
 )  # fmt: skip
 
 

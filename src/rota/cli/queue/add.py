@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import select
 import stat
 import sys
 from collections.abc import Sequence
@@ -26,6 +25,7 @@ from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.formats.hints import ROTA
 from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
+from rota.io.native import streams
 from rota.queue.admin.manual import check_kind
 from rota.queue.arguments.after import checked_after
 from rota.queue.client.io.results import Results
@@ -174,8 +174,8 @@ def app_for_jobs(name: str | None, *, dsn: str | None, schema: str | None) -> Ap
 def _has_piped_input() -> bool:
     status = os.fstat(0)
     if stat.S_ISFIFO(status.st_mode):
-        with contextlib.suppress(OSError):  # On Windows, select takes only sockets.
-            return bool(select.select([0], [], [], PIPE_WAIT_S)[0] and os.read(0, 1))
+        with contextlib.suppress(OSError):  # Windows cannot examine every pipe.
+            return streams.is_readable(0, PIPE_WAIT_S) and bool(os.read(0, 1))
     return stat.S_ISREG(status.st_mode) and status.st_size > 0
 
 

@@ -3,10 +3,9 @@
 import asyncio
 import contextlib
 import os
-import signal
 import stat
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
@@ -21,7 +20,7 @@ from rota.formats.text import visible
 from rota.interfaces.commands import Call, QueuePosition, Receipt, Run, Stdin
 from rota.io import terminal
 from rota.io.logs import log
-from rota.io.native import signals
+from rota.io.native import signals, streams
 from rota.io.process.cleanup import flush
 from rota.settings import Settings
 from rota.slots.client.io.call import ExecRun
@@ -148,10 +147,13 @@ def _input(source: str | None) -> Stdin | None:
             problem = "is not a regular file: pipe it to standard input" if path.exists() else "does not exist"
             raise SettingsError(f"The input {source!r} {problem}.")
         return path
-    if source is None and (sys.stdin.isatty() or os.path.samestat(os.fstat(0), os.stat(os.devnull))):
+    status = os.fstat(0)
+    # On Windows, a pipe has the same inode as the null device.
+    is_null = stat.S_ISCHR(status.st_mode) and os.path.samestat(status, os.stat(os.devnull))
+    if source is None and (sys.stdin.isatty() or is_null):
         return None
-    mode = os.fstat(0).st_mode
-    return _piped() if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) else sys.stdin.buffer
+    is_pipe = stat.S_ISFIFO(status.st_mode) or stat.S_ISSOCK(status.st_mode)
+    return streams.read_pipe(sys.stdin, READ_BYTES) if is_pipe else sys.stdin.buffer
 
 
 def _target(path: Path | None) -> Path | None:
@@ -169,18 +171,6 @@ def _target(path: Path | None) -> Path | None:
 def _is_special(path: Path) -> bool:
     """Returns whether the path is a pipe or device, which cannot be replaced by renaming a file over it."""
     return path.exists() and not path.is_file()
-
-
-async def _piped() -> AsyncIterator[bytes]:
-    """Reads standard input on the event loop, because a blocked reader thread would delay the exit."""
-    reader = asyncio.StreamReader(limit=READ_BYTES)
-    loop = asyncio.get_running_loop()
-    transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
-    try:
-        while chunk := await reader.read(READ_BYTES):
-            yield chunk
-    finally:
-        transport.close()
 
 
 def _unclaimed_counter(settings: Settings) -> Callable[[Call], Awaitable[int]]:
@@ -357,8 +347,7 @@ def _report(call: Call, receipt: Receipt, *, stdout_discarded: bool) -> int:
 def _failure_status(receipt: Receipt) -> int:
     if receipt.ended_by != "exit":
         return NO_SLOT_STATUS if receipt.retryable and receipt.ended_by in ("stopped", "refused") else 1
-    number = getattr(signal, receipt.signal or "", None)
-    if isinstance(number, signal.Signals):
+    if (number := signals.number_of(receipt.signal or "")) is not None:
         return SIGNAL_STATUS_BASE + number
     # If a command succeeded but its output is missing, its status would read as a success.
     return 1 if receipt.ok or receipt.error is not None else receipt.exit or 1

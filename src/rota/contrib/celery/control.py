@@ -1,6 +1,5 @@
 """Revokes and purges Celery's tasks in the database, from the process that sends the command."""
 
-import signal
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -10,6 +9,7 @@ from celery.utils.functional import maybe_list
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.revoked_results import mark_as_revoked
 from rota.errors import SettingsError
+from rota.io.native import signals
 from rota.io.postgres.statements import Statements
 from rota.queue.arguments.metadata import as_revoked
 from rota.queue.io.statements import queue_statements
@@ -20,11 +20,17 @@ PURGE_JOBS: Final = 1000
 """How many jobs a purge cancels in one transaction."""
 
 
+def _signal_number(given: str | int) -> int:
+    """Celery knows only the signals of the sender's system, and Windows has no SIGKILL."""
+    name = "SIG" + str(given).upper().removeprefix("SIG")
+    return signals.number_of(name) or int(platforms.signals.signum(given))
+
+
 def revoke(broker: Broker, arguments: Mapping[str, Any], celery_apps: Sequence[Any]) -> str:
     """Carries out the command `revoke`, and returns the text of the reply."""
     ids, terminate = sorted(set(map(str, maybe_list(arguments["task_id"]) or ()))), bool(arguments.get("terminate"))
-    number = platforms.signals.signum(arguments.get("signal") or "TERM") if terminate else 0
-    if number in (signal.SIGUSR1, signal.SIGUSR2) and any(
+    number = _signal_number(arguments.get("signal") or "TERM") if terminate else 0
+    if number in map(signals.number_of, ("SIGUSR1", "SIGUSR2")) and any(
         job["state"] == "leased" and not job["gets_commands"] for job in broker.fetch("lock_tasks.sql", ids)
     ):
         raise SettingsError(

@@ -1,5 +1,6 @@
 """Reads, locks and measures open files, sockets and disks."""
 
+import contextlib
 import fcntl
 import os
 import termios
@@ -18,6 +19,27 @@ def lock(descriptor: int, *, wait: bool) -> None:
         BlockingIOError: Another descriptor has the lock, and `wait` is false.
     """
     fcntl.flock(descriptor, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def open_lock_file(path: Path) -> int:
+    """Opens or creates a file to `lock`, which the processes of several users may share."""
+    try:
+        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666)
+    except PermissionError:
+        # Another user's file. Only NFS needs write access for a lock.
+        return os.open(path, os.O_RDONLY | os.O_CREAT | os.O_NOFOLLOW, 0o666)
+
+
+def remove_lock_file(path: Path, descriptor: int) -> None:
+    """Removes and closes a locked file. The next holder must check that its own file is still at the path."""
+    with contextlib.suppress(OSError):
+        path.unlink()
+    os.close(descriptor)
+
+
+def is_plain_name(name: str) -> bool:
+    """Returns whether one part of a POSIX path means an ordinary file of its folder here, as it always does."""
+    return True
 
 
 def allocated_bytes(status: os.stat_result) -> int:

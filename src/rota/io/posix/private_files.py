@@ -24,3 +24,8 @@ def create(folder: Path, *, prefix: str) -> tuple[int, str]:
 def is_private(descriptor: int) -> bool:
     """Returns whether other users have no access to an open file."""
     return not os.fstat(descriptor).st_mode & 0o077
+
+
+def is_own(path: Path) -> bool:
+    """Returns whether a file, folder or link belongs to this user."""
+    return path.lstat().st_uid == os.geteuid()

@@ -21,3 +21,8 @@ def on_stop_signals(handler: Callable[[signal.Signals], object]) -> None:
     loop = asyncio.get_running_loop()
     for number in stop_signals():
         loop.add_signal_handler(number, handler, number)
+
+
+def number_of(name: str) -> int | None:
+    """Returns the number that a signal such as `SIGKILL` has on a worker or an exec server, or else None."""
+    return signal.Signals.__members__.get(name)

@@ -1,11 +1,13 @@
 """Reads, locks and measures open files, sockets and disks. See `rota.io.posix.files`."""
 
+import contextlib
 import errno
 import math
 import os
 import shutil
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Final
 
@@ -18,10 +20,13 @@ import win32con
 import win32file
 import winerror
 
+from rota.formats import windows
 from rota.io.windows.errors import as_os_error
 
 CLUSTER_BYTES: Final = 4096
 """NTFS's default unit of allocation."""
+REMOVAL_S: Final = 0.1
+"""How long a file may refuse to be opened while another process removes it."""
 _VERBATIM: Final = "\\\\?\\"
 _position: Final = threading.Lock()
 
@@ -49,6 +54,30 @@ def lock(descriptor: int, *, wait: bool) -> None:
         if error.winerror == winerror.ERROR_LOCK_VIOLATION:
             raise BlockingIOError(errno.EAGAIN, error.strerror) from None
         raise
+
+
+def open_lock_file(path: Path) -> int:
+    """Opens or creates a file to `lock`."""
+    deadline = time.monotonic() + REMOVAL_S
+    while True:
+        try:
+            return os.open(path, os.O_RDONLY | os.O_CREAT)
+        except PermissionError:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(REMOVAL_S / 20)
+
+
+def remove_lock_file(path: Path, descriptor: int) -> None:
+    """Closes a locked file, and removes it. Windows refuses that if another process has opened it, which then does."""
+    os.close(descriptor)
+    with contextlib.suppress(OSError):
+        path.unlink()
+
+
+def is_plain_name(name: str) -> bool:
+    """Returns whether one part of a POSIX path means an ordinary file of its folder here."""
+    return windows.is_plain_name(name)
 
 
 def allocated_bytes(status: os.stat_result) -> int:

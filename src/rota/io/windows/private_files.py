@@ -51,6 +51,15 @@ def is_private(descriptor: int) -> bool:
         return is_private_acl(map(win32security.ConvertSidToStringSid, accounts), user=_user())
 
 
+def is_own(path: Path) -> bool:
+    """Returns whether a file or folder belongs to this user, or to the administrators, as an elevated program's do."""
+    with as_os_error():
+        wanted = win32security.OWNER_SECURITY_INFORMATION
+        security = win32security.GetNamedSecurityInfo(str(path), win32security.SE_FILE_OBJECT, wanted)
+        owner = win32security.ConvertSidToStringSid(security.GetSecurityDescriptorOwner())
+        return is_private_acl([owner], user=_user())
+
+
 def _user() -> str:
     token = win32security.OpenProcessToken(win32api.GetCurrentProcess(), win32security.TOKEN_QUERY)
     sid, _ = win32security.GetTokenInformation(token, win32security.TokenUser)

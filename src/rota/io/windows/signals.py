@@ -5,8 +5,16 @@ import signal
 import sys
 from collections.abc import Callable
 from types import FrameType
+from typing import Final
 
 assert sys.platform == "win32"
+
+_ON_LINUX: Final = (
+    "SIGHUP", "SIGINT", "SIGQUIT", "SIGILL", "SIGTRAP", "SIGABRT", "SIGBUS", "SIGFPE", "SIGKILL", "SIGUSR1", "SIGSEGV",
+    "SIGUSR2", "SIGPIPE", "SIGALRM", "SIGTERM", "SIGSTKFLT", "SIGCHLD", "SIGCONT", "SIGSTOP", "SIGTSTP", "SIGTTIN",
+    "SIGTTOU", "SIGURG", "SIGXCPU", "SIGXFSZ", "SIGVTALRM", "SIGPROF", "SIGWINCH", "SIGIO", "SIGPWR", "SIGSYS",
+)  # fmt: skip
+"""The signals 1 to 31."""
 
 
 def stop_signals() -> list[signal.Signals]:
@@ -30,3 +38,8 @@ def on_stop_signals(handler: Callable[[signal.Signals], object]) -> None:
 
     for number in stop_signals():
         signal.signal(number, on_signal)
+
+
+def number_of(name: str) -> int | None:
+    """Returns the number that a signal has on Linux, where workers and exec servers run, or None if it is unknown."""
+    return _ON_LINUX.index(name) + 1 if name in _ON_LINUX else None

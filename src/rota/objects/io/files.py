@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, BinaryIO, Literal, TypeAlias
 
 from rota.errors import ObjectError
-from rota.io.file_access import copy_access
+from rota.io.native import file_access
 from rota.objects.io.chunks import chunks_of
 from rota.objects.store import CHUNK_BYTES
 
@@ -95,6 +95,7 @@ async def open_destination(destination: Destination) -> AsyncIterator[Callable[[
             if final is not None:
                 with _as_object_error("write", destination):
                     await asyncio.to_thread(os.fsync, file.fileno())
+                    file.close()  # Windows does not rename an open file.
                     os.replace(file.name, final)
     finally:
         if final is not None:
@@ -108,7 +109,7 @@ def _create(path: Path) -> tuple[IO[bytes], Path | None]:
         return path.open("wb", buffering=0), None
     final = Path(os.path.realpath(path))
     file = final.with_name(f".rota-{secrets.token_hex(8)}.part").open("xb", buffering=0)
-    copy_access(final, file.fileno())
+    file_access.copy_access(final, file.fileno())
     return file, final
 
 

@@ -25,6 +25,7 @@ from typing import BinaryIO, Final, TypeVar
 from urllib.parse import quote, unquote
 
 from rota.errors import ObjectError, ObjectExists, ObjectNotFound, SettingsError
+from rota.io.native import files
 from rota.objects.io.chunks import chunks_of
 from rota.objects.io.files import open_in_thread
 from rota.objects.keys import STAGING, VERIFYING, check_key
@@ -69,12 +70,13 @@ class FolderStore:
     def __init__(
         self, folder: Path, *, base_url: str | None, secret: bytes | None = None, clock: Callable[[], float] = time.time
     ) -> None:
-        self._objects = folder / "objects"
-        self._incoming = folder / "incoming"
+        root = files.unlimited_path(folder)  # A key may be long, end with a dot, or be the name of a device.
+        self._objects = root / "objects"
+        self._incoming = root / "incoming"
         try:
             for path in (folder, self._objects, self._incoming):
                 path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self.secret: Final = secret if secret is not None else _load_or_create_secret(folder / "secret")
+            self.secret: Final = secret if secret is not None else _load_or_create_secret(root / "secret")
         except OSError as error:
             raise ObjectError(f"The object store's folder {str(folder)!r} cannot be used: {error.strerror}.") from None
         for path in (self._incoming, *(self._objects / f"{name}+" for name in (STAGING, VERIFYING))):

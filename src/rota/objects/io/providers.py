@@ -9,9 +9,6 @@ import functools
 import importlib
 import inspect
 import json
-import os
-import shlex
-import signal
 import sys
 import time
 from collections.abc import Awaitable, Callable
@@ -23,6 +20,7 @@ from rota.formats.redaction import redact
 from rota.io import private_api, timeouts
 from rota.io.install_hint import install_command
 from rota.io.logs.log import get_logger
+from rota.io.native import programs
 from rota.objects.credentials import Credentials, needs_refresh, parse_credentials
 from rota.settings import path_of
 from rota.settings.loading import aws_variables
@@ -109,7 +107,7 @@ def provider_of(setting: str) -> Provider:
             return functools.partial(_from_file, path_of(rest))
         case "command", True:
             with contextlib.suppress(ValueError):  # an unclosed quote
-                return functools.partial(_from_command, shlex.split(rest))
+                return functools.partial(_from_command, programs.split(rest))
         case "python", True:
             return functools.partial(_from_function, _import_function(rest))
     raise SettingsError(
@@ -166,7 +164,7 @@ async def _from_command(argv: list[str]) -> object:
         output, _ = await process.communicate()
     except BaseException:
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
+            programs.kill(process.pid)
         await process.wait()
         raise
     if process.returncode != 0:

@@ -29,7 +29,7 @@ STATEMENT_LINES_MAX: Final = 10
 
 _CALLERS: Final = (
     "rota.worker", "rota.steps", "rota.queue", "rota.tasks", "rota.testing", "rota.contrib", "concurrent.futures",
-    "asyncio",
+    "asyncio", "rota.io.windows",
 )  # fmt: skip
 """The packages whose frames can be above a handler's in a traceback."""
 _STDLIB: Final = PurePath(traceback.__file__).parent

@@ -3,7 +3,6 @@
 import argparse
 import os
 import runpy
-import shlex
 import shutil
 import sys
 import threading
@@ -18,8 +17,9 @@ from rota.contrib.django.project import STARTUP_MODULE
 from rota.errors import RotaError
 from rota.formats.hints import ROTA
 from rota.io import command_name, preload
+from rota.io.native import programs
+from rota.io.posix_only import is_posix
 from rota.io.postgres import framework
-from rota.io.process.forks.fork_safety import has_threads
 from rota.io.process.forks.import_watch import is_library, watch
 from rota.settings import django_setting
 
@@ -31,7 +31,7 @@ def split_argv(argv: Sequence[str]) -> tuple[str, list[str]]:
     parser.add_argument("--pythonpath")
     known, args = parser.parse_known_args(argv[2:])
     options = [f"--{name}={value}" for name, value in vars(known).items() if value is not None]
-    return shlex.join([*_django_command(argv[0]), "rota", *options]), args
+    return programs.join([*_django_command(argv[0]), "rota", *options]), args
 
 
 def _django_command(script: str) -> list[str]:
@@ -79,7 +79,7 @@ def exec_rota(args: Sequence[str]) -> None:
     if not _keeps_imports(args):
         if watch.cache_info().currsize:
             watch().end()  # Its probe must not be left behind.
-        os.execve(sys.executable, argv, environ)  # noqa: S606 - no shell is wanted
+        programs.become(argv, environ)
     connections.close_all()
     os.environ.update(environ)
     observing.begin(STARTUP_MODULE)
@@ -89,10 +89,13 @@ def exec_rota(args: Sequence[str]) -> None:
 
 def _keeps_imports(args: Sequence[str]) -> bool:
     """Returns whether the command runs in this interpreter, which saves a worker the second import of the project."""
+    if "worker" not in args[:1] or not is_posix():
+        return False
+    from rota.io.process.forks.fork_safety import has_threads  # noqa: PLC0415 - needs POSIX
+
     return (
-        "worker" in args[:1]
         # These options change the environment, which the project may have read already.
-        and not any(arg.startswith(("--env-file", "--dsn", "--schema", "--database")) for arg in args)
+        not any(arg.startswith(("--env-file", "--dsn", "--schema", "--database")) for arg in args)
         and threading.current_thread() is threading.main_thread()
         # Process 1 forks, which would lose the project's threads.
         and (os.getpid() != 1 or not has_threads())

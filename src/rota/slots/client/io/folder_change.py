@@ -19,6 +19,7 @@ from typing import Final
 
 from msgspec import json
 
+from rota.io.native import files, private_files
 from rota.io.tree import remove_tree
 from rota.slots.folders import MANIFEST, RESERVED_PREFIX
 
@@ -48,9 +49,7 @@ def locked(folder: Path) -> Iterator[None]:
             _recover(folder)
         yield
     finally:
-        with contextlib.suppress(OSError):
-            path.unlink()
-        os.close(descriptor)
+        files.remove_lock_file(path, descriptor)
 
 
 @contextlib.contextmanager
@@ -107,16 +106,10 @@ def _beside(folder: Path, suffix: str) -> Path:
 
 def _acquire(path: Path) -> int:
     """Returns a locked descriptor of the file. Its holder removes the file before it releases the lock."""
-    import fcntl  # noqa: PLC0415 - Windows lacks it, and `rota.testing` imports this module.
-
     for _ in range(LOCK_POLLS_MAX):
+        descriptor = files.open_lock_file(path)
         try:
-            descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666)
-        except PermissionError:
-            # Another user's file. Only NFS needs write access for a lock.
-            descriptor = os.open(path, os.O_RDONLY | os.O_CREAT | os.O_NOFOLLOW, 0o666)
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            files.lock(descriptor, wait=False)
             if os.path.samestat(os.fstat(descriptor), path.lstat()):
                 return descriptor
         except (BlockingIOError, FileNotFoundError):
@@ -130,7 +123,7 @@ def _acquire(path: Path) -> int:
 
 def _recover(folder: Path) -> None:
     away = _beside(folder, "old")
-    if away.lstat().st_uid != os.geteuid():
+    if not private_files.is_own(away):
         # Its list of moves cannot be trusted.
         raise PermissionError(f"another user's interrupted call has left {str(away)!r}: repeat that call")
     _undo(away, folder)

@@ -5,7 +5,7 @@ import os
 import secrets
 from pathlib import Path
 
-from rota.io.file_access import copy_access
+from rota.io.native import file_access
 
 
 class PendingFile:
@@ -29,13 +29,13 @@ class PendingFile:
 
     def commit(self) -> None:
         """Replaces the target with the file."""
-        copy_access(self._target, self._file.fileno())
+        file_access.copy_access(self._target, self._file.fileno())
         self._file.close()
         self._path.replace(self._target)
 
     def discard(self) -> None:
         """Removes the file, unless it was committed. Idempotent."""
-        self._path.unlink(missing_ok=True)
         # After a failed write, closing fails for the same reason.
         with contextlib.suppress(OSError):
             self._file.close()
+        self._path.unlink(missing_ok=True)  # Windows does not remove an open file.

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from rota.io.native import files as native_files
 from rota.io.tree import remove_tree
 from rota.slots.client.folder_update import Listing, Owner, Update, folders_of, plan_update
 from rota.slots.client.io.folder_change import NEW, change, in_place, is_away, locked, temporary_path
@@ -91,6 +92,8 @@ class PendingFolder:
             self._files.append(header.path)
             self._size += header.bytes
             check_path(header.path)
+            if not all(map(native_files.is_plain_name, header.path.split("/"))):
+                raise ValueError(f"the file name {header.path[:100]!r} is not allowed on this system")
             check_limits(header.path, files=len(self._files), size=self._size)
             self._make_parents(header.path)
             (self._new / header.path).touch(exist_ok=False)
@@ -141,12 +144,12 @@ def check_destination(folder: Path) -> None:
 def _check_destination(folder: Path) -> None:
     if not folder.exists():
         return
-    if folder.is_mount() or folder.samefile("."):
+    if os.path.ismount(folder) or folder.samefile("."):
         raise ValueError(f"{str(folder)!r} is a mount point or the working directory: name a new folder inside it")
     names = os.listdir(folder)
     if MANIFEST not in names and not all(name.startswith(RESERVED_PREFIX) for name in names):
         raise ValueError(f"{str(folder)!r} is not empty and not an earlier result: name a new folder")
-    if not os.access(folder, os.W_OK, effective_ids=True):
+    if not os.access(folder, os.W_OK, effective_ids=os.access in os.supports_effective_ids):
         raise ValueError(f"{str(folder)!r} is not writable: change its permissions, or name a new folder")
 
 

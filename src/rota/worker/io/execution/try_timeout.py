@@ -6,12 +6,10 @@ The worker kills a child process that has not reported this by the end of the gr
 """
 
 import asyncio
-import signal
 import threading
-import time
 import types
-from collections.abc import Awaitable, Callable, Generator, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Awaitable, Callable, Generator
+from contextlib import AbstractContextManager, nullcontext, suppress
 from enum import Enum, auto
 from math import inf
 from typing import Any, Final
@@ -19,12 +17,10 @@ from typing import Any, Final
 from rota.errors import LeaseLost
 from rota.io.clock import lease_clock
 from rota.io.logs.records import traceback_of
+from rota.io.native import alarm
 from rota.queue.outcomes import Fail, Retry
 from rota.worker.completions.time_limit import ABANDONED, NOT_INTERRUPTED, TimeLimit
 from rota.worker.completions.tracebacks import application_frames
-
-ALARM_S_MIN: Final = 1e-6
-"""The shortest delay of a timer signal. Zero would turn the timer off."""
 
 ALARM_REPEAT_S: Final = 0.1
 """When the signal is repeated. It has no effect if it arrives just before the handler's call or a system call."""
@@ -223,11 +219,11 @@ class TryTimeout:
                 self._interruption = thrown
         return None
 
-    def _on_alarm(self, _number: int, _frame: types.FrameType | None) -> None:
+    def _on_alarm(self, set_timer: Callable[..., object], _number: int, _frame: types.FrameType | None) -> None:
         if self._in_handler and (self._cpu_wait_s() or self._was_paused) and not self.expired:
-            signal.setitimer(signal.ITIMER_REAL, max(self.left_s, ALARM_S_MIN), ALARM_REPEAT_S)
+            set_timer(max(self.left_s, alarm.DELAY_S_MIN), ALARM_REPEAT_S)
         elif self.exceeded or self._in_handler:
-            signal.setitimer(signal.ITIMER_REAL, 0)
+            set_timer(0)
             self._raise_once()
 
     def _raise_once(self) -> None:
@@ -236,24 +232,11 @@ class TryTimeout:
             self._interruption = self.limit.error()
             raise self._interruption
 
-    @contextmanager
-    def _alarm(self) -> Iterator[None]:
-        """Sets the process's timer signal for the limit. A running timer, such as a test's, continues afterwards."""
-        if threading.current_thread() is not threading.main_thread() or not hasattr(signal, "setitimer"):
-            yield
-            return
-        began = time.monotonic()
-        previous_s, interval_s = signal.setitimer(signal.ITIMER_REAL, 0)
-        previous = signal.signal(signal.SIGALRM, self._on_alarm)
-        signal.setitimer(signal.ITIMER_REAL, self.limit.timeout_s, ALARM_REPEAT_S)
-        try:
-            yield
-        finally:
-            signal.setitimer(signal.ITIMER_REAL, 0)
-            signal.signal(signal.SIGALRM, signal.SIG_DFL if previous is None else previous)
-            if previous_s:
-                left_s = max(previous_s - (time.monotonic() - began), ALARM_S_MIN)
-                signal.setitimer(signal.ITIMER_REAL, left_s, interval_s)
+    def _alarm(self) -> AbstractContextManager[None]:
+        """Sets the process's timer for the limit. A signal can interrupt only the main thread."""
+        if threading.current_thread() is not threading.main_thread():
+            return nullcontext()
+        return alarm.ringing(self._on_alarm, after_s=self.limit.timeout_s, repeat_s=ALARM_REPEAT_S)
 
     def _interrupted_at(self) -> types.TracebackType | None:
         return None if self._interruption is None else application_frames(self._interruption)
