@@ -1141,6 +1141,9 @@ class App(Declarations):
             SettingsError: The app has no tasks, or a task or a setting is invalid.
         """
         # A program that only enqueues must start quickly, and may run on Windows.
+        from rota.io.posix_only import require_posix
+
+        require_posix("A worker")
         from rota.app.worker_setup import new_worker
         from rota.webhooks.io.kind import is_configured
 

@@ -55,6 +55,9 @@ class ComputeClients:
 
     def _new_sessions(self) -> "Sessions":
         if self._settings().compute_mode != "runners":
+            from rota.io.posix_only import require_posix
+
+            require_posix("A session in local mode")
             from rota.runners.local.io.from_settings import local_sessions_of
 
             return local_sessions_of(self._settings(), self._policy)

@@ -4,15 +4,13 @@ import contextlib
 import sys
 import traceback
 from collections.abc import Iterator
-from typing import Final, NoReturn
+from typing import NoReturn
 
 from rota.cli import messages
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io.importing import ProgramImportError
 from rota.io.logs.redaction import redact_whole
 from rota.io.terminal import discard
-
-POSIX_MODULES: Final = frozenset({"fcntl", "grp", "pty", "pwd", "resource", "termios", "tty"})
 
 
 @contextlib.contextmanager
@@ -23,9 +21,6 @@ def exiting_on_error(*, as_json: bool = False) -> Iterator[None]:
     except KeyboardInterrupt:
         sys.exit(130)
     except Exception as error:
-        if isinstance(error, ModuleNotFoundError) and error.name in POSIX_MODULES:
-            message = f"This command needs the POSIX module {error.name}. On Windows, run it in WSL 2."
-            _fail(SettingsError(message), as_json=as_json)
         if not (as_json or isinstance(error, RotaError | OSError)):
             raise
         _fail(error, as_json=as_json)

@@ -14,6 +14,7 @@ from rota.errors import SettingsError
 from rota.formats.units import parse_duration
 from rota.io import preload
 from rota.io.importing import import_app
+from rota.io.posix_only import require_posix
 from rota.queue.payloads.codec import check_text
 from rota.settings import Settings
 from rota.settings.django_setting import django_settings_module
@@ -126,6 +127,7 @@ def load_app(name: str, *, is_worker: bool = False, **flags: Any) -> App:
 
 def _import_program(name: str, flags: dict[str, Any], *, is_worker: bool) -> App:
     if celery_app.is_named_by(name):
+        require_posix("A command that loads a Celery app")
         flags, options = celery_flags.translate(flags)
         early = {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}
         celery_app.select(name, early, options, is_worker=is_worker)

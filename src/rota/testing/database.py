@@ -12,6 +12,7 @@ from typing import Any, Final, Unpack
 from rota.app import App
 from rota.app.declarations import KindOrHandler
 from rota.formats.durations import Duration, to_seconds
+from rota.io.posix_only import require_posix
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId
 from rota.queue.arguments.validation import DELAY_S_MAX
@@ -56,6 +57,7 @@ async def drain(
         SettingsError: A task or a setting is invalid.
         DatabaseError: The database cannot be used.
     """
+    require_posix("rota.testing.drain starts a worker, which")
     timeout_s, left_s = to_seconds(timeout_s), to_seconds(for_s)
     if not 0 <= left_s <= DELAY_S_MAX:
         raise ValueError(f"Invalid for_s={for_s!r}: pass a time between 0 and 100 years.")

@@ -17,12 +17,13 @@ from rota.contrib.celery.node import Node
 from rota.contrib.celery.old_broker import OldBroker
 from rota.errors import DatabaseAway, SettingsError
 from rota.formats.dsn import is_broker_url
+from rota.io.posix_only import is_posix
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.version import __version__
 
 TURN_S: Final = 0.05
 """How long the other consumers of a worker may keep its event loop from its tasks."""
-_STEP: Final = f"{__package__}.consumer.step:Rota"
+_STEP: Final = f"{__package__}.consumer.step:Rota" if is_posix() else f"{__package__}.consumer.refusal:Refusal"
 
 
 class Transport(virtual.Transport):

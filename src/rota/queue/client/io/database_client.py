@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from rota.io.loop_local import LoopLocal
+from rota.io.posix_only import require_posix
 from rota.io.postgres import framework
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.shortage import StartWait
@@ -41,6 +42,7 @@ class DatabaseClient:
         dsn = test_dsn or (settings.require_dsn() if name is None else settings.databases[name])
         if dsn.startswith(EMBEDDED):
             if self._embedded is None:
+                require_posix("An embedded: database")
                 from rota.io.postgres.embedded.server import EmbeddedPostgres  # noqa: PLC0415 - needs POSIX
 
                 self._embedded = EmbeddedPostgres(path_of(dsn.removeprefix(EMBEDDED)))

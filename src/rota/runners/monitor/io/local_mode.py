@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from rota.errors import SettingsError
+from rota.io.posix_only import is_posix
 from rota.queue.monitor.health import Check, Level
 from rota.runners.local.io.probe import Found, local_scratch, local_settings, probe
 from rota.settings import Settings
@@ -15,6 +16,8 @@ async def check_local_mode(settings: Settings) -> list[Check]:
     """Returns what a local session would find on this machine, or an empty list if sessions always use runners."""
     if settings.compute_mode == "runners":
         return []
+    if not is_posix():
+        return [Check(ABOUT, Level.NOTE, "local sessions do not run on Windows", "Run their worker in WSL 2.")]
     settings, scratch = local_settings(settings), local_scratch(settings)
     try:
         found = await probe(settings, scratch)
