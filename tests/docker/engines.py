@@ -24,11 +24,12 @@ PLUGINS = ("buildx", "compose")
 @functools.cache
 def shared_engine():
     """The engine that ROTA_DEV_DOCKER_HOST names, or else a private one that lasts as long as this process."""
-    stack = contextlib.ExitStack()
-    atexit.register(stack.close)
     if not (address := os.environ.get(OWN_ENGINE)):
+        stack = contextlib.ExitStack()
+        atexit.register(stack.close)
         return stack.enter_context(private_engine())
-    environ = stack.enter_context(_client_of(address))
+    _require_client()
+    environ = {"DOCKER_HOST": address}
     done = run(["docker", "version"], folder=ROOT, environ=environ)
     assert done.status == 0, f"{OWN_ENGINE} names no working engine: {done.err}"
     return environ
@@ -37,6 +38,7 @@ def shared_engine():
 @contextlib.contextmanager
 def private_engine():
     """A new, empty engine, which has no route to this machine's network."""
+    _require_client()
     if missing := [name for name in PROGRAMS if not shutil.which(name)]:
         unavailable("dockerd", f"a private Docker engine needs {', '.join(missing)}")
     if os.geteuid() != 0:
@@ -46,7 +48,7 @@ def private_engine():
     with contextlib.ExitStack() as stack:
         # The path of a socket must be short, so this is not one of pytest's folders.
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rota-docker-")))
-        environ = stack.enter_context(_client_of(f"unix://{folder}/docker.sock", folder))
+        environ = {"DOCKER_HOST": f"unix://{folder}/docker.sock", "DOCKER_CONFIG": str(_client_config(folder))}
         log = stack.enter_context(tempfile.TemporaryFile())
         argv = [sys.executable, "-m", "tests.docker.keeper", folder]
         keeper = stack.enter_context(
@@ -68,15 +70,17 @@ def require_plugin(name, environ):
         unavailable(name, f"docker-{name} is not installed")
 
 
-@contextlib.contextmanager
-def _client_of(address, parent=None):
-    """The client gets a configuration of its own, without the developer's contexts, builders and credentials."""
+def _require_client():
     if not shutil.which("docker"):
         unavailable("docker", "Docker's client is not installed")
-    with tempfile.TemporaryDirectory(prefix="rota-docker-client-", dir=parent) as config:
-        Path(config, "config.json").write_text("{}")  # Podman reads it too, and fails without it.
-        (plugins := Path(config, "cli-plugins")).mkdir()
-        for name in PLUGINS:
-            if program := shutil.which(f"docker-{name}"):
-                (plugins / f"docker-{name}").symlink_to(program)
-        yield {"DOCKER_HOST": address, "DOCKER_CONFIG": config}
+
+
+def _client_config(folder):
+    """Returns a configuration with the plugins on PATH, and without the developer's builders and credentials."""
+    config = folder / "client"
+    (config / "cli-plugins").mkdir(parents=True)
+    (config / "config.json").write_text("{}")  # Podman reads it too, and fails without it.
+    for name in PLUGINS:
+        if program := shutil.which(f"docker-{name}"):
+            (config / f"cli-plugins/docker-{name}").symlink_to(program)
+    return config
