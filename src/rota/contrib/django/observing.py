@@ -18,3 +18,10 @@ def begin(first: str) -> None:
     if not import_watch.watch.cache_info().currsize:
         earlier = import_probe.start(first, trusted=("django", "asgiref", "sqlparse"))
         import_watch.watch().earlier = earlier
+
+
+def end() -> None:
+    """Ends the observation, if it has begun. Its probe must not be left behind."""
+    import_watch = sys.modules.get("rota.io.process.forks.import_watch")
+    if import_watch is not None and import_watch.watch.cache_info().currsize:
+        import_watch.watch().end()

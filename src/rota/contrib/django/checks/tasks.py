@@ -11,7 +11,7 @@ from rota.app.blueprint import Blueprint
 from rota.app.declarations import DECLARERS, Declarations, TaskDecorators
 from rota.app.ignored import skipped_decorators
 from rota.contrib.django import conf, discovery
-from rota.io.process.forks.import_watch import is_library
+from rota.io.libraries import is_library
 from rota.settings.django_setting import django_settings_module
 
 USUAL_MODULES: Final = ("tasks", "jobs", "schedules", "cron", "periodic", "periodic_tasks")

@@ -17,10 +17,10 @@ from rota.contrib.django.project import STARTUP_MODULE
 from rota.errors import RotaError
 from rota.formats.hints import ROTA
 from rota.io import command_name, preload
+from rota.io.libraries import is_library
 from rota.io.native import programs
 from rota.io.posix_only import is_posix
 from rota.io.postgres import framework
-from rota.io.process.forks.import_watch import is_library, watch
 from rota.settings import django_setting
 
 
@@ -77,8 +77,7 @@ def exec_rota(args: Sequence[str]) -> None:
     """Turns this process into `rota`, so that signals reach the command itself."""
     argv, environ = rota_command(args)
     if not _keeps_imports(args):
-        if watch.cache_info().currsize:
-            watch().end()  # Its probe must not be left behind.
+        observing.end()
         programs.become(argv, environ)
     connections.close_all()
     os.environ.update(environ)

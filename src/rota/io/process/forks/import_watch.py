@@ -27,6 +27,7 @@ from types import CodeType, FrameType, ModuleType
 from typing import Any, Final
 
 from rota.io import patches
+from rota.io.libraries import LIBRARIES
 from rota.io.process.cleanup import buffered_files, observers, own_files
 from rota.io.process.forks import clock_values, generators
 from rota.io.process.forks.live_objects import instances_of
@@ -53,14 +54,6 @@ _MAKES_NAMES: Final = re.compile(r"\b(mk[ds]?temp|uuidgen|u?random|rand|getpid)\
 _REASON: Final = "decide whether a program can be forked"
 _RANDOM_FILES: Final = ("/dev/urandom", "/dev/random", "/proc/sys/kernel/random/uuid")
 _ROTA: Final = os.path.join(Path(__file__).parents[3], "")
-_LIBRARIES: Final = tuple(
-    os.path.join(root, lib, "") for root in (sys.prefix, sys.base_prefix) for lib in ("lib", sys.platlibdir)
-)
-
-
-def is_library(path: str) -> bool:
-    """Returns whether a file or folder belongs to Python or to an installed package."""
-    return (path + os.sep).startswith(_LIBRARIES)
 
 
 class ImportWatch:
@@ -213,7 +206,7 @@ def _frames() -> Iterator[FrameType]:
 
 def _is_of_program(module: ModuleType) -> bool:
     path = vars(module).get("__file__")
-    return isinstance(path, str) and path.endswith(".py") and not path.startswith((_ROTA, *_LIBRARIES))
+    return isinstance(path, str) and path.endswith(".py") and not path.startswith((_ROTA, *LIBRARIES))
 
 
 def _code_of(module: ModuleType) -> CodeType | None:
@@ -222,7 +215,7 @@ def _code_of(module: ModuleType) -> CodeType | None:
 
 def _is_python(frame: FrameType) -> bool:
     package = str(frame.f_globals.get("__name__")).partition(".")[0]
-    return package in sys.stdlib_module_names and frame.f_code.co_filename.startswith(("<", *_LIBRARIES))
+    return package in sys.stdlib_module_names and frame.f_code.co_filename.startswith(("<", *LIBRARIES))
 
 
 def _constants(code: list[CodeType | None]) -> set[object]:
