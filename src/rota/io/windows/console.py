@@ -9,14 +9,14 @@ from typing import Final
 
 assert sys.platform == "win32"
 
-import msvcrt
+import win32console
 
+from rota.io.windows.errors import as_os_error
 from rota.io.windows.signals import on_stop_signals, stop_signals
 
+EVENTS_MAX: Final = 1024
 KEYS_EVERY_S: Final = 0.05
 """How often the keyboard is polled, because the event loop cannot wait for a console."""
-_PREFIXES: Final = (b"\x00", b"\xe0")
-"""These begin the two bytes of a key such as Page Down, whose second byte is not a letter that was typed."""
 
 
 @contextlib.contextmanager
@@ -34,16 +34,23 @@ def handling_signals(
 @contextlib.contextmanager
 def reading_keys(on_keys: Callable[[bytes], None]) -> Iterator[None]:
     """Passes keys to `on_keys` as they are pressed, without an echo."""
-    loop = asyncio.get_running_loop()
+    if not sys.stdin.isatty():
+        yield
+        return
+    keyboard, loop = win32console.GetStdHandle(win32console.STD_INPUT_HANDLE), asyncio.get_running_loop()
 
     def poll() -> None:
         nonlocal timer
+        try:
+            with as_os_error():
+                events = keyboard.ReadConsoleInput(EVENTS_MAX) if keyboard.PeekConsoleInput(1) else ()
+        except OSError:
+            on_keys(b"")
+            return
         timer = loop.call_later(KEYS_EVERY_S, poll)
-        while msvcrt.kbhit():
-            if (key := msvcrt.getch()) in _PREFIXES:
-                msvcrt.getch()
-            else:
-                on_keys(key)
+        keys = "".join(event.Char for event in events if event.EventType == win32console.KEY_EVENT and event.KeyDown)
+        if keys:
+            on_keys(keys.encode(errors="replace"))
 
     timer = loop.call_later(0, poll)
     try:
