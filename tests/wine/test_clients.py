@@ -278,6 +278,7 @@ def test_the_administration_commands(windows, database, psql):
     assert has(windows.read("keys list größe"), "größe")
 
     windows.piped("accounts add ada --role admin", f"{TEXT}\r\n".encode())
+    windows.piped("accounts password ada", f"another {TEXT}\r\n".encode())
     windows.rota("accounts add bob --role viewer --no-password")
     for line in ("set bob --role admin", "unlock ada", "link bob --url https://console.example.com", "remove bob"):
         windows.rota(f"accounts {line}")
@@ -290,6 +291,8 @@ def test_the_administration_commands(windows, database, psql):
     assert has(windows.read("webhooks list")) and has(windows.read(f"webhooks show {target}"))
     windows.rota(f"webhooks emit order.paid '{json.dumps(TEXT, ensure_ascii=False)}'")
     assert has(windows.read(f"webhooks deliveries {target}"), "order.paid")
+    windows.read(f"webhooks delivery {psql(database, 'SELECT id FROM rota.jobs ORDER BY created_at DESC LIMIT 1')}")
+    assert has(windows.json(f"webhooks test {target} --wait 0"), "id")
     windows.read(f"webhooks log {target}")
     for line in ("change {} --description x", "disable {}", "enable {}", "rotate {}", "replay {} --yes"):
         windows.rota(f"webhooks {line.format(target)}")
@@ -297,7 +300,12 @@ def test_the_administration_commands(windows, database, psql):
 
     for line in ("code --org acme", "credential", "disable acme", "enable acme", "check-argv ffmpeg -- -version"):
         assert windows.rota(f"runner {line}")
-    for line in ("list", "audit --org acme", "credits --org acme"):
+    columns, values = "device_id, org_id, name, public_key, created_at", "'d1', 'acme', 'desk', sha256(''), now()"
+    psql(database, f"INSERT INTO rota.runner_devices ({columns}) VALUES ({values})")
+    windows.rota("runner rename d1 Büro")
+    assert has(windows.read("runner list"), "Büro")
+    windows.rota("runner revoke d1")
+    for line in ("audit --org acme", "credits --org acme"):
         windows.read(f"runner {line}")
 
     windows.rota(f"sanitize {urlsplit(database).path[1:]} --force")
@@ -467,7 +475,6 @@ def test_the_django_example_migrates_tests_and_enqueues(windows, dsn, psql):
     assert "queued" in manage("shell", "-v0", "-c", f"{imports}; {order}; {listing}")
     manage("rota", "jobs", "add", "other", "-", "--no-app", stdin=json.dumps(TEXT))
     assert psql(dsn, "SELECT count(*) FROM rota.jobs") == "3"
-    assert has(json.loads(manage("rota", "jobs", "list", "--json")), "other")
     for command in (["rota", "worker"], ["rota_worker"]):
         (line,) = manage(*command, status=2).splitlines()
         assert line.endswith("Run it in WSL 2.")

@@ -9,7 +9,7 @@ from typing import Final
 
 assert sys.platform == "win32"
 
-import win32console
+import win32console  # type: ignore[import-untyped]
 
 from rota.io.windows.errors import as_os_error
 from rota.io.windows.signals import on_stop_signals, stop_signals
@@ -38,6 +38,7 @@ def reading_keys(on_keys: Callable[[bytes], None]) -> Iterator[None]:
         yield
         return
     keyboard, loop = win32console.GetStdHandle(win32console.STD_INPUT_HANDLE), asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
 
     def poll() -> None:
         nonlocal timer
