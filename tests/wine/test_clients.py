@@ -290,8 +290,8 @@ def test_the_administration_commands(windows, database, psql):
     target = windows.json(f"webhooks add http://127.0.0.1:{free_port()}/ --event '*' --description '{TEXT}'")["id"]
     assert has(windows.read("webhooks list")) and has(windows.read(f"webhooks show {target}"))
     windows.rota(f"webhooks emit order.paid '{json.dumps(TEXT, ensure_ascii=False)}'")
-    assert has(windows.read(f"webhooks deliveries {target}"), "order.paid")
-    windows.read(f"webhooks delivery {psql(database, 'SELECT id FROM rota.jobs ORDER BY created_at DESC LIMIT 1')}")
+    (delivery,) = windows.read(f"webhooks deliveries {target}")["deliveries"]
+    assert has(windows.read(f"webhooks delivery {delivery['id']}"), "order.paid")
     assert has(windows.json(f"webhooks test {target} --wait 0"), "id")
     windows.read(f"webhooks log {target}")
     for line in ("change {} --description x", "disable {}", "enable {}", "rotate {}", "replay {} --yes"):
