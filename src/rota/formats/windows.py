@@ -1,14 +1,16 @@
 """The rules for Windows's names, file attributes, access control lists and line ends. Any system can test them."""
 
 import os
-import re
 import stat
 from collections.abc import Callable, Iterable
 from typing import Final
 
 FORBIDDEN_CHARACTERS: Final = frozenset('<>:"/\\|?*')
 """What no name may contain. A colon would select a stream of a file, and the others are separators or wildcards."""
-_DEVICE: Final = re.compile(r"(?:con|prn|aux|nul|conin\$|conout\$|(?:com|lpt)[0-9¹²³]) *(?:\..*)?", re.IGNORECASE)
+_DEVICES: Final = frozenset(
+    ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"]
+    + [f"{port}{digit}" for port in ("COM", "LPT") for digit in "0123456789\u00b9\u00b2\u00b3"]
+)
 _ADMINISTRATION: Final = frozenset({"S-1-5-18", "S-1-5-32-544"})
 """The system and the administrators, who can read any file, as root can."""
 _OWNER_RIGHTS: Final = "S-1-3-4"
@@ -17,7 +19,12 @@ _OWNER_RIGHTS: Final = "S-1-3-4"
 
 def is_plain_name(name: str) -> bool:
     """Returns whether a name is not that of a drive, a stream or a device, and is stored as it is spelled."""
-    return FORBIDDEN_CHARACTERS.isdisjoint(name) and not name.endswith((".", " ")) and not _DEVICE.fullmatch(name)
+    return FORBIDDEN_CHARACTERS.isdisjoint(name) and not name.endswith((".", " ")) and not is_device(name)
+
+
+def is_device(name: str) -> bool:
+    """Returns whether a name means a device in every folder, whatever its extension is."""
+    return name.partition(".")[0].rstrip(" ").upper() in _DEVICES
 
 
 def with_links(status: os.stat_result) -> os.stat_result:

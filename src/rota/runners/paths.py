@@ -12,6 +12,7 @@ import unicodedata
 from collections.abc import Callable
 
 from rota.errors import PathNotAllowed
+from rota.formats.windows import is_device
 
 PATH_CHARACTERS_MAX = 1024
 COMPONENT_BYTES_MAX = 255
@@ -23,10 +24,6 @@ _ENCODED = re.compile(r"%(?:2e|2f|5c|00)", re.IGNORECASE)
 _ENVIRONMENT = re.compile(r"\$\{?[A-Z_]{2,}\}?/|%[A-Z_]{2,}%")
 _SLASH_LIKE = frozenset("\u2044\u2215\u29f5\u29f8\u29f9\ufe68\uff0f\uff3c")
 _BIDI_CONTROLS = frozenset("\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069")
-_DEVICES = frozenset(
-    ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"]
-    + [f"{port}{digit}" for port in ("COM", "LPT") for digit in "0123456789\u00b9\u00b2\u00b3"]
-)
 
 
 def session_path(text: str) -> str:
@@ -103,5 +100,5 @@ def _check_component(component: str) -> None:
         raise PathNotAllowed("a part of it looks like dots")
     if len(component.encode()) > COMPONENT_BYTES_MAX:
         raise PathNotAllowed(f"a part of it is longer than {COMPONENT_BYTES_MAX} bytes")
-    if component.partition(".")[0].rstrip(" ").upper() in _DEVICES:
+    if is_device(component):
         raise PathNotAllowed("a part of it is the name of a device on Windows")
