@@ -29,7 +29,7 @@ OTHER_VARIABLES = {
 DEV_VARIABLES = {
     f"ROTA_DEV_{name}"
     for name in ("VENV", "PYTHON", "REQUIRE", "FLAT_JOBS", "SEED", "FFMPEG", "SCREENSHOTS", "CRDS", "PROMISES_S")
-} | {"ROTA_DEV_UNLOCKED", "ROTA_DEV_DOCKER_HOST"}
+} | {"ROTA_DEV_UNLOCKED", "ROTA_DEV_DOCKER_HOST", "ROTA_DEV_WINDOWS_PYTHON"}
 
 
 def test_the_generated_pages_are_current():

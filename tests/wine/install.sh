@@ -10,7 +10,7 @@ cd "$(dirname "$0")/../.."
 micromamba create --quiet --yes --prefix "$folder" --platform win-64 --override-channels --channel conda-forge python=3.12
 # Rota is installed for its dependencies and entry points. The tests put the checkout's code before it.
 uv pip install --quiet --python-platform windows --python-version 3.12 --target "$folder/Lib/site-packages" \
-    --constraints constraints.txt '.[celery,media]' pytest pytest-asyncio pytest-timeout django 'psycopg[binary]'
+    --constraints constraints.txt '.[celery,media]' pytest pytest-asyncio pytest-timeout django sqlalchemy 'psycopg[binary]'
 
 # With this module, `platform` calls a function that Wine 8 lacks.
 rm "$folder/DLLs/_wmi.pyd"

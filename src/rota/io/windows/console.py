@@ -9,7 +9,7 @@ from typing import Final
 
 assert sys.platform == "win32"
 
-import win32console  # type: ignore[import-untyped]
+import win32console
 
 from rota.io.windows.errors import as_os_error
 from rota.io.windows.signals import on_stop_signals, stop_signals
