@@ -172,17 +172,23 @@ asyncio.run(main())
     assert psutil.wait_procs(members, timeout=WAIT_S)[1] == []
 
 
-async def test_a_command_that_is_stopped_before_its_process_exists_still_ends(job, tmp_path):
-    async with python_in(job, "import time; time.sleep(600)", folder=tmp_path, output=bytearray()) as exited:
-        pass
-    assert exited.result() != 0 and job.pids() == ()
+@pytest.mark.parametrize("delay_s", [0, 0.001, 0.01])
+async def test_a_command_that_is_cancelled_as_it_starts_still_ends(job, tmp_path, delay_s):
+    async def run():
+        async with python_in(job, "import time; time.sleep(600)", folder=tmp_path, output=bytearray()) as exited:
+            await asyncio.wait([exited])
+
+    task = asyncio.create_task(run())
+    await asyncio.sleep(delay_s)
+    task.cancel()
+    await asyncio.wait([task], timeout=WAIT_S)
+    assert task.cancelled() and job.pids() == ()
 
 
 async def test_a_program_that_cannot_start_is_an_error(job, tmp_path):
     with pytest.raises(FileNotFoundError):
-        argv = [str(tmp_path / "none.exe")]
-        async with start_command(job, argv, env={}, folder=tmp_path, outputs=[print, print]) as exited:
-            await asyncio.wait([exited])
+        async with start_command(job, [str(tmp_path / "none.exe")], env={}, folder=tmp_path, outputs=[print, print]):
+            pass
 
 
 async def test_the_status_of_a_crash_is_reported_whole(job, tmp_path):

@@ -10,9 +10,8 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 assert sys.platform == "win32"
 
@@ -21,7 +20,6 @@ from rota.io.windows.job_object import JobObject
 from rota.io.windows.process import create_process, wait_for_exit
 
 READ_BYTES: Final = 64 * 1024
-TERMINATE_RETRY_S: Final = 0.05
 
 
 @contextlib.asynccontextmanager
@@ -53,8 +51,9 @@ async def start_command(
     loop = asyncio.get_running_loop()
     # The threads of the default executor are few, and these would occupy them for as long as the command runs.
     threads = ThreadPoolExecutor(len(outputs) + 1, thread_name_prefix="rota-command")
-    drains: list[asyncio.Future[None]] = []
+    pending: list[asyncio.Future[Any]] = []
     try:
+        # A pipe ends only when this process has closed its own copy of the command's end.
         with contextlib.ExitStack() as stack:
             descriptors = [os.open(os.devnull, os.O_RDONLY)]
             stack.callback(os.close, descriptors[0])
@@ -62,48 +61,26 @@ async def start_command(
                 read_end, write_end = os.pipe()
                 stack.callback(os.close, write_end)
                 descriptors.append(write_end)
-                drains.append(loop.run_in_executor(threads, _drain, read_end, callback, loop))
-            create = partial(create_process, job, argv, env=env, folder=folder, descriptors=descriptors)
+                pending.append(loop.run_in_executor(threads, _drain, read_end, callback, loop))
             # A virus scanner can delay the start by seconds, in which the runner must go on sending heartbeats.
-            exited = loop.run_in_executor(threads, _run, job, create, stack.pop_all())
-        try:
-            yield exited
-        finally:
-            await _stop(job, exited)
-        exited.result()
+            creating = asyncio.to_thread(create_process, job, argv, env=env, folder=folder, descriptors=descriptors)
+            process, cancelled = await run_shielded(creating)
+        exited = loop.run_in_executor(threads, wait_for_exit, process)
+        pending.append(exited)
+        if cancelled:
+            raise asyncio.CancelledError
+        yield exited
     finally:
-        _, cancelled = await run_shielded(_drained(drains))
+        job.terminate()  # This also ends the children that the command has left.
+        _, cancelled = await run_shielded(_ended(job, pending))
         threads.shutdown(wait=False)
         if cancelled:
             raise asyncio.CancelledError
 
 
-def _run(job: JobObject, create: Callable[[], int], descriptors: contextlib.ExitStack) -> int:
-    """Runs a command to its end, and then ends what it has left in its job."""
-    try:
-        with descriptors:  # Its pipes end only if this process has closed its own copies.
-            process = create()
-        return wait_for_exit(process)
-    finally:
-        job.terminate()
-        job.wait_until_empty()
-
-
-async def _stop(job: JobObject, exited: asyncio.Future[int]) -> None:
-    async def terminate() -> None:
-        # This is repeated, because the process may not have been created yet.
-        while not exited.done():
-            job.terminate()
-            await asyncio.wait([exited], timeout=TERMINATE_RETRY_S)
-        exited.exception()  # marks it as retrieved
-
-    _, cancelled = await run_shielded(terminate())
-    if cancelled:
-        raise asyncio.CancelledError
-
-
-async def _drained(drains: Sequence[asyncio.Future[None]]) -> None:
-    await asyncio.gather(*drains)
+async def _ended(job: JobObject, pending: Sequence[asyncio.Future[Any]]) -> None:
+    await asyncio.gather(*pending)
+    await asyncio.to_thread(job.wait_until_empty)
 
 
 def _drain(descriptor: int, take: Callable[[bytes], object], loop: asyncio.AbstractEventLoop) -> None:
