@@ -3,13 +3,14 @@
 import asyncio
 import json
 import os
+import signal
 import sys
 
 import psutil
 import pytest
 
 from rota.errors import SettingsError
-from rota.io.native import files
+from rota.io.native import files, signals
 from rota.io.scratch import Scratch
 from rota.runners.agent.io.identity import Identity, new_key, read_identity, write_identity
 from rota.runners.agent.io.instance_lock import lock_state_folder
@@ -149,3 +150,19 @@ def test_reading_at_an_offset_leaves_the_position(tmp_path):
     with (tmp_path / "file").open("rb", buffering=0) as file:
         assert files.read_at(file.fileno(), 4, 2) == b"\r\n\x1a5"
         assert file.read(2) == b"01"
+
+
+async def test_each_stop_signal_reaches_the_event_loop():
+    numbers, received = signals.stop_signals(), asyncio.Queue()
+    before = {number: signal.getsignal(number) for number in numbers}
+    signals.on_stop_signals(received.put_nowait)
+    try:
+        for number in numbers:
+            signal.raise_signal(number)
+            assert await asyncio.wait_for(received.get(), 60) is number
+    finally:
+        for number, handler in before.items():
+            if sys.platform != "win32":
+                asyncio.get_running_loop().remove_signal_handler(number)
+            signal.signal(number, handler)
+    assert {number.name for number in numbers} >= {"SIGINT", "SIGBREAK" if sys.platform == "win32" else "SIGTERM"}

@@ -34,6 +34,8 @@ _NOT_STARTED: Final[Mapping[int, str]] = {
     0xC000007B: "it or one of its DLLs is damaged, or is for another processor",
     0xC0000142: "one of its DLLs failed to initialize",
 }
+_OWN_ERRNOS: Final = range(35, 256)
+"""The error numbers that mean something else on Linux. As exit codes, some would read as a signal or a failed start."""
 _NO_MEMORY: Final = frozenset({0xC0000017, 0xC000012D})
 
 
@@ -51,5 +53,7 @@ def exit_code_of(tool: str, status: int) -> int:
         raise OpFailure(OpCode.OUT_OF_MEMORY, f"Windows ended {tool}, because the machine ran out of memory.")
     if status >> 16 in _SYSTEM_PREFIXES:
         raise OpFailure(INTERNAL_ERROR, f"Windows ended {tool} with the status 0x{status:08X}.", retryable=True)
+    if 2**32 - status in _OWN_ERRNOS:
+        return 1
     # ffmpeg exits with a negative error code, of which Linux keeps the lowest byte.
     return status & 0xFF or int(status != 0)

@@ -16,6 +16,12 @@ def test_an_answer_of_ffmpeg_has_the_code_that_it_has_on_linux(returned, on_linu
     assert not is_crash(code) and fault_of("ffmpeg", code, b"Conversion failed!") is None
 
 
+def test_no_error_number_reads_as_a_crash_or_a_fault_of_the_machine():
+    for number in range(2, 256):
+        code = exit_code_of("ffmpeg", -number & 0xFFFFFFFF)
+        assert code != 0 and not is_crash(code) and fault_of("ffmpeg", code, b"Conversion failed!") is None
+
+
 def test_no_failure_becomes_a_success():
     assert exit_code_of("ffmpeg", 0x100) == 1
 
