@@ -5,6 +5,7 @@ import pytest
 
 from rota.runners.matching import (
     Needs,
+    build_of,
     failure_class,
     is_eligible,
     is_permanent,
@@ -90,3 +91,8 @@ def test_runner_kinds_reject_reasons_and_failure_classes_are_mapped() -> None:
         "runner",
         "runner",
     ]
+
+
+def test_what_windows_has_refused_is_offered_to_the_same_ffmpeg_on_linux() -> None:
+    linux, windows = (msgspec.structs.replace(CAPABILITIES, os=name) for name in ("linux", "windows"))
+    assert build_of(linux) == f"agent {linux.agent_version}, ffmpeg {linux.ffmpeg_version}" != build_of(windows)
