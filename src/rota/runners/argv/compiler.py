@@ -58,6 +58,8 @@ class Compiled:
     reads: tuple[str, ...]
     writes: tuple[str, ...]
     """The paths and name patterns that the command writes. Their parent folders must be created first."""
+    lacks_overwrite: bool = False
+    """Whether an output exists and neither `-y` nor `-n` is given. ffmpeg then stops without writing it."""
 
 
 def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles, *, windows_names: bool = False) -> Compiled:
@@ -73,11 +75,14 @@ def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles, *, windows
         ArgvNotAllowed: The command line is rejected. The error names the argument and the reason.
     """
     check_elements(argv)
-    access = FileAccess(files)
+    access, lacks_overwrite = FileAccess(files), False
     if query := _query(argv):
         compiled = query
     elif tool == "ffmpeg":
-        compiled = _compile_ffmpeg(parse(argv), access)
+        command = parse(argv)
+        compiled = _compile_ffmpeg(command, access)
+        is_decided = any(option.name in {"y", "n"} and not option.negated for option in command.global_options)
+        lacks_overwrite = bool(access.existing_outputs) and not is_decided
     elif tool == "ffprobe":
         compiled = compile_ffprobe(argv, access)
     else:
@@ -87,7 +92,10 @@ def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles, *, windows
         check_windows_names(access, compiled)
     _check_size(compiled)
     return Compiled(
-        argv=tuple(compiled), reads=_unique(access.reads), writes=_unique([*access.writes, *access.templates])
+        argv=tuple(compiled),
+        reads=_unique(access.reads),
+        writes=_unique([*access.writes, *access.templates]),
+        lacks_overwrite=lacks_overwrite,
     )
 
 

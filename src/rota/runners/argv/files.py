@@ -137,6 +137,8 @@ class FileAccess:
     """The name templates, such as `frame%03d.png`, that `patterns` were derived from."""
     sequences: dict[str, str] = field(default_factory=dict)
     """The numbered inputs, such as `frame%03d.png`, each with a regular expression for the paths that it may read."""
+    existing_outputs: list[str] = field(default_factory=list)
+    """The outputs that exist already, and that ffmpeg replaces only with `-y`."""
     _names: Sequence[str] | None = None
     _characters: int = 0
     _comparisons: int = 0

@@ -62,7 +62,7 @@ def pinned_output(
     if muxer in MANY_FILES and not (muxer == "image2" and _is_one_image(name, options)):
         path = written_files(muxer, name, argument=argument, access=access)
     else:
-        path = access.write(argument, name)
+        path = _one_file(muxer, name, argument=argument, access=access)
     if muxer == "image2" and extension(path) == "y":
         access.check_links(argument, prefix=path[:-1])  # the muxer adds `a.U` and `a.V` to `a.Y`
     if muxer == "hls" and any(option.name == "hls_enc" for option in options):
@@ -72,6 +72,15 @@ def pinned_output(
         # The muxer for audio has the same name as the one for video, so only the extension can select it.
         pins = [*PROTOCOLS]
     return pins, "./" + path
+
+
+def _one_file(muxer: str, name: str, *, argument: str, access: FileAccess) -> str:
+    """Resolves an output that is a single file, and records whether ffmpeg would ask before replacing it."""
+    path = access.write(argument, name)
+    is_asked_about = muxer != "null" and not (muxer == "image2" and _NUMBERED.search(name))
+    if is_asked_about and access.files.entry(path) is not None:
+        access.existing_outputs.append(path)
+    return path
 
 
 def _is_one_image(name: str, options: tuple[ParsedOption, ...]) -> bool:

@@ -432,3 +432,15 @@ def test_oversized_commands_are_rejected() -> None:
     # A pattern with many pieces against a long name must not backtrack either.
     session = Listing(["in.mp4", "a" * 250])
     assert compile_argv("ffmpeg", ["-i", "in.mp4", "%da" * 80 + "b.png"], session)
+
+
+@pytest.mark.parametrize(
+    ("words", "lacks"),
+    [
+        ("old.mp4", True), ("new.mp4 old.png", True), ("-y old.mp4", False), ("old.mp4 -n", False), ("new.mp4", False),
+        ("-f null old.mp4", False), ("-f hls old.m3u8", False), ("-update 1 old%d.png", False),
+    ],
+)  # fmt: skip
+def test_an_existing_output_needs_a_decision_where_ffmpeg_would_ask(words, lacks):
+    session = Listing(["in.mp4", "old.mp4", "old.png", "old.m3u8", "old%d.png"])
+    assert compile_argv("ffmpeg", ["-i", "in.mp4", *words.split()], session).lacks_overwrite is lacks

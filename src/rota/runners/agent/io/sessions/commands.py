@@ -117,6 +117,9 @@ class CommandOp:
                 raise OpFailure(OpCode.DISK_FULL, "The disk is full (runner_scratch).", retryable=True)
             for file in filter(None, (stdout_file, stderr_file)):
                 file.commit()
+        if compiled.lacks_overwrite and ended.exit_code == 0:
+            # Recent versions report no error, and the job would go on with the old file.
+            return ToolExit(1, ended.duration_ms)
         return ended
 
     def _compile(self, tool: str) -> Compiled:
