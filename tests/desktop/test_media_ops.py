@@ -62,11 +62,17 @@ async def test_ffmpeg_gets_its_arguments_unchanged_and_reports_progress(session)
 
 
 async def test_text_has_the_same_line_ends_everywhere(session):
-    await session.ok("ffmpeg", argv=[*PICTURE, "-frames:v", "3", "-c:v", "mpeg4", "a.mp4"])
-    argv = ["-show_entries", "packet=stream_index", "-of", "csv=p=0", "a.mp4"]
+    await session.ok("ffmpeg", argv=[*PICTURE, "-frames:v", "3", "-c:v", "mpeg4", "-metadata", "title=a\r\nb", "a.mp4"])
+    argv = ["-show_entries", "packet=stream_index:format_tags=title", "-of", "csv=p=0", "a.mp4"]
     probed = await session.ok("ffprobe", argv=argv, stderrPath="log.txt")
-    assert probed.stdout == "0\n0\n0\n"
+    assert probed.stdout == '0\n0\n0\n"a\r\nb"\n'
     assert "\n" in (log := await session.read("log.txt")) and "\r" not in log
+
+
+async def test_what_ffmpeg_writes_to_standard_output_is_not_converted(session):
+    await session.write("in.srt", "1\n00:00:00,000 --> 00:00:01,000\none\ntwo\n\n")
+    done = await session.ok("ffmpeg", argv=["-i", "in.srt", "out.srt", "-f", "srt", "pipe:1"])
+    assert done.stdout == await session.read("out.srt") and "two" in done.stdout  # It has a CRLF after "one".
 
 
 async def test_long_output_is_saved_whole(session):
@@ -83,6 +89,16 @@ async def test_a_failed_command_has_the_same_exit_code_and_leaves_only_its_saved
     done = await session.ok("ffmpeg", argv=argv, stderrPath="logs/err.txt")
     assert done.exit_code in (1, 234)  # Since version 6.1, ffmpeg exits with -EINVAL.
     assert await session.paths() == ["keep", "keep/in.txt", "logs", "logs/err.txt"]
+
+
+async def test_an_existing_output_is_replaced_only_with_y_and_is_an_error_without(session):
+    await session.write("old.mp4")
+    argv = [*PICTURE, "-t", "1", "-c:v", "mpeg4", "new.mp4", "-t", "1", "-c:v", "mpeg4", "old.mp4"]
+    done = await session.ok("ffmpeg", argv=argv)
+    assert done.exit_code == 1 and "already exists" in done.stderr_tail
+    assert await session.paths() == ["old.mp4"] and await session.read("old.mp4") == "text"
+    assert (await session.ok("ffmpeg", argv=["-y", *argv])).exit_code == 0
+    assert (await session.ok("stat", path="old.mp4")).bytes > 1000
 
 
 async def test_output_beyond_the_quota_is_stopped_and_removed(session):

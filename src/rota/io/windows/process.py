@@ -39,7 +39,8 @@ _FLAGS: Final = (
 )
 _OPEN_DEVICE: Final = 0x41
 _OPEN_PIPE: Final = 0x09
-"""The C runtime's flags for an inherited descriptor."""
+_TEXT_MODE: Final = 0x80
+"""The C runtime's flags for an inherited descriptor. Microsoft's sets the last on the standard streams in any case."""
 
 _kernel32: Final = ctypes.WinDLL("kernel32", use_last_error=True)
 
@@ -150,7 +151,8 @@ def _inheritable(descriptor: int) -> Iterator[int]:
 def _descriptor_table(handles: Sequence[int]) -> bytes:
     """Returns what a C runtime reads its descriptors from: their number, a byte of flags for each, and the handles."""
     count = len(handles)
-    flags = bytes([_OPEN_DEVICE] + [_OPEN_PIPE] * (count - 1))
+    standard = [_OPEN_DEVICE | _TEXT_MODE, _OPEN_PIPE | _TEXT_MODE, _OPEN_PIPE | _TEXT_MODE]
+    flags = bytes(standard + [_OPEN_PIPE] * (count - len(standard)))
     return struct.pack("i", count) + flags + struct.pack(f"{count}P", *handles)
 
 
