@@ -10,6 +10,7 @@ import sys
 import time
 from pathlib import Path
 
+import psutil
 import pytest
 
 import rota
@@ -149,6 +150,37 @@ def test_a_folder_stores_any_key_and_a_download_replaces_a_file(app, tmp_path):
 async def test_a_command_with_a_path_provides_credentials():
     argv = [sys.executable, "-c", "print(dict(), end=str())"]
     assert await provider_of(f"command:{programs.join(argv)}")() == {}
+
+
+async def test_a_cancelled_command_for_credentials_ends_with_its_child(tmp_path):
+    script, pid_file = tmp_path / "slow.py", tmp_path / "pid"
+    script.write_text(
+        "import os, subprocess, sys\n"
+        "child = subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(600)'])\n"
+        "print(child.pid, file=open(sys.argv[1], 'w'), flush=True)\n"
+        "child.wait()\n"
+    )
+    fetch = asyncio.ensure_future(
+        provider_of(f"command:{programs.join([sys.executable, str(script), str(pid_file)])}")()
+    )
+    async with asyncio.timeout(WAIT_S):
+        while not (pid_file.exists() and pid_file.read_text()):
+            await asyncio.sleep(0.02)
+    child = psutil.Process(int(pid_file.read_text()))
+    fetch.cancel()
+    try:
+        await asyncio.wait([fetch], timeout=WAIT_S)
+        assert fetch.cancelled()
+        assert psutil.wait_procs([child], timeout=WAIT_S)[1] == []
+    finally:
+        if child.is_running():
+            child.kill()
+
+
+def test_a_program_that_takes_the_place_of_this_one_gives_it_its_status():
+    argv = [sys.executable, "-c", "raise SystemExit(7)"]
+    code = f"import os; from rota.io.native import programs; programs.become({argv!r}, os.environ)"
+    assert subprocess.run([sys.executable, "-c", code], timeout=WAIT_S, check=False).returncode == 7
 
 
 def test_an_output_file_appears_only_when_it_is_committed(tmp_path):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.runners.media.tool_faults import STDERR_BYTES, fault_of
+from rota.runners.media.tool_faults import STDERR_BYTES, fault_of, signal_of
 
 SHORTAGE = b"Error opening input file a: Out of memory.\n"
 
@@ -31,3 +31,9 @@ def test_text_that_only_resembles_a_shortage_is_ignored(stderr):
 )
 def test_a_silent_exit_255_is_a_signal_only_if_errors_are_logged(level, stopped):
     assert (fault_of("ffmpeg", 255, b"", ["-v", level]) is not None) == stopped
+
+
+def test_a_signal_is_recognised_inside_and_outside_bubblewrap():
+    assert [code - 128 for code in range(256) if signal_of(code)] == [*range(1, 16), 24, 25, 31]
+    for code in (-15, 143):
+        assert signal_of(code) == 15 and fault_of("ffmpeg", code, b"").error.retryable
