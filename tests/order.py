@@ -7,6 +7,7 @@ from typing import Final
 
 FAST: Final = ("protocol/", "unit/")
 SLOW: Final = (
+    "wine/",
     "deploy/",
     "integration/demo/",
     "faults/",
