@@ -203,6 +203,7 @@ names = [found.name for found in pkgutil.walk_packages(rota.__path__, "rota.")]
 # The fixtures need pytest.
 skipped = {"rota.io.postgres.embedded.launcher", "rota.demo.queue.worker", "rota.testing.fixtures"}
 skipped |= {"rota.contrib.celery", "rota.cli.celery_sidecar"}
+skipped |= {name for name in names if name.startswith(("rota.io.windows.", "rota.runners.media.io.windows_"))}
 for name in names:
     # These integrations need their frameworks.
     if name not in skipped and not name.startswith(("rota.contrib.django", "rota.contrib.alembic")):
