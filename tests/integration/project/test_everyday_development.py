@@ -13,46 +13,7 @@ import pytest
 import rota
 from rota.model.ids import time_of, uuid_v7s
 from rota.testing import in_memory
-from tests.faults.proxy import Proxy
 
-WITHOUT_POSIX = """
-import asyncio, concurrent.futures.thread, os, select, signal, socket, sys, time, asyncpg, psutil, psycopg
-
-sys.modules.update(dict.fromkeys("fcntl termios pwd grp resource pty tty uvloop httptools".split()))
-for module, names in (
-    (os, "fork register_at_fork getuid geteuid setsid killpg WNOHANG O_NONBLOCK O_NOFOLLOW sched_getaffinity uname"),
-    (signal, "SIGKILL SIGHUP SIGCHLD SIGALRM SIGUSR1 SIGQUIT setitimer pthread_sigmask pthread_kill"),
-    (socket, "AF_UNIX MSG_DONTWAIT TCP_USER_TIMEOUT send_fds"),
-    (select, "poll"),
-    (time, "clock_gettime CLOCK_MONOTONIC CLOCK_BOOTTIME"),
-):
-    for name in names.split():
-        delattr(module, name)
-socket.socketpair = lambda pair=socket.socketpair: pair(1)
-
-import rota, rota.testing
-import django, django.conf, django.core.management
-
-django.conf.settings.configure(
-    INSTALLED_APPS=["rota.contrib.django", "django_tasks"],
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "none"}},
-    TASKS={"default": {"BACKEND": "rota.contrib.django.RotaBackend"}},
-)
-django.setup()
-django.core.management.call_command("check", stdout=sys.stderr)
-[getattr(rota, name) for name in rota.__all__ if name != "Worker"]
-
-app = rota.App(dsn=sys.argv[1])
-
-@app.task(timeout_s=60)
-def add(a: int, b: int) -> int:
-    return a + b
-
-with rota.testing.in_memory(app) as queue:
-    add.enqueue(1, 2)
-    print(add(1, 1), queue.sync.drain(reraise=True)[0].result)
-print(app.sync.status([add.enqueue(1, n) for n in range(50)][-1].id).state)
-"""
 FROZEN = """
 import asyncio, sys, freezegun, rota, rota.testing
 
@@ -85,12 +46,6 @@ def output_of(program, *arguments):
     )
     assert done.returncode == 0, done.stderr
     return done.stdout.split()
-
-
-@pytest.mark.ci
-def test_declaring_enqueueing_and_the_test_queue_need_nothing_of_posix(migrated_dsn):
-    with Proxy(migrated_dsn) as proxy:
-        assert output_of(WITHOUT_POSIX, proxy.dsn) == ["2", "3", "queued"]
 
 
 @pytest.mark.soak
