@@ -33,6 +33,10 @@ def app():
     return rota.App()
 
 
+def test_every_public_name_but_the_worker_can_be_imported():
+    assert all(hasattr(rota, name) for name in rota.__all__ if name != "Worker")
+
+
 def test_a_job_sleeps_retries_and_receives_a_signal_in_virtual_time(app):
     charges, failures = [], iter([True])
 

@@ -1,4 +1,4 @@
-"""Rota in a developer's other tools: FastAPI, a notebook, freezegun and a system without POSIX."""
+"""Rota in a developer's other tools: FastAPI, a notebook and freezegun."""
 
 import importlib
 import subprocess
