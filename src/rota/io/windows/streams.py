@@ -56,9 +56,12 @@ def normalize() -> None:
         raw.name = stream.name
         stream.flush()
         replacement = io.TextIOWrapper(
-            io.BufferedReader(raw) if is_input else io.BufferedWriter(raw), stream.encoding, stream.errors,
-            newline=None if is_input else "\n", line_buffering=bool(stream.line_buffering or stream.write_through),
-        )  # fmt: skip
+            io.BufferedReader(raw) if is_input else io.BufferedWriter(raw),
+            stream.encoding,
+            stream.errors,
+            newline=None if is_input else "\n",
+            line_buffering=bool(stream.line_buffering or stream.write_through),
+        )
         setattr(sys, name, replacement)
 
 

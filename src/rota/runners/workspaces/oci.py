@@ -172,8 +172,11 @@ def _docker(facts: Any, host: Host) -> Engine:
     # Docker covers the image's hosts file and resolv.conf, and copies each resolver setting that is not given from the
     # host. These values are the resolver's defaults.
     options: tuple[str, ...] = (
-        f"--add-host={HOST_NAME}:127.0.0.1", "--dns=127.0.0.1", "--dns-search=.", "--dns-option=ndots:1",
-    )  # fmt: skip
+        f"--add-host={HOST_NAME}:127.0.0.1",
+        "--dns=127.0.0.1",
+        "--dns-search=.",
+        "--dns-option=ndots:1",
+    )
     if facts.get("CgroupVersion") == "2":
         options += ("--cgroupns=private",)
     user, owner = _users(host)
