@@ -13,6 +13,7 @@ import gc
 import os
 import secrets
 import signal
+import sys
 from collections.abc import Generator, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +27,7 @@ from rota.io.logs.log import configured_structlog
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from rota.io.process.system import prctl
+from rota.settings import django_setting
 from tests.delays import delay_statements
 from tests.postgres_servers import (
     ALL_SERVERS,
@@ -114,6 +116,16 @@ def unconfigured_structlog() -> Iterator[None]:
     yield
     if not was_configured and (structlog := configured_structlog()) is not None:
         structlog.reset_defaults()
+
+
+@pytest.fixture(autouse=True)
+def unconfigured_django() -> Iterator[None]:
+    """Undoes a test's Django settings, with which the workers of later tests would act as those of a Django project."""
+    was_loaded = django_setting.is_loaded()
+    yield
+    if not was_loaded and django_setting.is_loaded():
+        conf = sys.modules["django.conf"]
+        conf.settings._wrapped = conf.empty
 
 
 @pytest.fixture(autouse=True)
