@@ -5,7 +5,7 @@
 # is on a tmpfs, which disappears with the namespaces.
 set -euo pipefail
 folder=$1
-[ $$ = 1 ] || { echo "engine.sh must be process 1 of new namespaces. Start it through keeper.py." >&2; exit 2; }
+[ $$ = 1 ] || { echo "engine.sh must be process 1 of new namespaces. Start it through supervisor.py." >&2; exit 2; }
 
 mount -t tmpfs tmpfs /run
 

@@ -50,14 +50,14 @@ def private_engine():
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rota-docker-")))
         environ = {"DOCKER_HOST": f"unix://{folder}/docker.sock", "DOCKER_CONFIG": str(_client_config(folder))}
         log = stack.enter_context(tempfile.TemporaryFile())
-        argv = [sys.executable, "-m", "tests.docker.keeper", folder]
-        keeper = stack.enter_context(
+        argv = [sys.executable, "-m", "tests.docker.supervisor", folder]
+        supervisor = stack.enter_context(
             subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True)
         )
-        stack.callback(keeper.terminate)
+        stack.callback(supervisor.terminate)
 
         def answers():
-            assert keeper.poll() is None, os.pread(log.fileno(), 1 << 20, 0).decode()
+            assert supervisor.poll() is None, os.pread(log.fileno(), 1 << 20, 0).decode()
             return run(["docker", "version"], folder=ROOT, environ=environ).status == 0
 
         until(answers, "the private Docker engine answers")

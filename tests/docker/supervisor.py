@@ -1,6 +1,6 @@
 """Runs `engine.sh` in namespaces and cgroups of its own, and then removes the cgroups and the engine's folder.
 
-    python -m tests.docker.keeper FOLDER
+    python -m tests.docker.supervisor FOLDER
 
 It ends on SIGTERM, or when its stdin closes. So it also cleans up after a test process that was killed.
 """
@@ -53,7 +53,7 @@ def main(folder):
     signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         for group in groups:
-            # A keeper that was killed has left its empty cgroups.
+            # A supervisor that was killed has left its empty cgroups.
             for other in group.parent.glob(f"{PREFIX}*"):
                 if is_abandoned(other.name.removeprefix(PREFIX)):
                     remove(other)
