@@ -53,7 +53,8 @@ class ServerHealth:
         self._changed = changed
         self._store: HealthStore | None = None
         self._refresh_at = self._skip_until = -inf
-        self._refreshing = asyncio.Lock()
+        self._not_reading = asyncio.Event()
+        self._not_reading.set()
         self._run = lru_cache(RUNS_MAX)(lambda _job, _epoch, _service: _Run())
 
     async def preference(self, call: Call, connected: Callable[[str], Collection[str]]) -> Preference:
@@ -121,16 +122,29 @@ class ServerHealth:
                 self._refresh_at = -inf
 
     async def refresh(self) -> None:
-        """Reads the failing servers, unless the cached list is recent."""
-        async with self._refreshing:
-            if self._store is None or lease_clock() < max(self._refresh_at, self._skip_until):
-                return
-            self._refresh_at = lease_clock() + REFRESH_S
+        """Reads the failing servers, unless the cached list is recent.
+
+        A caller waits for two reads at most: one that may have begun before its last write, and the next. With a lock,
+        it would wait for each earlier caller's read, because every write outdates the list.
+        """
+        await self._not_reading.wait()
+        if not self._not_reading.is_set():
+            # Another caller has begun the next read.
+            await self._not_reading.wait()
+        elif self._store is not None and lease_clock() >= max(self._refresh_at, self._skip_until):
+            await self._read(self._store)
+
+    async def _read(self, store: HealthStore) -> None:
+        self._refresh_at = lease_clock() + REFRESH_S
+        self._not_reading.clear()
+        try:
             async with self._best_effort():
-                failing = {(row.service, row.machine): row for row in await self._store.failing() if row.pool == "exec"}
+                failing = {(row.service, row.machine): row for row in await store.failing() if row.pool == "exec"}
                 if failing != self.failing:
                     self.failing = failing
                     self._changed(failing)
+        finally:
+            self._not_reading.set()
 
     def _store_of(self, call: Call) -> HealthStore | None:
         self._store = call._health or self._store
