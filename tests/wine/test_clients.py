@@ -300,7 +300,7 @@ def test_the_administration_commands(windows, database, psql):
 
     for line in ("code --org acme", "credential", "disable acme", "enable acme", "check-argv ffmpeg -- -version"):
         assert windows.rota(f"runner {line}")
-    columns, values = "device_id, org_id, name, public_key, created_at", "'d1', 'acme', 'desk', sha256(''), now()"
+    columns, values = "device_id, org_id, name, public_key, created_at", "'d1', 'acme', 'laptop', sha256(''), now()"
     psql(database, f"INSERT INTO rota.runner_devices ({columns}) VALUES ({values})")
     windows.rota("runner rename d1 Büro")
     assert has(windows.read("runner list"), "Büro")
