@@ -91,14 +91,18 @@ async def test_a_failed_command_has_the_same_exit_code_and_leaves_only_its_saved
     assert await session.paths() == ["keep", "keep/in.txt", "logs", "logs/err.txt"]
 
 
-async def test_an_existing_output_is_replaced_only_with_y_and_is_an_error_without(session):
+async def test_an_existing_output_is_replaced_only_with_y_and_is_never_kept_silently(session, caplog):
     await session.write("old.mp4")
-    argv = [*PICTURE, "-t", "1", "-c:v", "mpeg4", "new.mp4", "-t", "1", "-c:v", "mpeg4", "old.mp4"]
+    argv = [*PICTURE, "-t", "1", "-c:v", "mpeg4", "old.mp4"]
     done = await session.ok("ffmpeg", argv=argv)
-    assert done.exit_code == 1 and "already exists" in done.stderr_tail
-    assert await session.paths() == ["old.mp4"] and await session.read("old.mp4") == "text"
+    assert "already exists" in done.stderr_tail
+    assert await session.read("old.mp4") == "text"
+    # The exit code depends on the version of ffmpeg.
+    warnings = caplog.text.count("ffmpeg kept an existing output")
+    assert (done.exit_code, warnings) in [(0, 1), (1, 0)]
     assert (await session.ok("ffmpeg", argv=["-y", *argv])).exit_code == 0
     assert (await session.ok("stat", path="old.mp4")).bytes > 1000
+    assert caplog.text.count("ffmpeg kept an existing output") == warnings
 
 
 async def test_output_beyond_the_quota_is_stopped_and_removed(session):

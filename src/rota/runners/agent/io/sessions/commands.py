@@ -13,6 +13,7 @@ from typing import Final, Literal, Protocol
 
 from rota.errors import ArgvNotAllowed
 from rota.formats.text import HeadTailBuffer
+from rota.io.logs.log import get_logger
 from rota.io.native import dir_fd
 from rota.io.process.trees.usage import UsageSample, read_bytes
 from rota.runners import ops
@@ -33,6 +34,8 @@ from rota.runners.messages import OutputTail
 
 PROGRESS_ARGS: Final = ("-progress", "pipe:3", "-nostats", "-stats_period", "1")
 """Makes ffmpeg report progress on a pipe of its own, so that stdout and stderr hold only what the caller asked for."""
+
+log = get_logger("rota.runner")
 
 
 class OnProgress(Protocol):
@@ -118,8 +121,8 @@ class CommandOp:
             for file in filter(None, (stdout_file, stderr_file)):
                 file.commit()
         if compiled.lacks_overwrite and ended.exit_code == 0:
-            # Recent versions report no error, and the job would go on with the old file.
-            return ToolExit(1, ended.duration_ms)
+            # The old file may be stale, or the correct result of the same command. Only the task's author knows.
+            log.warning("ffmpeg kept an existing output", advice="Add -y to replace the file, or -n to keep it.")
         return ended
 
     def _compile(self, tool: str) -> Compiled:
