@@ -120,6 +120,7 @@ class Options:
     rounds: int
     only: tuple[str, ...]
     tries: int
+    timeout_s: float
     load: BackgroundLoad
     json: Path | None
     place: Path | None
@@ -147,6 +148,7 @@ def parse(args: Sequence[str]) -> Options:
     add("--quiet", type=float, default=0.1, metavar="SHARE", help="CPU share allowed to other processes (default: 0.1)")
     add("--patience", type=float, metavar="S", help="seconds to wait for a quiet machine each time (default: 20)")
     add("--tries", type=int, help="maximum attempts at a measurement that other processes disturb (default: 3)")
+    add("--timeout", type=float, default=300, metavar="S", help="seconds allowed for each measurement (default: 300)")
     for name, size in asdict(FULL).items():
         add(f"--{name}", type=int, metavar="N", help=f"{SIZE_HELP[name]} (default: {size:,})")
     parsed = parser.parse_args(args)
@@ -156,6 +158,7 @@ def parse(args: Sequence[str]) -> Options:
         rounds=parsed.rounds or (1 if parsed.quick else 5),
         only=tuple(parsed.only),
         tries=parsed.tries or (1 if parsed.quick else 3),
+        timeout_s=parsed.timeout,
         load=BackgroundLoad(
             parsed.quiet, (1.0 if parsed.quick else 20.0) if parsed.patience is None else parsed.patience
         ),
@@ -228,6 +231,19 @@ def plan(
     return {name: steps[name] for name in WORKLOADS if name in only}
 
 
+async def measure_with_timeout(measure: Measurement, timeout_s: float) -> list[Sample]:
+    """Runs a measurement, including its setup.
+
+    Raises:
+        NotMeasured: The measurement timed out. It has been cancelled, which stops its processes.
+    """
+    try:
+        async with asyncio.timeout(timeout_s):
+            return await measure()
+    except TimeoutError:
+        raise NotMeasured(f"timed out after {timeout_s:g} s. If it is only slow, raise --timeout.") from None
+
+
 async def measure_undisturbed(measure: Measurement, options: Options) -> list[Sample]:
     """Repeats a disturbed measurement up to `options.tries` times and returns the least disturbed result.
 
@@ -235,7 +251,8 @@ async def measure_undisturbed(measure: Measurement, options: Options) -> list[Sa
     """
     best: list[Sample] = []
     for number in range(1, options.tries + 1):
-        samples = [replace(sample, tries=number) for sample in await measure()]
+        measured = await measure_with_timeout(measure, options.timeout_s)
+        samples = [replace(sample, tries=number) for sample in measured]
         if not best or samples[0].others < best[0].others:
             best = samples
         if best[0].others < options.load.limit or options.load.patience_left_s <= 0:

@@ -220,7 +220,10 @@ class Workloads:
     async def _run(self, adapter: str, role: str, dsn: str, *args: object) -> str:
         pipe = asyncio.subprocess.PIPE
         process = await _start_host(adapter, role, dsn, *args, stdout=pipe, stderr=pipe)
-        output, errors = await process.communicate()
+        try:
+            output, errors = await process.communicate()
+        finally:
+            await _stop(process)
         if process.returncode:
             raise NotMeasured(f"{adapter} {role} failed: {errors.decode()[-1500:]}")
         return output.decode()

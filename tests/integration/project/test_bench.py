@@ -1,13 +1,20 @@
 """Smoke tests of the benchmarks: at their smallest sizes they run, print a table and write their JSON."""
 
+import asyncio
 import json
+import re
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import asyncpg
+import psutil
+import pytest
 
+from bench.queue import main, workloads
 from bench.queue.adapters import raw, rota
+from bench.server import private_server
 
 REPOSITORY = Path(__file__).parents[3]
 TINY = ["--jobs", "200", "--singles", "10", "--wakeups", "5", "--finished", "300", "--future", "200", "--behind", "300"]
@@ -41,6 +48,24 @@ def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> Non
     assert "| drain | drain, default limit=10" in process.stdout
     assert "round 1/1  wake" in process.stderr
     assert list(tmp_path.iterdir()) == [json_file]
+
+
+def test_a_peer_that_hangs_times_out_and_is_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    hanging = [sys.executable, "-c", "import time; time.sleep(60)"]
+    monkeypatch.setattr(workloads, "command", lambda _adapter: hanging)
+    monkeypatch.setattr(main, "plan", _only_the_drain_of("awa"))
+    options = main.parse(["--quick", "--timeout", "2"])
+    with private_server(tmp_path) as server:
+        children = psutil.Process().children()
+        samples, failures = asyncio.run(main.measure_all(server, options))
+        assert set(psutil.Process().children()) <= set(children)
+    assert samples == []
+    assert len(failures) == 1
+    assert re.search(r"drain awa *: timed out after 2 s", failures[0])
+
+
+def _only_the_drain_of(peer: str) -> Callable[..., object]:
+    return lambda measured, *_: {"drain": [(peer, lambda: measured.drain(peer, "drain"))]}
 
 
 def test_the_own_code_benchmark_compares_tasks_with_a_script(tmp_path: Path) -> None:
