@@ -268,7 +268,8 @@ class Workloads:
 
         It runs its query once in advance, so that connecting and planning are not timed as part of the drain.
         """
-        settings = {"enable_seqscan": "off", "enable_bitmapscan": "off"}
+        # A disabled scan that the planner cannot avoid gets a huge cost, which would trigger JIT at every poll.
+        settings = {"enable_seqscan": "off", "enable_bitmapscan": "off", "jit": "off"}
         connection = await asyncpg.connect(self._server.dsn(database), server_settings=settings)
         try:
             await connection.fetchval(pending)

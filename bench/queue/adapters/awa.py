@@ -1,4 +1,8 @@
-"""Awa with its queue storage, a concurrency of 256, and notifications plus a 5 ms poll interval."""
+"""Awa with its queue storage, a concurrency of 1,024, and notifications plus a 50 ms poll interval.
+
+Awa's documentation recommends this concurrency for empty jobs. Jobs have no deadline, like Rota's in this benchmark,
+which lets Awa store a batch of claims in one row.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -8,7 +12,14 @@ from urllib.parse import urlsplit
 
 from bench.queue.meter import Meter
 
-PENDING = "SELECT EXISTS (SELECT FROM awa.jobs WHERE state IN ('available', 'running', 'retryable'))"
+# The view `awa.jobs` builds a row for every job before it applies a filter, so these queries read Awa's counters.
+# Awa truncates completed jobs within seconds and adds their number to a rollup.
+DONE = """
+    SELECT (SELECT coalesce(sum(completed_count), 0) FROM awa.receipt_completion_batches)
+         + (SELECT count(*) FROM awa.done_entries WHERE state = 'completed')
+         + (SELECT coalesce(sum(pruned_completed_count), 0) FROM awa.queue_terminal_rollups)"""
+_ENQUEUED = "SELECT sum(awa.sequence_next_value(seq_name) - 1) FROM awa.queue_enqueue_heads"
+PENDING = f"SELECT EXISTS (SELECT WHERE ({_ENQUEUED}) > ({DONE}))"
 
 
 @dataclass
@@ -20,7 +31,7 @@ class Noop:
 
 
 async def setup(dsn: str) -> None:
-    """Installs the schema."""
+    """Installs the schema and activates the queue storage, which the bulk enqueue needs before any worker starts."""
     client = await open(dsn)
     await client.migrate()
     await client.install_queue_storage()
@@ -48,8 +59,10 @@ async def enqueue_one(client: Any, number: int, sent_at: float) -> None:
 
 
 async def _prepare_bulk(client: Any, count: int) -> Callable[[], Awaitable[None]]:
+    payloads = [Noop(number, 0.0) for number in range(count)]
+
     async def add() -> None:
-        await client.enqueue_many_copy([Noop(number, 0.0) for number in range(count)], queue="noop")
+        await client.enqueue_many_copy(payloads, queue="noop")
 
     return add
 
@@ -65,5 +78,6 @@ async def worker(dsn: str, meter: Meter) -> None:
     async def noop(job: Any) -> None:
         meter.handled({"number": job.args.number, "sent_at": job.args.sent_at})
 
-    await client.start([("noop", 256)], poll_interval_ms=5)
+    queue = {"name": "noop", "max_workers": 1024, "deadline_duration_ms": 0}
+    await client.start([queue], poll_interval_ms=50)
     await asyncio.Event().wait()
