@@ -59,6 +59,7 @@ _SYSTEMS: Final = {
         _ROTA, worker=f"{_ROTA.worker} --pool=process --concurrency={CONCURRENCY}", workloads=("backlog",)
     ),
     "rota_two": replace(_ROTA, worker=f"{_ROTA.worker} --pool=process --concurrency=2", workloads=("timeouts",)),
+    "rota_no_timeouts": replace(_ROTA, workloads=("backlog",)),
     "celery": System("celery", f"{_CELERY} --concurrency={CONCURRENCY}"),
     "celery_prefetch": System(
         "celery", f"{_CELERY} --concurrency={CONCURRENCY} --prefetch-multiplier=1", workloads=("backlog",)

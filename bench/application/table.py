@@ -23,7 +23,7 @@ class Row(NamedTuple):
         base: The peer by which Rota's value is divided, or the function that selects the best peer.
         target: A comparison and a bound, for the ratio if there is a base, and otherwise for the value.
         combine: Turns the values of the rounds into one.
-        variant: The system that takes the place of Celery, and is the only peer. `FASTEST` selects it by its rate.
+        variant: The system that is the only peer. `FASTEST` selects the setting of Celery with the highest rate.
         rota: The system that takes the place of Rota beside that variant.
     """
 
@@ -52,6 +52,7 @@ def _switched(name: str, label: str, *, rate_min: float, memory: tuple[str, floa
     ]
 
 
+_procrastinate: Final = partial(Row, base="procrastinate", variant="procrastinate")
 _persistent: Final = partial(Row, digits=1, base="celery", variant="celery_persistent")
 ROWS: Final = (
     Row("failed", "Healthy jobs that fail", target=("=", 0), combine=max),
@@ -83,6 +84,8 @@ ROWS: Final = (
     ),
     Row("backlog_mb", "Memory under the backlog (MB)", 0, "celery"),
     Row("backlog_mb", "… with `--pool process`", 0, "celery", ("≤", 1), variant="celery", rota="rota_pool"),
+    _procrastinate("backlog_mb", "… against Procrastinate, which has no timeouts", target=("≤", 3)),
+    _procrastinate("backlog_mb", "… without timeouts on Rota either", target=("≤", 2), rota="rota_no_timeouts"),
     Row("idle_mb", "Idle memory (MB)", 0, "celery", ("≤", 1)),
     Row("idle_mb", "… against Celery with `gc.freeze()`", 0, "celery", variant="celery_frozen"),
     Row("idle_mb", "… against Celery with two processes", 0, "celery", ("≤", 1), variant="celery_two"),
@@ -125,7 +128,10 @@ def table(samples: Sequence[Sample]) -> str:
     fastest = max(celeries, key=lambda name: by_key.get(f"rate.{name}", 0))
     for row in ROWS:
         variant = fastest if row.variant == FASTEST else row.variant
-        systems = {queue: queue for queue in QUEUES} if variant is None else {"rota": row.rota, "celery": variant}
+        if variant is None:
+            systems = {queue: queue for queue in QUEUES}
+        else:
+            systems = {"rota": row.rota, SYSTEMS[variant].queue: variant}
         values = {
             queue: row.combine(rounds)
             for queue, system in systems.items()

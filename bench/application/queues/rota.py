@@ -1,7 +1,8 @@
 """Rota as the backend of Django's tasks, with default settings."""
 
+import os
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Final
 
 import django
 
@@ -13,6 +14,8 @@ if django.VERSION >= (6,):
     from django.tasks import task as django_task
 else:
     from django_tasks import task as django_task
+
+WITH_TIMEOUTS: Final = os.environ["BENCH_SYSTEM"] != "rota_no_timeouts"
 
 app = make_app()
 
@@ -26,7 +29,7 @@ def add_tenant(job: rota.PendingJob) -> Iterator[None]:
 
 def declare(function: Callable[..., None], task: Task) -> Any:
     """Returns the function as a Django task."""
-    options: dict[str, Any] = {"timeout_s": TIMEOUT_S} if task.has_timeout else {}
+    options: dict[str, Any] = {"timeout_s": TIMEOUT_S} if task.has_timeout and WITH_TIMEOUTS else {}
     if task.has_retries:
         options |= {"max_tries": TRIES, "retry": rota.Fixed(0), "retry_on": ConnectionError}
     return django_task(job_options(**options)(function))
