@@ -23,7 +23,7 @@ from rota.errors import DatabaseAway
 from rota.io import patches
 from rota.reflection.lazy_attribute import lazy_attribute
 
-POLL_S_MIN: Final = 0.002
+POLL_S_MIN: Final = 0.0005
 POLL_S_MAX: Final = 0.5
 """Between these, a waiting caller polls after a tenth of the time that it has waited."""
 ON_RETURN: Final = ContextVar[Callable[[str], None] | None]("rota_celery_on_return", default=None)
@@ -67,7 +67,8 @@ class Backend(KeyValueStoreBackend):
     def mget(self, keys: Iterable[bytes]) -> list[bytes | None]:
         """Returns the value of each key, or None."""
         names = list(map(bytes_to_str, keys))
-        found = dict(self._broker.fetch("get.sql", names))
+        rows = self._broker.fetch("get_one.sql", names[0]) if len(names) == 1 else self._broker.fetch("get.sql", names)
+        found = dict(rows)
         return list(map(found.get, names))
 
     def set(self, key: bytes, value: str | bytes) -> None:

@@ -20,8 +20,8 @@ from rota.formats.framing import encode_frame
 from rota.io.postgres.statements import Statements
 
 SHARED: Final = frozenset({
-    "add.sql", "get.sql", "set.sql", "take_unreported.sql", "prune.sql", "prune_bindings.sql", "bind.sql",
-    "note_old_broker.sql",
+    "add.sql", "get.sql", "get_one.sql", "set.sql", "take_unreported.sql", "prune.sql", "prune_bindings.sql",
+    "bind.sql", "note_old_broker.sql",
 })  # fmt: skip
 """The statements for results and housekeeping. Each is safe to repeat."""
 PER_SECOND_MAX: Final = 50
