@@ -133,8 +133,13 @@ $$;
 CREATE FUNCTION :"schema".paused_queues(at timestamptz) RETURNS text[]
     LANGUAGE plpgsql STABLE SET enable_seqscan = on AS $$
 DECLARE
-    names text[] := ARRAY(SELECT p.name FROM :"schema".active_pauses(at) AS p WHERE p.scope = 'queue');
+    names text[];
 BEGIN
+    -- Every claim calls this, and the plan of active_pauses would be a tenth of its time.
+    IF NOT EXISTS (SELECT FROM :"schema".queue_pauses) THEN
+        RETURN '{}';
+    END IF;
+    names := ARRAY(SELECT p.name FROM :"schema".active_pauses(at) AS p WHERE p.scope = 'queue');
     IF names = '{}' THEN
         RETURN names;
     END IF;

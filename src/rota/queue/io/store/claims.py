@@ -136,10 +136,12 @@ class Claims(StorePart):
         """
         lowest = [PRIORITY_MIN if one.lowest is None else one.lowest for one in requests]
         wanted = (*kinds.parameters, [one.kind for one in requests], [one.free for one in requests], lowest, places)
-        served, others = self._served if requests else (queues, None), (holder, number, arrivals_s)
-        jobs, summary = _split(
-            await self._sql.fetch("refill.sql", *served, *wanted, *others, *success_columns(successes))
-        )
+        served = self._served if requests else (queues, None)
+        parameters = (*served, *wanted, holder, number)
+        if arrivals_s is None and not successes:
+            return SharedClaim(claimed_jobs(await self._sql.fetch("refill_only.sql", *parameters)), {}, {}, {}, [])
+        rows = await self._sql.fetch("refill.sql", *parameters, arrivals_s, *success_columns(successes))
+        jobs, summary = _split(rows)
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
     async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> Prospects:
