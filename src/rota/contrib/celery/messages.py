@@ -18,7 +18,8 @@ from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import Message, compression, serialization
 from kombu.utils import json as kombu_json
 from kombu.utils.encoding import ensure_bytes
-from msgspec import UNSET, Struct, UnsetType, field, structs
+from msgspec import UNSET, DecodeError, Raw, Struct, UnsetType, field, structs
+from msgspec.json import Decoder
 
 from rota.errors import PayloadError
 from rota.queue.job import MESSAGE_KIND, NewJob
@@ -40,6 +41,7 @@ UNKNOWN_ORDER: Final = (
     'set priority_order to "lowest_first", as on Redis, or to "highest_first", as on RabbitMQ.'
 )
 _canonical: Final = json.JSONEncoder(sort_keys=True).encode
+_split_list: Final = Decoder(list[Raw]).decode
 
 
 class Call(Struct, frozen=True, forbid_unknown_fields=True):
@@ -221,7 +223,7 @@ def _float(token: str) -> float | str:
 def _arguments(envelope: Envelope) -> dict[str, Any]:
     """Returns the arguments for people: as JSON if possible, unless the caller has hidden them with its own repr."""
     shown: dict[str, Any] = {}
-    body = _readable_body(envelope)
+    body: Any = readable(_without_workflow(_body(envelope))) if envelope["content-type"] == JSON else None
     # A custom serializer may write tuples or dicts in a form of its own.
     is_plain = isinstance(body, list) and list(map(type, body[:2])) == [list, dict]
     for index, name in enumerate(("args", "kwargs")):
@@ -230,6 +232,17 @@ def _arguments(envelope: Envelope) -> dict[str, Any]:
         else:
             shown[name] = body[index]
     return shown
+
+
+def _without_workflow(body: bytes) -> bytes:
+    """Drops the third part of a task's body, which has all later tasks of a chain, unless it may be unreadable."""
+    # The workers of every release must agree with the sender on whether a job has a copy of its arguments.
+    if len(body) > READABLE_BYTES_MAX or b"\\u" in body:
+        return body
+    try:
+        return b"[%b]" % b",".join(_split_list(body)[:2])
+    except (DecodeError, RecursionError):
+        return body
 
 
 def _readable_body(envelope: Envelope) -> Any:
