@@ -15,7 +15,7 @@ class Work(NamedTuple):
 
 
 RECORDED = {
-    "enqueue": Work(calls=81.07, statements=1.0, buffers=4.22, wal_bytes=410.0, files=22),
+    "enqueue": Work(calls=77.78, statements=1.0, buffers=4.22, wal_bytes=407.8, files=19),
     "plain job": Work(calls=33.25, statements=0.036, buffers=27.37, wal_bytes=956.4, files=42),
     "job among 200 kinds": Work(calls=72.06, statements=0.084, buffers=33.74, wal_bytes=991.0, files=44),
     "refill among 100 kinds": Work(calls=412.9, statements=1.036, buffers=61.74, wal_bytes=1069.0, files=43),

@@ -1,5 +1,6 @@
 """The statements that a sender and the result backend send, without a worker."""
 
+import math
 import shutil
 import tempfile
 from functools import partial
@@ -12,16 +13,17 @@ from celery import chain, exceptions
 
 from bench.everyday.redis_server import private_redis
 from rota.contrib.celery import backend
-from rota.contrib.celery.broker import broker_of, sent_once
+from rota.contrib.celery.broker import IN_TASK, broker_of, sent_once
 from rota.contrib.celery.messages import JSON, Call, message_of
 from rota.io import sync_bridge
-from rota.io.postgres import bursts
+from rota.io.postgres import bursts, shortage
 from rota.io.postgres.database import Database
 from rota.io.postgres.direct import DirectConnection
 from rota.queue.arguments.metadata import metadata_of
 from tests.claims import AS_WORKER
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import WAIT_S, until
+from tests.integration.queue.test_app_anywhere import OTHERS
 from tests.postgres_servers import unavailable
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
@@ -69,6 +71,72 @@ def test_a_send_is_one_statement_that_stores_the_same_row_on_each_connection(sho
         "FROM rota.open_jobs AS job"
     )
     assert first == second
+
+
+@pytest.fixture
+def in_task():
+    sync_bridge._Process.at_exit()
+    token = IN_TASK.set(True)
+    yield
+    IN_TASK.reset(token)
+
+
+def test_a_task_uses_one_direct_connection_for_its_sends_and_results(shop, sent, in_task, psql):
+    result = shop.s("echo").delay()
+    with shop.app.producer_or_acquire() as producer, producer.batch():
+        later = [shop.s("echo").apply_async(producer=producer) for _ in range(2)]
+    shop.app.backend.mark_as_done(result.id, 7)
+    assert shop.app.backend.get_task_meta(result.id)["result"] == 7
+    assert sent == [DirectConnection] * 4
+    assert psql(shop.dsn, OTHERS) == "1"
+    assert [len(shop.jobs(one)) for one in (result, *later)] == [1, 1, 1]
+
+
+def test_the_only_connection_stays_open_at_any_rate():
+    calls = [0, 1, bursts.BURST_CALLS - 1, bursts.BURST_CALLS]
+    assert [bursts.is_worth_keeping(one, pool_is_open=False) for one in calls] == [False, True, True, True]
+    assert [bursts.is_worth_keeping(one, pool_is_open=True) for one in calls] == [False, False, False, True]
+
+
+def test_the_idle_connection_of_a_task_is_closed(shop, sent, in_task, monkeypatch, psql):
+    windows = []
+    monkeypatch.setattr(bursts, "WINDOW_S", 0.1)
+    monkeypatch.setattr(bursts, "is_worth_keeping", lambda _, pool_is_open: windows.append(pool_is_open))
+    broker_of(shop.app.connection_for_write())._call(lambda: None)
+    until(lambda: psql(shop.dsn, OTHERS) == "0", "the connection is closed")
+    assert windows == [False]
+
+
+@pytest.mark.parametrize("reason", ["the pool is open", "the server is full", "connecting fails"])
+def test_a_task_falls_back_to_the_pool(shop, sent, in_task, monkeypatch, reason):
+    if reason == "the pool is open":
+        broker_of(shop.app.connection_for_write()).run(lambda sql: sql.fetch("get.sql", []))
+        sent.clear()
+    elif reason == "the server is full":
+        monkeypatch.setattr(shortage._Process, "refused_at", math.inf)
+    else:
+        monkeypatch.setattr(bursts, "DirectConnection", None)
+    shop.s("echo").delay()
+    assert sent == [Database]
+
+
+def test_an_expired_result_is_not_read(shop):
+    keys = [b"old", b"new"]
+    for key in keys:
+        shop.app.backend.set(key, b"value")
+    shop.sql("UPDATE rota.celery_values SET expires_at = now() WHERE key = 'old' RETURNING key")
+    assert shop.app.backend.mget(keys) == list(map(shop.app.backend.get, keys)) == [None, b"value"]
+
+
+@pytest.mark.parametrize(
+    ("later", "has_copy"),
+    [("plain", True), ("é", True), (math.nan, True), ("\0", False), ("x" * 70_000, False)],
+    ids=type,
+)
+def test_a_job_has_a_copy_of_its_arguments_if_its_whole_message_is_readable(shop, later, has_copy):
+    first = chain(shop.s("echo", 1, b=[2.5]), shop.s("echo", later), app=shop.app).delay().parent
+    payload = shop.jobs(first)[0].payload
+    assert (payload.get("args"), payload.get("kwargs")) == (([1], {"b": [2.5]}) if has_copy else (None, None))
 
 
 @pytest.mark.parametrize("is_expired", [False, True])

@@ -20,6 +20,7 @@ import rota
 from rota.io import sync_bridge
 from rota.io.postgres import bursts, database, direct, framework
 from rota.io.postgres.direct import DirectConnection
+from rota.queue.io.statements import queue_sql
 from rota.queue.job import NewJob
 from tests.faults.proxy import Proxy
 from tests.integration.io.test_connection_strings import USES_TLS, tcp_server
@@ -29,6 +30,20 @@ from tests.poolers import pgbouncer
 
 SESSIONS = "FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota'"
 BLOCKED = f"SELECT count(*) {SESSIONS} AND wait_event_type = 'Lock'"
+
+with_narrow_grants = pytest.mark.parametrize(
+    "grants",
+    [
+        "GRANT INSERT ON rota.open_jobs TO {role}; GRANT SELECT ON rota.waiting TO {role}",
+        "ALTER FUNCTION rota.enqueue SECURITY DEFINER",
+    ],
+)
+
+
+def narrow_dsn(dsn, psql, grants):
+    role = f"narrow_{uuid.uuid4().hex}"
+    psql(dsn, f"CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA rota TO {role}; {grants.format(role=role)}")
+    return f"postgresql://{role}@{dsn.partition('@')[2]}"
 
 
 @pytest.fixture(autouse=True)
@@ -173,17 +188,62 @@ def test_at_the_connection_limit_the_pool_takes_all_calls(sent_directly, migrate
     assert app.sync.enqueue("mail").created and not sent_directly
 
 
-@pytest.mark.parametrize(
-    "grants",
-    [
-        "GRANT INSERT ON rota.open_jobs TO {role}; GRANT SELECT ON rota.waiting TO {role}",
-        "ALTER FUNCTION rota.enqueue SECURITY DEFINER",
-    ],
-)
+@pytest.fixture
+def in_pool(monkeypatch):
+    """Lists the enqueue statements that the pool runs."""
+    names, fetch = [], database.Database.fetch
+    files = {queue_sql(name, "rota"): name for name in ("enqueue.sql", "enqueue_plain.sql")}
+
+    def recording_fetch(pool, text, *args, **options):
+        names.append(files[text])
+        return fetch(pool, text, *args, **options)
+
+    monkeypatch.setattr(database.Database, "fetch", recording_fetch)
+    return names
+
+
+async def test_the_pool_inserts_a_plain_job_without_the_sql_function(in_pool, migrated_dsn):
+    app = app_of(migrated_dsn)
+    await app.enqueue("mail")
+    await app.enqueue("mail", delay_s=60)
+    await app.stop()
+    assert in_pool == ["enqueue_plain.sql", "enqueue.sql"]
+
+
+@with_narrow_grants
+async def test_the_pool_tries_the_insert_only_once_for_a_role_that_may_not_use_it(in_pool, migrated_dsn, psql, grants):
+    app = app_of(narrow_dsn(migrated_dsn, psql, grants))
+    await app.enqueue("mail")
+    await app.enqueue("mail")
+    await app.stop()
+    assert in_pool == ["enqueue_plain.sql", "enqueue.sql", "enqueue.sql"]
+    assert psql(migrated_dsn, JOBS) == "2"
+
+
+async def test_a_role_without_any_grant_is_refused(migrated_dsn, psql):
+    app = app_of(narrow_dsn(migrated_dsn, psql, ""))
+    with pytest.raises(rota.DatabaseError, match="migrate grants"):
+        await app.enqueue("mail")
+    await app.stop()
+
+
+async def test_an_insert_is_not_repeated_after_any_other_error(in_pool, migrated_dsn, psql):
+    app = app_of(migrated_dsn)
+    with ThreadPoolExecutor(1) as threads, psycopg.connect(migrated_dsn) as holder:
+        holder.execute("LOCK rota.open_jobs")
+        call = asyncio.create_task(app.enqueue("mail"))
+        cancel = f"SELECT pg_cancel_backend(pid) {SESSIONS} AND wait_event_type = 'Lock'"
+        await asyncio.wrap_future(threads.submit(until, lambda: psql(migrated_dsn, cancel), "it is cancelled"))
+    with pytest.raises(rota.DatabaseAway):
+        await call
+    await app.stop()
+    assert in_pool == ["enqueue_plain.sql"]
+
+
+@with_narrow_grants
 def test_a_role_that_may_only_use_the_sql_function_stays_on_the_pool(monkeypatch, migrated_dsn, psql, grants):
-    role, opened, added = f"narrow_{uuid.uuid4().hex}", [], []
-    psql(migrated_dsn, f"CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA rota TO {role}; {grants.format(role=role)}")
-    app = app_of(f"postgresql://{role}@{migrated_dsn.partition('@')[2]}")
+    opened, added = [], []
+    app = app_of(narrow_dsn(migrated_dsn, psql, grants))
     monkeypatch.setattr(bursts, "WINDOW_S", 0.5)
     monkeypatch.setattr(
         bursts, "DirectConnection", lambda target: opened.append(DirectConnection(target)) or opened[-1]

@@ -93,7 +93,7 @@ class Broker:
         if app._replacement is not None or self.transaction() is not None:
             return
         if not app.settings.databases or app._router.default():
-            _through_outage(lambda: app._client.backend.fetch_sync("SELECT 1", ()))
+            self._call(lambda: app._client.backend.fetch_sync("SELECT 1", ()))
 
     def run(self, work: Callable[[Statements], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine function that uses this package's statements, and returns its result."""
@@ -108,7 +108,7 @@ class Broker:
         if (in_sidecar := self.in_sidecar) and (rows := in_sidecar(name, args)) is not None:
             return rows
         text = statement(SQL, name, self.app.settings.schema)
-        return _through_outage(lambda: self.app._client.backend.fetch_sync(text, args))
+        return self._call(lambda: self.app._client.backend.fetch_sync(text, args))
 
     def enqueue(
         self, job: NewJob, *, conn: Any = None, repeated: bool = False, buffer: list[NewJob] | None = None
@@ -127,11 +127,25 @@ class Broker:
             if not (next(calls) and self.fetch("was_sent.sql", job._execution_id, queue, job.payload)):
                 self.app.sync.enqueue(job, conn=conn)
 
-        return _through_outage(add) if conn is None else add()
+        return self._call(add) if conn is None else add()
 
     def enqueue_many(self, jobs: list[NewJob]) -> None:
         """Adds jobs in one commit. Repeating the call adds nothing."""
-        _through_outage(lambda: self.app.sync.enqueue_many(jobs))
+        self._call(lambda: self.app.sync.enqueue_many(jobs))
+
+    def _call(self, call: Callable[[], T]) -> T:
+        """Runs a call whose statements fit a direct connection, which in a task is the first to be opened.
+
+        Other callers begin with the pool. They would fail if they needed it later and the server were at its limit.
+        """
+        app = self.app
+
+        def connect_and_call() -> T:
+            if _is_in_task() and app._backend is app._database_backend:
+                app._client.connect_directly()
+            return call()
+
+        return _through_outage(connect_and_call)
 
 
 _shared: Final = functools.cache(Broker)
@@ -194,6 +208,10 @@ def sent_once(key: str) -> Iterator[None]:
         _KEYS.reset(token)
 
 
+def _is_in_task() -> bool:
+    return CURRENT.get() is not None or IN_TASK.get()
+
+
 def _through_outage(call: Callable[[], T]) -> T:
     """Repeats a call of a task or a schedule while the database is unavailable. Other callers get the error at once."""
     deadline = time.monotonic() + OUTAGE_S
@@ -201,6 +219,6 @@ def _through_outage(call: Callable[[], T]) -> T:
         try:
             return call()
         except DatabaseAway:
-            if (CURRENT.get() is None and _KEYS.get() is None and not IN_TASK.get()) or time.monotonic() > deadline:
+            if not (_is_in_task() or _KEYS.get() is not None) or time.monotonic() > deadline:
                 raise
             time.sleep(0.5)

@@ -416,6 +416,11 @@ class Database:
         self._keep_alive: asyncio.TimerHandle | None = None
         """Set from the first connection until `stop`."""
 
+    @property
+    def is_open(self) -> bool:
+        """Whether the pool has connected since it was created or stopped."""
+        return self._keep_alive is not None
+
     async def start(self) -> None:
         """Opens the pool with one connection. It raises the same errors as `connect`."""
         if self._keep_alive is None:
@@ -505,7 +510,8 @@ class Database:
 
     def reserve(self) -> contextlib.AbstractContextManager[bool]:
         """Holds an unused place in the pool for a connection that the caller opens. Yields whether there was one."""
-        return contextlib.nullcontext(False) if self._lender is None else self._lender.reserve()
+        self._lender = self._lender or self._new_lender()
+        return self._lender.reserve()
 
     async def _lend(self) -> tuple[Lender, Connection]:
         lender = self._lender = self._lender or self._new_lender()

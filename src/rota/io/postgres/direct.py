@@ -51,7 +51,7 @@ class _SteppedLoop(asyncio.SelectorEventLoop):
 
 
 class DirectConnection:
-    """Opens a connection with Rota's session settings, so the target must not be a pooler.
+    """Opens a connection with Rota's session settings, so the target's `pooler` must be "none".
 
     One thread may use it at a time. It closes itself after a driver error. Only `close` may be called in a thread that
     runs an event loop.

@@ -75,6 +75,11 @@ def is_timeout(error: BaseException) -> bool:
     return isinstance(error.__cause__, asyncpg.QueryCanceledError | asyncpg.LockNotAvailableError)
 
 
+def is_denied(error: BaseException) -> bool:
+    """Whether one of Rota's errors means that the role lacks a privilege. The statement has then changed nothing."""
+    return isinstance(error.__cause__, asyncpg.InsufficientPrivilegeError)
+
+
 def is_outage(error: BaseException) -> bool:
     """Whether the error of a batch would be the same for any part of it, because the database is unavailable or busy.
 

@@ -12,11 +12,12 @@ from datetime import datetime
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
-from rota.errors import EnqueueError, RotaError
+from rota.errors import DatabaseError, EnqueueError, RotaError
 from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal, in_event_loop
 from rota.io.postgres.bursts import Bursts, may_run_directly
 from rota.io.postgres.database import Database, Target
+from rota.io.postgres.error_classes import is_denied
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.metadata import as_revoked
 from rota.queue.batch_results import BatchReader
@@ -247,6 +248,8 @@ class DatabaseBackend:
         self._results = LoopLocal(lambda: Results(self._fetch_results, decode))
         self._streams = LoopLocal(lambda: StreamReaders(self._fetch_pages, target()))
         self._bursts = LoopLocal(Bursts)
+        self._may_insert = True
+        """False once the role has lacked a privilege. It may still be allowed to call the SQL function."""
 
     async def start(self) -> None:
         """Opens the database and checks that its schema is compatible with this version of Rota."""
@@ -332,15 +335,14 @@ class DatabaseBackend:
             if job.after:
                 async with (await self._database()).acquire() as own:
                     return await self.enqueue(job, conn=own)
-            return await (await self.asked()).enqueue(job)
+            return await self._enqueue_in_pool(await self._database(), job)
         name, args = enqueue_statement(job)
         return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs with COPY or with a single statement."""
-        if conn is None and jobs and jobs[0]._execution_id is not None:
-            args = *many_jobs(jobs), [as_revoked(job.trace) for job in jobs]
-            rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *args)
+        if conn is None and _are_celery_tasks(jobs):
+            rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *_celery_jobs(jobs))
             return list(map(_enqueued, rows))
         if conn is None:
             async with (await self._database()).acquire() as own:
@@ -370,13 +372,24 @@ class DatabaseBackend:
 
     async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
         database = await self._database()
-        name, args = enqueue_statement(job)
-        rows = await database.fetch(self._sql(name), *args)
+        enqueued = await self._enqueue_in_pool(database, job)
         self._bursts.get().count(database)
+        return enqueued
+
+    async def _enqueue_in_pool(self, database: Database, job: NewJob) -> Enqueued:
+        may_insert = self._may_insert and not database.proxied
+        name, args = statement_for(job) if may_insert else enqueue_statement(job)
+        try:
+            rows = await database.fetch(self._sql(name), *args)
+        except DatabaseError as error:
+            if not (may_insert and is_denied(error)):
+                raise
+            self._may_insert = False
+            return await self._enqueue_in_pool(database, job)
         return _enqueued(rows[0])
 
     def fetch_sync(self, text: str, args: Sequence[Any]) -> list[Any]:
-        """Runs an adapter's statement. It uses the connection of a burst of enqueues, but never opens one."""
+        """Runs an adapter's statement. It uses a direct connection, but never opens one."""
         if may_run_directly() and (rows := self._fetch_directly(text, args)) is not None:
             return rows
 
@@ -390,8 +403,25 @@ class DatabaseBackend:
             bursts = self._bursts.of(loop)
             return None if bursts is None else bursts.fetch(text, args)
 
+    def connect_directly(self, pool: Callable[[], Database]) -> None:
+        """Opens a direct connection without waiting for a burst, unless the shared event loop has connected before.
+
+        Args:
+            pool: Returns the pool of the running event loop, without opening it.
+        """
+
+        async def connect() -> None:
+            await self._bursts.get().open_first(pool())
+
+        if may_run_directly():
+            with sync_bridge.running_loop() as loop:
+                if self._bursts.of(loop) is None:
+                    self.wait_for(connect)
+
     def enqueue_many_sync(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """The synchronous version of `enqueue_many`."""
+        if conn is None and _are_celery_tasks(jobs):
+            return list(map(_enqueued, self.fetch_sync(self._sql("enqueue_celery_many.sql"), _celery_jobs(jobs))))
         if conn is None:
             return self.wait_for(lambda: self.enqueue_many(jobs, conn=None))
         return [
@@ -492,6 +522,15 @@ def _store_class() -> type[Store]:
     from rota.queue.io.store import Store  # noqa: PLC0415 - slow to load, and a synchronous enqueue does not need it
 
     return Store
+
+
+def _are_celery_tasks(jobs: Sequence[NewJob]) -> bool:
+    return bool(jobs) and jobs[0]._execution_id is not None
+
+
+def _celery_jobs(jobs: Sequence[NewJob]) -> tuple[Any, ...]:
+    """Returns the parameters of enqueue_celery_many.sql."""
+    return *many_jobs(jobs), [as_revoked(job.trace) for job in jobs]
 
 
 def _enqueued(row: adapters.Row) -> Enqueued:

@@ -59,6 +59,10 @@ class DatabaseClient:
         await pool.start()
         return pool
 
+    def connect_directly(self) -> None:
+        """Runs `DatabaseBackend.connect_directly`."""
+        self.backend.connect_directly(self._pools.get)
+
     async def stop(self) -> None:
         """Closes the connections of the running event loop, and stops an embedded database."""
         await self.backend.stop()
