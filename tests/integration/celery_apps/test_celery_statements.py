@@ -120,6 +120,14 @@ def test_a_task_falls_back_to_the_pool(shop, sent, in_task, monkeypatch, reason)
     assert sent == [Database]
 
 
+@pytest.mark.timeout(30, func_only=True)
+def test_a_task_uses_a_pool_that_has_no_room_for_a_direct_connection(shop, sent, in_task, monkeypatch):
+    monkeypatch.setenv("ROTA_POOL_SIZE", "1")
+    result = shop.s("echo").delay()
+    assert sent == [Database]
+    assert len(shop.jobs(result)) == 1
+
+
 def test_an_expired_result_is_not_read(shop):
     keys = [b"old", b"new"]
     for key in keys:
