@@ -235,8 +235,8 @@ def _arguments(envelope: Envelope) -> dict[str, Any]:
 
 
 def _without_workflow(body: bytes) -> bytes:
-    """Drops the third part of a task's body, which has all later tasks of a chain, unless it may be unreadable."""
-    # The workers of every release must agree with the sender on whether a job has a copy of its arguments.
+    """Drops the third part of a task's body, which has all later tasks of a chain."""
+    # A worker of 0.6.0 reads the whole body, and expects no copy if it is too long or has an invalid character.
     if len(body) > READABLE_BYTES_MAX or b"\\u" in body:
         return body
     try:
