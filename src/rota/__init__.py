@@ -106,8 +106,8 @@ if TYPE_CHECKING:
     from rota.steps.suspension import Suspended
     from rota.tasks.io.task import Task
     from rota.version import __version__
-    from rota.worker.io.execution.context import Context
-    from rota.worker.io.execution.current import current
+    from rota.worker.io.execution.ctx.context import Context
+    from rota.worker.io.execution.ctx.current import current
     from rota.worker.io.hooks.enqueueing import PendingJob
     from rota.worker.io.worker import Worker
 
@@ -258,8 +258,8 @@ _EXPORTS = {
     "steps.suspension": "Suspended",
     "tasks.io.task": "Task",
     "version": "__version__",
-    "worker.io.execution.context": "Context",
-    "worker.io.execution.current": "current",
+    "worker.io.execution.ctx.context": "Context",
+    "worker.io.execution.ctx.current": "current",
     "worker.io.hooks.enqueueing": "PendingJob",
     "worker.io.worker": "Worker",
 }

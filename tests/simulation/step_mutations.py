@@ -18,8 +18,8 @@ from rota.steps.position import Position
 from rota.steps.replay import Action, Replay
 from rota.steps.suspension import Suspension
 from rota.worker.claiming.planner import Planner
-from rota.worker.io.execution.idle_runs import IdleRuns
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.steps.idle_runs import IdleRuns
+from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
 from tests.simulation.mutations import Mutation, around, method
 from tests.simulation.step_checks import Declined
 from tests.simulation.step_plans import AGENT, CHANGING, CHAT, PARENT

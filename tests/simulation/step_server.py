@@ -25,14 +25,14 @@ from rota.testing.steps import without_real_time
 from rota.worker.completions import transitions
 from rota.worker.completions.time_limit import time_limit_of
 from rota.worker.handlers.handler import Handler
-from rota.worker.io.execution.context import Context
-from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.database_steps import CHECK_S
-from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
+from rota.worker.io.execution.ctx.context import Context
+from rota.worker.io.execution.ctx.current import CURRENT
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.hosted_steps import HostedSteps
-from rota.worker.io.execution.idle_runs import QUERY_S, IdleRuns
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.steps.database_steps import CHECK_S
+from rota.worker.io.execution.steps.handler_tasks import track_tasks, using_loop
+from rota.worker.io.execution.steps.hosted_steps import HostedSteps
+from rota.worker.io.execution.steps.idle_runs import QUERY_S, IdleRuns
+from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
 from tests.simulation.event_loop import SimulatedLoop
 from tests.simulation.server import Run, Server
 from tests.simulation.step_wait_checks import WaitChecks

@@ -20,7 +20,7 @@ import rota
 from rota.queue.history.retention import Rule
 from rota.queue.job import ENDED, NewJob, State, open_key, replace_key
 from rota.queue.memory.handover import StandbyEnqueue
-from rota.worker.io.execution import idle_runs
+from rota.worker.io.execution.steps import idle_runs
 from tests.simulation.checks import Checks
 from tests.simulation.history import FAULTS_S, Faults, Summary, play
 from tests.simulation.scripts import Program, Script

@@ -131,7 +131,7 @@ def _import_program(name: str, flags: dict[str, Any], *, is_worker: bool) -> App
         flags, options = celery_flags.translate(flags)
         early = {one: flags.pop(one, None) for one in celery_app.WORKER_FLAGS}
         celery_app.select(name, early, options, is_worker=is_worker)
-        from rota.contrib.celery.program import app as found  # noqa: PLC0415 - the import loads the selected app
+        from rota.contrib.celery.worker.program import app as found  # noqa: PLC0415 - the import loads the selected app
     else:
         found = import_app(name, App)
         flags = celery_flags.for_rota_app(flags)

@@ -54,7 +54,7 @@ def transfer(  # noqa: PLR0917 - the options of a command
         raise SettingsError("rota transfer needs Celery. Run it in the environment of your application.")
     from celery import Celery  # noqa: PLC0415 - optional
 
-    from rota.contrib.celery import transfer as transfers  # noqa: PLC0415 - needs Celery
+    from rota.contrib.celery.transfer import main as transfers  # noqa: PLC0415 - needs Celery
 
     celery = Celery() if program is None else import_app(program, Celery)
     with program_errors(program or "celery"):

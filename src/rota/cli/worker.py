@@ -296,7 +296,8 @@ def _list_tasks(app: App) -> None:
         log.show(f"tasks: {line}")
     schedules = [(name, app._passes[name].schedule) for name in names if name in app._passes]
     if celery_app.is_loaded():
-        from rota.contrib.celery import beat, program  # noqa: PLC0415 - needs Celery
+        from rota.contrib.celery import beat  # noqa: PLC0415 - needs Celery
+        from rota.contrib.celery.worker import program  # noqa: PLC0415 - needs Celery
 
         if beat.runs_in_workers(celery := program.node.app):
             schedules += [(name, entry.get("schedule")) for name, entry in celery.conf.beat_schedule.items()]

@@ -11,7 +11,7 @@ from rota.errors import SettingsError
 from rota.io.importing import ProgramImportError, import_app
 
 VARIABLE: Final = "_ROTA_CELERY"
-"""Passes the arguments of `select` to `rota.contrib.celery.program`, also in other processes."""
+"""Passes the arguments of `select` to `rota.contrib.celery.worker.program`, also in other processes."""
 WORKER_FLAGS: Final = ("queue", "role", "concurrency", "log_level")
 """The flags that decide how a Celery app is set up. `select` takes them."""
 NEEDS_CELERYS_WORKER: Final = "rota worker ignores it. Run celery worker to use it."
@@ -24,7 +24,7 @@ def is_named_by(name: str) -> bool:
 
 def is_loaded() -> bool:
     """Returns whether this process has loaded a Celery app as its program."""
-    return "rota.contrib.celery.program" in sys.modules
+    return "rota.contrib.celery.worker.program" in sys.modules
 
 
 def _has(name: str, app_type: type) -> bool:
@@ -38,8 +38,8 @@ def _has(name: str, app_type: type) -> bool:
 
 
 def select(name: str, flags: Mapping[str, Any], options: Mapping[str, Any], *, is_worker: bool) -> None:
-    """Names the app that importing `rota.contrib.celery.program` loads. Only a worker sends Celery's start signals.
+    """Names the app that `rota.contrib.celery.worker.program` loads on import.
 
-    `flags` are Rota's settings, and `options` the flags of `celery worker`.
+    `flags` are Rota's settings, and `options` the flags of `celery worker`. Only a worker sends Celery's start signals.
     """
     os.environ.update({VARIABLE: json.dumps([name, is_worker, flags, options])})

@@ -41,18 +41,18 @@ from rota.worker.completions.progress import with_first_try_wait
 from rota.worker.completions.raised import postponement, raised_outcome
 from rota.worker.completions.time_limit import refuse_timeout, time_limit_of
 from rota.worker.handlers.handler import Handler
-from rota.worker.io.execution.context import (
+from rota.worker.io.execution.ctx.context import (
     EMIT_AFTER_FINISH,
     NO_SESSIONS_IN_A_CHILD,
     NOT_IN_A_CHILD,
     ONLY_IN_A_THREAD,
     Context,
 )
-from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
+from rota.worker.io.execution.ctx.current import CURRENT
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.job_logger import log_failure, log_final_outcome
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.logs.job_logger import log_failure, log_final_outcome
+from rota.worker.io.execution.steps.handler_tasks import track_tasks, using_loop
+from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]

@@ -14,9 +14,9 @@ from rota.queue.monitor.waits import Waiting, WaitType
 from rota.queue.steps import Failed, Rejected, Step, StepState, StepType, StepWrite, Succeeded, Uncommitted
 from rota.steps.tries import FailedTry
 from rota.testing.answers import NoAnswer
-from rota.worker.io.execution.borrowed import BorrowedConnection
+from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.hosted_steps import LocalSteps
+from rota.worker.io.execution.steps.hosted_steps import LocalSteps
 
 _WAIT_TYPES: Final = {
     StepType.STEP: WaitType.RETRY,

@@ -11,9 +11,9 @@ from kombu import Connection, Exchange, Queue
 
 import rota
 from bench.everyday.redis_server import private_redis
-from rota.contrib.celery import housekeeping
 from rota.contrib.celery.broker import Broker
-from rota.contrib.celery.node import Node
+from rota.contrib.celery.worker import housekeeping
+from rota.contrib.celery.worker.node import Node
 from tests.integration.celery_apps.rig import Shop, url_of
 from tests.integration.programs import WAIT_S
 from tests.postgres_servers import unavailable

@@ -14,8 +14,8 @@ from kombu.common import Broadcast
 from kombu.compat import Consumer
 from kombu.transport.virtual import UndeliverableWarning
 
-from rota.contrib.celery import housekeeping
-from rota.contrib.celery.node import Node
+from rota.contrib.celery.worker import housekeeping
+from rota.contrib.celery.worker.node import Node
 from tests.integration.celery_apps.rig import Shop, outcome, url_of
 from tests.integration.programs import ROTA, WAIT_S, running, until
 

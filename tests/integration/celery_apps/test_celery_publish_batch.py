@@ -10,8 +10,8 @@ from celery import exceptions
 from kombu.exceptions import BatchPublishError
 from psycopg.conninfo import conninfo_to_dict
 
-from rota.contrib.celery import publish_batch
 from rota.contrib.celery.broker import broker_of, sent_once
+from rota.contrib.celery.messaging import publish_batch
 from rota.queue.arguments.metadata import metadata_of
 from tests.faults.proxy import Proxy
 from tests.integration.celery_apps.rig import Shop, outcome

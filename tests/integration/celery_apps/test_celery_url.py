@@ -9,9 +9,9 @@ import pytest
 from kombu import Connection
 
 import rota
-from rota.contrib.celery import housekeeping
 from rota.contrib.celery.address import Address
-from rota.contrib.celery.node import Node
+from rota.contrib.celery.worker import housekeeping
+from rota.contrib.celery.worker.node import Node
 from rota.settings import Settings, load
 from tests.integration import loaded
 from tests.integration.celery_apps.rig import CELERY, Shop, outcome, url_of

@@ -16,7 +16,7 @@ from rota.model.ids import Holder
 from rota.queue.client.io import batches, bulk
 from rota.queue.io.store import Store, completions
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, Scope, State
-from rota.worker.io.execution.finish_with import FinishWith
+from rota.worker.io.execution.ctx.finish_with import FinishWith
 from tests.integration.worker.test_finish_with import FakeHost
 from tests.integration.worker.test_worker import until
 

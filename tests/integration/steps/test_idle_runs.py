@@ -13,7 +13,7 @@ from rota.steps import idle
 from rota.steps.io.scheduler import Scheduler
 from rota.testing import drain, in_memory
 from rota.worker import eviction
-from rota.worker.io.execution import idle_runs
+from rota.worker.io.execution.steps import idle_runs
 from tests.integration.steps import waiting_program as program
 from tests.integration.steps.waiting_program import behind_a_future
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working

@@ -83,7 +83,7 @@ async def test_a_timeout_keeps_a_result_that_is_being_written(bench, monkeypatch
         return await write(*args)
 
     monkeypatch.setattr(bench.store.steps.__class__, "write", slow_write)
-    monkeypatch.setattr("rota.worker.io.execution.database_steps.LAST_WRITES_S", WAIT_S)
+    monkeypatch.setattr("rota.worker.io.execution.steps.database_steps.LAST_WRITES_S", WAIT_S)
 
     @bench.app.job(timeout_s=3600, max_tries=1)
     async def flow(ctx):

@@ -96,7 +96,7 @@ async def test_catching_a_suspension_neither_runs_later_steps_nor_completes_the_
 )
 async def test_a_step_that_finishes_during_a_shutdown_is_recorded(bench, handler, isolation, tmp_path, monkeypatch):
     monkeypatch.setattr("rota.worker.io.execution.job_run.KILL_GRACE_S", 60)
-    monkeypatch.setattr("rota.worker.io.execution.database_steps.LAST_WRITES_S", 60)
+    monkeypatch.setattr("rota.worker.io.execution.steps.database_steps.LAST_WRITES_S", 60)
     monkeypatch.setattr("rota.worker.io.worker.CANCEL_WAIT_S", 60)
     trail = tmp_path / "trail"
     bench.app.job("slow", isolation=isolation)(handler)

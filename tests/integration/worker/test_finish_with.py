@@ -17,7 +17,7 @@ from rota.model.lease import Lease
 from rota.queue.client.io import batches
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob
-from rota.worker.io.execution.finish_with import FinishWith
+from rota.worker.io.execution.ctx.finish_with import FinishWith
 from tests.integration.queue.callers_libraries import (
     CALLERS,
     Caller,

@@ -12,7 +12,7 @@ import rota
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.new_job import build_job
-from rota.worker.io.execution.finish_with import FinishWith
+from rota.worker.io.execution.ctx.finish_with import FinishWith
 from rota.worker.io.leases.heartbeat import FinalWrites, write_final
 from tests.integration.worker import flow_program, test_finish_with
 from tests.integration.worker.test_finish_with import HOLDER, FakeHost, block, committed, insert, lease_on

@@ -7,12 +7,13 @@ from uuid import uuid4
 import pytest
 from celery import Celery
 
-from rota.contrib.celery import outcomes, passwords
+from rota.contrib.celery import passwords
 from rota.contrib.celery.address import Options, read
 from rota.contrib.celery.consumer.ending import UNSEEN, decide
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.old_broker import OldBroker
 from rota.contrib.celery.settings import ignored_by_celery_worker, not_honoured, queue_order
+from rota.contrib.celery.worker import outcomes
 from rota.model.lease import Lease
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob

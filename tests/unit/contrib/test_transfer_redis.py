@@ -10,11 +10,11 @@ from celery import Celery
 from kombu import Connection, Exchange, Queue
 from kombu.transport.virtual import Message
 
-from rota.contrib.celery.transfer_destination import Destination
-from rota.contrib.celery.transfer_redis import TRANSIT, RedisSource
-from rota.contrib.celery.transfer_revocations import Revocations
-from rota.contrib.celery.transfer_rules import CannotMove, Entry
-from rota.contrib.celery.transfer_sources import Request, still_queued
+from rota.contrib.celery.transfer.destination import Destination
+from rota.contrib.celery.transfer.redis_source import TRANSIT, RedisSource
+from rota.contrib.celery.transfer.revocations import Revocations
+from rota.contrib.celery.transfer.rules import CannotMove, Entry
+from rota.contrib.celery.transfer.sources import Request, still_queued
 
 
 class FakeRedis:

@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from rota.contrib.celery import transfer_rules as rules
-from rota.contrib.celery.transfer_rules import CannotMove, Entry
+from rota.contrib.celery.transfer import rules
+from rota.contrib.celery.transfer.rules import CannotMove, Entry
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 PAST, SOON, LATE = (NOW + timedelta(days=days) for days in (-1, 1, 30))

@@ -5,7 +5,7 @@ import pytest
 from rota.interfaces.sessions import CommandProgress
 from rota.runners.ops import plain
 from rota.runners.output_tail import TailReader, TailWriter
-from rota.worker.io.execution.command_log import FULL, CommandLog
+from rota.worker.io.execution.logs.command_log import FULL, CommandLog
 
 
 def test_each_line_arrives_whole_and_once_however_it_is_split():

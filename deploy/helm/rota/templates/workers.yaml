@@ -18,7 +18,7 @@
 {{- $queues := $c.values.queues | default $c.values.settings.queue | default list | join "," | nospace | splitList "," | compact }}
 {{- include "rota.addProgram" $c }}
 {{- include "rota.addSettings" (list $c (dict "role" $roles)) }}
-{{- /* With this, rota.contrib.celery.chart translates the roles to a Celery app's queues. */}}
+{{- /* With this, rota.contrib.celery.worker.chart translates the roles to a Celery app's queues. */}}
 {{- $_ = set $c.env "_ROTA_CHART" (dict "value" "1") }}
 {{- with $queues }}
 {{- include "rota.addSettings" (list $c (dict "queue" .)) }}

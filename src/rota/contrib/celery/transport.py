@@ -9,12 +9,13 @@ from typing import Any, Final
 from celery import signals
 from kombu.transport import virtual
 
-from rota.contrib.celery import address, bus
-from rota.contrib.celery.bindings import Bindings
+from rota.contrib.celery import address
 from rota.contrib.celery.broker import Broker, broker_of
-from rota.contrib.celery.channel import Channel
-from rota.contrib.celery.node import Node
+from rota.contrib.celery.messaging import bus
+from rota.contrib.celery.messaging.bindings import Bindings
+from rota.contrib.celery.messaging.channel import Channel
 from rota.contrib.celery.old_broker import OldBroker
+from rota.contrib.celery.worker.node import Node
 from rota.errors import DatabaseAway, SettingsError
 from rota.formats.dsn import is_broker_url
 from rota.io.posix_only import is_posix
@@ -59,7 +60,7 @@ class Transport(virtual.Transport):
     @lazy_attribute
     def receiver(self) -> Any:
         """The `Receiver` of the consumers that are not workers."""
-        from rota.contrib.celery.receiving import Receiver  # noqa: PLC0415 - slow to load
+        from rota.contrib.celery.messaging.receiving import Receiver  # noqa: PLC0415 - slow to load
 
         return Receiver(self.broker)
 

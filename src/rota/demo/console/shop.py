@@ -25,7 +25,7 @@ from rota.queue.pass_run import PassRun
 from rota.queue.retry import Exponential, Fixed
 from rota.runners.media.expectation import Media
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 VIDEO: Final = "uploads/product.mp4"
 """The key of the video that the runners cut."""

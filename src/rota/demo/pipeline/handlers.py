@@ -8,7 +8,7 @@ from rota.demo.pipeline.video import Editor, Part, Video
 from rota.queue.outcomes import Cancelled
 from rota.queue.retry import Fixed
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 PIPELINE: Final = "pipeline"
 PART: Final = "part"

@@ -14,7 +14,7 @@ from rota.queue.outcomes import Fail
 from rota.queue.retry import Fixed
 from rota.runners.media.io.tools import Tools
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 KINDS: Final = ("probe", "contact_sheet", "loudness", "transcode", "waveform")
 SUFFIXES: Final = {"contact_sheet": ".jpg", "transcode": ".mp4", "waveform": ".png"}

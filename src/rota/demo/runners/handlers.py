@@ -9,7 +9,7 @@ from rota.interfaces.sessions import Target
 from rota.queue.retry import Fixed
 from rota.runners.media.expectation import Media
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 KIND: Final = "cut"
 CUT_S: Final = 4

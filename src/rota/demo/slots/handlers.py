@@ -19,7 +19,7 @@ from rota.queue.retry import Fixed
 from rota.runners.argv.tables.formats import PROBED
 from rota.runners.media.io.tools import Tools, ffmpeg_argv
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 PREVIEW: Final = "preview"
 CONVERSION: Final = "conversion"

@@ -9,7 +9,7 @@ from rota.app import App
 from rota.interfaces.workspaces import Workspace
 from rota.runners.media.expectation import Media
 from rota.settings import Settings
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 KIND: Final = "film"
 COMPOSITION: Final = "src/compositions/Film.ts"

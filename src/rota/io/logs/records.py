@@ -18,7 +18,7 @@ RECORD_ATTRIBUTES: Final = frozenset(vars(logging.LogRecord("", 0, "", 0, "", No
 """The attributes of every record. Any other one came from `extra` or from a filter."""
 CURRENT_JOB: Final[ContextVar[Any]] = ContextVar("rota_job", default=None)
 """The `ClaimedJob` whose handler runs in this context."""
-_WRAPPERS: Final = frozenset({__name__, "rota.io.logs.log", "rota.worker.io.execution.job_logger"})
+_WRAPPERS: Final = frozenset({__name__, "rota.io.logs.log", "rota.worker.io.execution.logs.job_logger"})
 """The modules between a log call and its record."""
 
 

@@ -22,7 +22,7 @@ from rota.reflection.introspection import as_quoted
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions, check_names
 from rota.worker.handlers.task_arguments import Arguments
-from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.ctx.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
 
@@ -285,7 +285,7 @@ def _check_function(function: Callable[..., Any], *, name: str) -> None:
 
 def _is_context(annotation: object) -> bool:
     """Returns whether an annotation is `rota.Context`, which a program that has not used it need not load."""
-    loaded = sys.modules.get("rota.worker.io.execution.context")
+    loaded = sys.modules.get("rota.worker.io.execution.ctx.context")
     return as_quoted(annotation) in (getattr(loaded, "Context", "rota.Context"), "rota.Context")
 
 

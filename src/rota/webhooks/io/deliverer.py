@@ -40,7 +40,7 @@ from rota.webhooks.lanes import DEPTH_MAX, Lane, Lanes, Share
 from rota.webhooks.records import TEST_EVENT, DeliveryState
 from rota.webhooks.responses import INTERRUPTED, Response
 from rota.worker.handlers.handler import make_handler
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 LIST_MAX: Final = 1000
 """The most targets in one listing of those with due deliveries."""

@@ -78,12 +78,12 @@ from rota.worker.io.burst_retention import BurstRetention, Round
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
 from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
-from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.exec_position import ExecPositions
+from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.ctx.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
-from rota.worker.io.execution.handler_tasks import using_loop
-from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.logs.log_writer import LogWriter
 from rota.worker.io.execution.memory_sampler import MemorySampler
+from rota.worker.io.execution.steps.handler_tasks import using_loop
 from rota.worker.io.execution.threads import DefaultExecutor
 from rota.worker.io.failure_handlers import FailureHandlers
 from rota.worker.io.hooks.in_worker import WorkerHooks

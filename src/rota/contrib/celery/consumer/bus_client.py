@@ -8,9 +8,9 @@ from uuid import uuid4
 
 from msgspec import structs
 
-from rota.contrib.celery import bus
 from rota.contrib.celery.broker import SQL
 from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.messaging import bus
 from rota.errors import RotaError
 from rota.io.postgres.database import Database, channel
 from rota.io.postgres.statements import Statements

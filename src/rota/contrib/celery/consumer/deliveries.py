@@ -15,12 +15,13 @@ from celery.exceptions import Terminated, TimeLimitExceeded, WorkerLostError
 from celery.worker import state as worker_state
 from kombu.serialization import prepare_accept_content
 
-from rota.contrib.celery import messages, outcomes
+from rota.contrib.celery import messages
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.consumer import in_pool, protocol
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.consumer.protocol import Ended
 from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout
+from rota.contrib.celery.worker import outcomes
 from rota.io import patches
 from rota.worker.completions.transitions import report_of
 

@@ -5,8 +5,8 @@ from typing import Final, Literal
 from celery import states
 from msgspec import structs
 
-from rota.contrib.celery import outcomes
 from rota.contrib.celery.consumer.protocol import Ended
+from rota.contrib.celery.worker import outcomes
 from rota.queue.job import ClaimedJob
 from rota.queue.new_job import payload_of
 from rota.queue.outcomes import Retry

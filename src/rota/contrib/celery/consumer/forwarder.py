@@ -13,9 +13,9 @@ from typing import Final
 
 from msgspec import structs
 
-from rota.contrib.celery import bus
 from rota.contrib.celery.consumer import ending, protocol
 from rota.contrib.celery.messages import ID
+from rota.contrib.celery.messaging import bus
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
 from rota.io.timeouts import is_set_within

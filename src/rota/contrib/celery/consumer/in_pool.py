@@ -15,10 +15,10 @@ from celery import current_app, signals, states
 from celery.exceptions import Reject, SoftTimeLimitExceeded
 from msgspec import structs
 
-from rota.contrib.celery import outcomes
 from rota.contrib.celery.backend import ON_RETURN
 from rota.contrib.celery.broker import IN_TASK, Broker, broker_of
 from rota.contrib.celery.consumer import protocol
+from rota.contrib.celery.worker import outcomes
 from rota.formats.framing import encode_frame
 from rota.io.logs.log import get_logger
 from rota.queue.job import NewJob

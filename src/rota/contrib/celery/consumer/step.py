@@ -13,15 +13,17 @@ from celery.worker import state as worker_state
 from kombu.utils import json as kombu_json
 
 from rota.app.ignored import log_ignored
-from rota.contrib.celery import bus, chart, housekeeping, passwords, settings, versions
+from rota.contrib.celery import passwords, settings, versions
 from rota.contrib.celery.broker import broker_of, is_rota
-from rota.contrib.celery.channel import MAILBOXES
 from rota.contrib.celery.consumer import protocol
 from rota.contrib.celery.consumer.deliveries import Deliveries
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.consumer.shared_pool import PoolClient
 from rota.contrib.celery.messages import queue_name
-from rota.contrib.celery.node import Node
+from rota.contrib.celery.messaging import bus
+from rota.contrib.celery.messaging.channel import MAILBOXES
+from rota.contrib.celery.worker import chart, housekeeping
+from rota.contrib.celery.worker.node import Node
 from rota.io.logs.log import get_logger
 from rota.io.logs.sources import log_sources
 

@@ -20,7 +20,7 @@ from rota.queue.job import Finish, Outcome
 from rota.queue.outcomes import Fail, HandlerOutcome, Retry
 from rota.steps.cancellation import instead_of_success
 from rota.worker.completions import transitions
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 
 _RANDOM: Final = Random(0)  # noqa: S311 - only for retry delays, which are not used
 

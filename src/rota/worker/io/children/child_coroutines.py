@@ -7,8 +7,8 @@ from contextvars import Context as Variables
 from typing import Any
 
 from rota.io.postgres.pool import close_idle_connections
-from rota.worker.io.execution.handler_tasks import track_tasks, using_loop
-from rota.worker.io.execution.try_timeout import Ended, TryTimeout
+from rota.worker.io.execution.steps.handler_tasks import track_tasks, using_loop
+from rota.worker.io.execution.timeouts.try_timeout import Ended, TryTimeout
 
 
 class ChildCoroutines:

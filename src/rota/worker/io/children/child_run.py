@@ -22,7 +22,7 @@ from rota.worker.children.import_paths import ModulePath
 from rota.worker.completions.transitions import unstarted_outcome
 from rota.worker.io.children.process_pool import ChildDied, ChildLost, ChildProcess, ProcessPool
 from rota.worker.io.execution.job_run import JobRun
-from rota.worker.io.execution.timeout_timers import ChildTimeout
+from rota.worker.io.execution.timeouts.timeout_timers import ChildTimeout
 from rota.worker.io.hooks.registry import module_path
 
 NO_CHILD_WAIT_S: Final = 2.0

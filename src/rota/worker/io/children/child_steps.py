@@ -28,7 +28,7 @@ from rota.worker.children.child_steps import (
 )
 from rota.worker.io.children.child_channel import Channel
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.hosted_steps import HostedSteps
+from rota.worker.io.execution.steps.hosted_steps import HostedSteps
 
 _RANDOM: Final = SystemRandom()
 

@@ -53,23 +53,23 @@ from rota.worker.handlers.handler import Handler
 from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
-from rota.worker.io.execution.blocked_loop import release_signal
-from rota.worker.io.execution.context import Context
-from rota.worker.io.execution.current import CURRENT, start_connection_wait
-from rota.worker.io.execution.database_steps import SharedSteps
-from rota.worker.io.execution.handler_tasks import track_tasks
+from rota.worker.io.execution.ctx.context import Context
+from rota.worker.io.execution.ctx.current import CURRENT, start_connection_wait
 from rota.worker.io.execution.host import Written
-from rota.worker.io.execution.idle_runs import IdleRuns
-from rota.worker.io.execution.job_logger import log_codec_failure, log_failure, log_final_outcome
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
-from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.logs.job_logger import log_codec_failure, log_failure, log_final_outcome
+from rota.worker.io.execution.logs.log_writer import LogWriter
+from rota.worker.io.execution.logs.run_lines import show_end
+from rota.worker.io.execution.logs.run_spans import begin_span, end_span
 from rota.worker.io.execution.memory_sampler import MemorySampler
-from rota.worker.io.execution.run_lines import show_end
-from rota.worker.io.execution.run_spans import begin_span, end_span
 from rota.worker.io.execution.runner_waits import RunnerWaits
-from rota.worker.io.execution.stream_writer import StreamWriter
+from rota.worker.io.execution.steps.database_steps import SharedSteps
+from rota.worker.io.execution.steps.handler_tasks import track_tasks
+from rota.worker.io.execution.steps.idle_runs import IdleRuns
+from rota.worker.io.execution.steps.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.timeouts.blocked_loop import release_signal
+from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
 from rota.worker.io.failure_reports import FailureReport, report_for
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, FinalWrites

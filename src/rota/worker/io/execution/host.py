@@ -41,9 +41,9 @@ from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import step_should_stop
 from rota.steps.io.task_activity import Origin
 from rota.worker.handlers.handler import Handler
-from rota.worker.io.execution.borrowed import BorrowedConnection
-from rota.worker.io.execution.emitter import Emitter
-from rota.worker.io.execution.try_timeout import Pause, TryTimeout
+from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
+from rota.worker.io.execution.ctx.emitter import Emitter
+from rota.worker.io.execution.timeouts.try_timeout import Pause, TryTimeout
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 
 T = TypeVar("T")

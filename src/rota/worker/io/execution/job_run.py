@@ -62,14 +62,14 @@ from rota.worker.children.child_steps import StepReply, StepRequest
 from rota.worker.handlers.handler import CANCEL_SIGNAL, Handler
 from rota.worker.io.children import child_logs
 from rota.worker.io.children.process_pool import ChildProcess
-from rota.worker.io.execution.blocked_loop import GUARDS
-from rota.worker.io.execution.context import ONLY_IN_A_THREAD, Context
-from rota.worker.io.execution.database_steps import SharedSteps, WorkerSteps
+from rota.worker.io.execution.ctx.context import ONLY_IN_A_THREAD, Context
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.logs.log_writer import LogWriter
+from rota.worker.io.execution.steps.database_steps import SharedSteps, WorkerSteps
 from rota.worker.io.execution.threads import HandlerThreads
-from rota.worker.io.execution.timeout_timers import LeaseRenewer
-from rota.worker.io.execution.try_timeout import TryTimeout
+from rota.worker.io.execution.timeouts.blocked_loop import GUARDS
+from rota.worker.io.execution.timeouts.timeout_timers import LeaseRenewer
+from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
 from rota.worker.io.failure_reports import FailureReport
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
 from rota.worker.io.leases.table import LockedLeaseTable

@@ -10,7 +10,7 @@ from rota.errors import NotNow
 from rota.io.logs.log import get_logger
 from rota.queue.outcomes import Fail, Retry
 from rota.worker.handlers.handler import AROUND, Handler
-from rota.worker.io.execution.context import Context
+from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.hooks.calls import BlockingCall, HookCall, RunOnLoop, run_without_loop, set_changed
 from rota.worker.io.hooks.registry import Hook
 

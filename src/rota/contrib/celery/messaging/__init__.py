@@ -1,0 +1,1 @@
+"""Publishes, routes and receives kombu's messages for the `transport`. Start reading at `channel`."""

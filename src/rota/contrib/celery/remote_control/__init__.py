@@ -1,0 +1,1 @@
+"""Celery's remote control: revoking, purging and inspecting."""

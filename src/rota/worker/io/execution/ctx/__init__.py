@@ -1,0 +1,1 @@
+"""The `ctx` argument of a handler, and what implements its methods. Start reading at `context`."""

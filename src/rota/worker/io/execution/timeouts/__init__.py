@@ -1,0 +1,1 @@
+"""Stops a try at its time limit. Start reading at `try_timeout`."""
