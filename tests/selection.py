@@ -33,12 +33,14 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """Avoids importing the files that a run leaves out. pytest always collects a file that the command line names."""
     if not (collection_path.match("test_*.py") and collection_path.is_relative_to(HERE)):
         return None
-    file = _name_of(collection_path)
-    if config.option.quick and not is_quick(file):
+    if config.option.quick and not is_quick(_name_of(collection_path)):
         return True
-    if config.option.markexpr == "not soak" and level_of_file(file) == "soak":
+    level = level_of_file(collection_path)
+    if level == "soak" and config.option.markexpr == "not soak":
         return True
-    return (not _names_tests(config) and level_of_file(file) != "test") or None
+    if level != "test" and not _names_tests(config):
+        return True
+    return None
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest applies -m

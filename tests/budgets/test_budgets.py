@@ -6,6 +6,8 @@ from tests.budgets.counting import count, quiet_server
 from tests.budgets.workloads import LOWEST, RECORDED, ROOM, WORKLOADS, Work
 from tests.postgres_servers import ALL_SERVERS
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture(scope="module", params=ALL_SERVERS)
 def quiet(request, fast_place):

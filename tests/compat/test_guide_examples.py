@@ -7,6 +7,8 @@ import pytest
 from tests.compat import guide_examples
 from tests.compat.deployment import VERSIONS
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_the_examples_of_a_release_do_the_same_today(version, default_server, tmp_path):

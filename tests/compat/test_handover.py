@@ -1,5 +1,9 @@
 """A message reaches a successor even if its sender and the worker are of release 0.4.0."""
 
+import pytest
+
+pytestmark = pytest.mark.soak
+
 TASKS = """
     import psycopg
 

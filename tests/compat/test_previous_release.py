@@ -5,6 +5,8 @@ import json
 import asyncpg
 import pytest
 
+pytestmark = pytest.mark.soak
+
 TASKS = """
     @app.task
     def plain(): ...

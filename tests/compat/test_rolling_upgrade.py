@@ -13,6 +13,8 @@ from tests.compat.deployment import source_of
 from tests.integration.celery_apps.rig import Shop
 from tests.integration.programs import run
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture(autouse=True)
 def light_traffic(monkeypatch):

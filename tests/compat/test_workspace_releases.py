@@ -12,6 +12,8 @@ from tests.integration.programs import ROTA, run
 from tests.integration.runners.local_apps import local_environ
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.soak
+
 ENGINE = """
 import asyncio, json, sys
 import rota

@@ -12,7 +12,7 @@ from tests.deploy.charts import CHART, EVERYTHING, SMALLEST, container_of, helm,
 from tests.deploy.cluster import control_plane
 from tests.integration.programs import until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(900)]
 
 
 @pytest.fixture(scope="module")

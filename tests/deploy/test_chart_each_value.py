@@ -10,6 +10,8 @@ import yaml
 from tests.deploy.charts import CHART, SMALLEST, WORKLOADS, render
 from tools.chart_schema import SECRETS
 
+pytestmark = pytest.mark.ci
+
 MARK = "canary"
 
 

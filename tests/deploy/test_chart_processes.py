@@ -16,7 +16,7 @@ from tests.integration.programs import ROTA, run, running, until
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
 PROGRAM = """
 import rota

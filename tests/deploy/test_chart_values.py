@@ -31,6 +31,8 @@ from tests.deploy.charts import (
 from tests.pages import ROOT
 from tools import chart_schema
 
+pytestmark = pytest.mark.ci
+
 SEVERAL = {
     "database": {"secretName": ""},
     "databases": {

@@ -18,6 +18,8 @@ from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 SECRETS = ("POSTGRES_PASSWORD", "ROTA_EXEC_TOKEN", "ROTA_GATEWAY_KEY", "ROTA_GATEWAY_TOKEN")
 SERVICES = ("gateway", "execserver", "runner", "console", "worker")
 PAGE = ROOT / "docs/operations/deploying.md"

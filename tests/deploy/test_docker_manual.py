@@ -18,7 +18,7 @@ from tests.integration.programs import run, until
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import unavailable
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 
 PAGE = ROOT / "docs/operations/deploying.md"
 COMMAND_S = 900

@@ -14,7 +14,7 @@ from tests.faults.proxy import Proxy
 from tests.integration.programs import run, run_rota, until
 from tests.pages import ROOT
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1200)]
 
 SECRET_FILES = {".env", ".env.production", "program.env"}
 JOBS = """

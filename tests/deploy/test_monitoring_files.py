@@ -10,6 +10,7 @@ import urllib.request
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.integration.programs import ROTA, running, until
@@ -18,6 +19,8 @@ from tests.integration.slots.real_exec_server import real_exec_server
 from tests.integration.worker.test_metrics import SHOP, port_of
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
+
+pytestmark = pytest.mark.ci
 
 FILES = ROOT / "deploy/helm/rota/files"
 CASES = Path(__file__).with_name("alert_cases.yaml")

@@ -16,6 +16,8 @@ from tests.integration.programs import run, run_rota
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 FOLDER = ROOT / "deploy/systemd"
 EXPOSURE_MAX = {
     "migrate": 20,

@@ -16,7 +16,7 @@ from rota.io.postgres.embedded.server import EmbeddedPostgres
 from tests.integration.celery_apps.rig import Shop, kill_tree
 from tests.integration.programs import until
 
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+pytestmark = [pytest.mark.soak, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 ROUNDS, TASKS, SLOTS = 12, 300, 3
 NAP = 'ACTIONS["nap"] = lambda task: time.sleep(0.1)'
 

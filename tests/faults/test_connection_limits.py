@@ -9,6 +9,8 @@ from tests.faults.processes import ready, until, workers
 from tests.faults.proxy import proxy
 from tests.faults.records import MOVE
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = "tests.faults.everyday_program:app"
 HEARTBEAT = "rota heart"
 

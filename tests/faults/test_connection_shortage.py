@@ -7,6 +7,8 @@ import pytest
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import ready, until, workers
 
+pytestmark = pytest.mark.ci
+
 OWN_POOLS = ("coroutine", "plain", "child", "async_child")
 ORM = ("orm", "orm_async", "orm_to_thread", "orm_step")
 

@@ -9,6 +9,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import Workers, alive, ready
 from tests.faults.records import MOVE, START
 
+pytestmark = pytest.mark.ci
+
 
 def test_the_jobs_of_a_killed_worker_restart_before_their_leases_would_expire(jobs: Jobs, team: Workers) -> None:
     team.start("--processes", "1")

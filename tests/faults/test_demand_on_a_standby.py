@@ -1,8 +1,12 @@
 """An autoscaler may query a standby, which cannot read the unlogged table of workers."""
 
+import pytest
+
 from tests.faults.network import network
 from tests.faults.processes import until
 from tests.faults.replication import PRIMARY, STANDBY, cluster
+
+pytestmark = pytest.mark.ci
 
 REGISTER = """
     INSERT INTO rota.servers (holder, host, pid, version, role, settings_digest, kinds, running, passes, draining,

@@ -17,6 +17,8 @@ from rota.slots.messages import Done, Job, Receipt, Work, encode, from_server
 from rota.slots.server.poison import CRASHES_MAX
 from tests.faults.processes import ROOT, WAIT_S, until
 
+pytestmark = pytest.mark.ci
+
 
 class ExecProcess:
     """A handle on `exec_program` in a subprocess."""

@@ -20,6 +20,8 @@ from tests.faults.proxy import Proxy
 from tests.faults.replication import PRIMARY, STANDBY, cluster
 from tests.integration.worker.test_worker import working
 
+pytestmark = pytest.mark.ci
+
 CLIENT = "client"
 ENQUEUE = "SELECT rota.enqueue('thumbnail')"
 WAITING = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"

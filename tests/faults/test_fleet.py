@@ -13,6 +13,8 @@ from tests.faults.fleet import GATEWAYS, PRODUCERS, RUNNER, WORKERS, fleet
 from tests.faults.records import Faults, faults_of
 from tests.faults.replication import PRIMARY, STANDBY
 
+pytestmark = pytest.mark.soak
+
 GATEWAY_BUGS = ("a write of the gateway failed", "what a gateway does by the clock failed", "a claim failed")
 FORWARDED = "forwarded"
 """Counts the packets between the gateways, which exchange nothing but forwarded ops."""

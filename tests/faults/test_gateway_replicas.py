@@ -26,7 +26,7 @@ from tests.postgres_servers import Server, unavailable
 
 IDLE_S = 8
 """The load balancers' idle timeout: shorter than a lease, and longer than the heartbeat interval."""
-pytestmark = pytest.mark.timeout(600)  # the first test waits for all cases
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test waits for all cases
 LAST = 9
 CASES: "Cases[Fabric]" = Cases()
 

@@ -8,6 +8,8 @@ import pytest
 
 from tests.faults.processes import alive, until, workers
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def team(migrated_dsn, tmp_path):

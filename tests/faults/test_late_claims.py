@@ -7,6 +7,8 @@ from tests.faults.processes import ready, until, workers
 from tests.faults.proxy import proxy
 from tests.faults.records import START
 
+pytestmark = pytest.mark.soak
+
 PROGRAM = "tests.faults.everyday_program:app"
 CLAIM_OF_TWO = b"UPDATE 2\0"
 

@@ -12,6 +12,8 @@ from tests.faults.processes import RECORDS, ROOT, WAIT_S, workers
 from tests.faults.records import START
 from tests.integration.programs import ROTA
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = "tests.faults.everyday_program:app"
 KINDS = ("orphan_of_coroutine", "orphan_of_thread", "orphan_of_process")
 UNSHARE = ("unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "--kill-child")

@@ -14,6 +14,8 @@ from rota.io.postgres.database import Database, Target
 from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.gateways import KEY, TOKEN, WAIT_S, Engine, connected, pair
 
+pytestmark = pytest.mark.ci
+
 LEASE_S = 6
 """Also the silence after which a connection is closed."""
 

@@ -14,6 +14,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import WorkerProcess, Workers, alive, is_suspended, ready, until
 from tests.faults.records import MOVE, START, STOPPED, Faults, Pause
 
+pytestmark = pytest.mark.ci
+
 
 def now_ns() -> int:
     return time.monotonic_ns()

@@ -8,6 +8,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import Workers, alive, until
 from tests.faults.records import START
 
+pytestmark = pytest.mark.ci
+
 SOON_S = 50.0
 """Less than the lease of these jobs."""
 

@@ -21,7 +21,7 @@ from tests.faults.together import Cases, Outcomes, eventually
 from tests.integration.programs import nothing_runs
 from tests.postgres_servers import Server, unavailable
 
-pytestmark = pytest.mark.timeout(600)  # the first test waits for all cases
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test waits for all cases
 CUTS = 5
 CASES: "Cases[Site]" = Cases()
 

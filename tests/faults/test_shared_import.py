@@ -10,6 +10,8 @@ import pytest
 
 from tests.faults.jobs import Jobs
 
+pytestmark = pytest.mark.soak
+
 SHOP = """
 import os, threading, rota
 

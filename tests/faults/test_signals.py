@@ -12,6 +12,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import WorkerProcess, Workers, ready, until
 from tests.faults.records import MOVE
 
+pytestmark = pytest.mark.ci
+
 SUPERVISED = ("--processes", "1")
 
 

@@ -17,6 +17,8 @@ from tests.faults.slot_sites import PROGRAM, Server, Site, all_done, enqueue, sl
 from tests.integration.programs import ROTA, clean_environment, until
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Site]:

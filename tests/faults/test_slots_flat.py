@@ -27,6 +27,8 @@ from tests.faults.processes import ROOT
 from tests.faults.slot_sites import slot_site
 from tests.integration.programs import until
 
+pytestmark = pytest.mark.soak
+
 JOBS = int(os.environ.get("ROTA_DEV_FLAT_JOBS", "40000"))
 REAL_JOBS = JOBS // 40
 CLIENTS, AT_ONCE = 4, 32

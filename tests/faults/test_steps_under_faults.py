@@ -25,6 +25,8 @@ from tests.faults.steps_program import BY_CHILD, CRASHES, EARLY, LATE, RAN, RECE
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, postgres
 from tests.levels import sized
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["postgres"]
 
 RESTARTS_AT = (0.25, 0.6)

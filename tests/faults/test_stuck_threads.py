@@ -10,6 +10,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import WorkerProcess, Workers, alive, until
 from tests.faults.records import START
 
+pytestmark = pytest.mark.ci
+
 
 def started(jobs: Jobs, kind: str, flag: str, *, deaf: bool = False, max_tries: int = 1) -> UUID:
     job = jobs.add(kind, until=flag, deaf=deaf, max_tries=max_tries)

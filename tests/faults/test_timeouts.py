@@ -2,8 +2,12 @@
 
 import json
 
+import pytest
+
 from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import alive, ready, until, workers
+
+pytestmark = pytest.mark.ci
 
 HEALTHY = ("healthy_plain", "healthy_child", "healthy_coroutine")
 HANGING = ("coroutine", "deaf_coroutine", "plain", "deaf_child", "blocking_coroutine", "healthy_plain")

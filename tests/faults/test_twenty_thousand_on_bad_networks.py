@@ -37,6 +37,8 @@ from tests.faults.test_twenty_thousand import (
 from tests.levels import sized
 from tests.poolers import pgbouncer
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["postgres"]
 
 CUT_AFTER_BYTES = 400_000

@@ -31,6 +31,8 @@ from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
 from tests.levels import sized
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["postgres"]
 
 BAD = ("blocker", "endless", "parent")

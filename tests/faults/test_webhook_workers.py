@@ -12,6 +12,8 @@ from rota.webhooks.responses import INTERRUPTED
 from tests.integration.programs import ROTA, run, running
 from tests.integration.webhooks.receivers import drained, eventually, make_app, reach, receiving, sql
 
+pytestmark = pytest.mark.ci
+
 EXPIRE = "UPDATE rota.open_jobs SET lease_until = now(), grace_until = now() WHERE state = 'leased'"
 """Saves waiting for the leases of a worker that is known to be dead."""
 

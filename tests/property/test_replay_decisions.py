@@ -22,6 +22,8 @@ from rota.steps.io.branches import Branches
 from rota.testing import in_memory
 from rota.testing.steps import StepsOfRun
 
+pytestmark = pytest.mark.ci
+
 SEEDS = 16
 RUN_S_MAX = 100
 LEAVES = ("step", "step", "step", "sleep", "wait")

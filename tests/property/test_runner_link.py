@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -28,6 +29,8 @@ from rota.runners.gateway.core.machine import Gateway
 from rota.runners.matching import Target
 from rota.runners.token import TokenKeys
 from tests.simulation.runner_store import ENDED, Row, RunnerStore, capabilities_of, identity_of, needs_of
+
+pytestmark = pytest.mark.ci
 
 WALL = 1_800_000_000.0
 KEYS = TokenKeys([b"k" * 32])

@@ -17,6 +17,8 @@ from rota.runners.journal.io import packing, state
 from rota.testing import in_memory
 from tests.workspace_rig import TEMPLATE, rig_in, shell, tree_of, write_files
 
+pytestmark = pytest.mark.ci
+
 FIRST_SEED = int(os.environ.get("ROTA_DEV_SEED", "0"))
 SEEDS = [pytest.param(FIRST_SEED + n, marks=() if n < 9 else pytest.mark.soak) for n in range(24)]
 """The first nine reach all the code that the others do."""

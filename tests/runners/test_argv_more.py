@@ -19,6 +19,8 @@ from rota.runners.media.io.session_folder import SessionFolder
 from tests.runners.sessions import SECRET, Samples, found_tools, listener, run, stage
 from tests.runners.test_argv_corpus import CORPUS, Line, pins_before, unpinned
 
+pytestmark = pytest.mark.ci
+
 MORE = [
     msgspec.convert(json.loads(line), Line)
     for line in (Path(__file__).parent / "argv-corpus-more.jsonl").read_text().splitlines()

@@ -13,7 +13,7 @@ from tests.runners.sessions import SECRET, Found, Samples, features_of, found_to
 from tests.runners.test_argv_corpus import ALLOWED, REFUSED, Line
 
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")]
 EACH = pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
 
 # Builds between the oldest and the newest run only these lines, whose pinning is unusual.

@@ -12,7 +12,7 @@ from rota.runners.argv.tables.options import ON_BY_DEFAULT, RULES
 from tests.runners.sessions import features_of, found_tools
 
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")]
 
 NO_FILES = {("drawtext", "fontsize"), ("ssim360", "heatmap_str"), ("showcqt", "fontcolor")}
 """String options whose help mentions files or fonts, but that do not name a file."""

@@ -16,6 +16,7 @@ from tests.runners.sessions import Found, features_of, found_tools, run
 
 TOOLS = found_tools()
 pytestmark = [
+    pytest.mark.ci,
     pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one"),
     pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name),
 ]

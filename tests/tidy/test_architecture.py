@@ -2,8 +2,12 @@
 
 import re
 
+import pytest
+
 from tests.pages import ROOT, SOURCE
 from tests.tidy.files import assert_none, files
+
+pytestmark = pytest.mark.ci
 
 
 def exists(name: str) -> bool:

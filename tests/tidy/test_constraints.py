@@ -10,6 +10,8 @@ from packaging.utils import canonicalize_name
 from tests.pages import ROOT
 from tests.tidy.files import assert_none
 
+pytestmark = pytest.mark.ci
+
 LINES = (ROOT / "constraints.txt").read_text().splitlines()
 
 

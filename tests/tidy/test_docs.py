@@ -3,10 +3,14 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.pages import ROOT, name_of
 from tests.tidy.files import assert_none, files
 from tools.docs import site
 from tools.docs.markup import anchor_of
+
+pytestmark = pytest.mark.ci
 
 
 def prose_of(page: Path) -> str:

@@ -3,7 +3,11 @@
 import ast
 import re
 
+import pytest
+
 from tests.tidy.files import assert_none, files
+
+pytestmark = pytest.mark.ci
 
 SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):")
 

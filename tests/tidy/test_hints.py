@@ -3,8 +3,12 @@
 import ast
 import re
 
+import pytest
+
 from tests.tidy.files import assert_none, files
 from tests.tidy.test_tree import MODULES, name_of, tree_of
+
+pytestmark = pytest.mark.ci
 
 # Help is rewritten when it is loaded, and an application is a connection's name.
 NOT_MESSAGES = {"help", "epilog", "application"}

@@ -17,6 +17,8 @@ from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.tidy.files import assert_none, files
 from tools.docs import reference
 
+pytestmark = pytest.mark.ci
+
 OTHER_VARIABLES = {
     "ROTA_APP",
     "ROTA_USE_TEST_DATABASE",

@@ -9,10 +9,14 @@ import tomllib
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 import rota
 from rota.io.postgres.fragments import expand
 from tests.pages import ROOT, SOURCE, name_of
 from tests.tidy.files import assert_none, files
+
+pytestmark = pytest.mark.ci
 
 MODULES = "src/rota/**/*.py"
 STATEMENTS = "src/rota/**/sql/**/*.sql"

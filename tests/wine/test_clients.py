@@ -30,6 +30,8 @@ from tests.integration.slots.real_exec_server import real_exec_server
 from tests.pages import ROOT, blocks_of
 from tests.wine.windows_python import ROTA, WindowsPython, windows_path
 
+pytestmark = pytest.mark.soak
+
 TEXT = "Größe 日本語 🎬 %PATH% $PATH"
 BINARY = b"\r\n\n\x1a\x00\xff" + random.Random(0).randbytes(1_000_000)
 SHOP = """

@@ -5,6 +5,8 @@ import pytest
 from tests.pages import ROOT
 from tests.wine.windows_python import windows_path
 
+pytestmark = pytest.mark.soak
+
 TIMEOUT_S = 900
 
 

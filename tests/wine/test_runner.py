@@ -18,6 +18,8 @@ from tests.integration.programs import WAIT_S, until
 from tests.integration.runners.runner_fabric import ORG, Fabric, fabric_of
 from tests.wine.windows_python import ROTA, WindowsPython, windows_path
 
+pytestmark = pytest.mark.soak
+
 ENDLESS = ["-re", "-stream_loop", "-1", "-i", "in.mp4", "-c", "copy", "out.mkv"]
 
 

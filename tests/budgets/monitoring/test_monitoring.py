@@ -15,6 +15,8 @@ from tests.budgets.monitoring.plans import Session
 from tests.budgets.monitoring.readers import statements_of_readers
 from tests.postgres_servers import Server
 
+pytestmark = pytest.mark.ci
+
 SMALL = Sizes(ended=2000, queued=1000, running=100)
 GROWTHS = {
     "history": replace(SMALL, ended=10 * SMALL.ended),

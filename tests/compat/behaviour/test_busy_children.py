@@ -7,6 +7,8 @@ import pytest
 
 from tests.integration.programs import lives, until
 
+pytestmark = pytest.mark.ci
+
 COMPUTE = """
     import subprocess, sys, threading
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})

@@ -6,6 +6,8 @@ import pytest
 
 from tests.compat.releases import Site, as_on
 
+pytestmark = pytest.mark.ci
+
 ROTA = "rota.contrib.django"
 PROJECT = """
     import os, sys, django, rota

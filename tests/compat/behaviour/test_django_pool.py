@@ -2,6 +2,8 @@
 
 import pytest
 
+pytestmark = pytest.mark.ci
+
 SETTINGS = """
     import os
     from psycopg.conninfo import conninfo_to_dict

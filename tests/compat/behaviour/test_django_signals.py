@@ -1,6 +1,10 @@
 """With ROTA_ATOMIC_ENQUEUE, a committed job gets a signal or message at once, even inside `atomic()`."""
 
+import pytest
+
 from tests.compat.releases import as_on
+
+pytestmark = pytest.mark.ci
 
 SHOP = """
     import asyncio, os, django, rota

@@ -1,5 +1,9 @@
 """Transactions that take their unique keys in one `enqueue_many` do not deadlock, whatever their deadlines."""
 
+import pytest
+
+pytestmark = pytest.mark.soak
+
 TASKS = """
     @app.task
     def plain(): ...

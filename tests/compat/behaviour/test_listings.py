@@ -9,6 +9,8 @@ import pytest
 
 from tests.compat.releases import as_on
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def console(site):

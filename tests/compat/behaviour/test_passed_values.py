@@ -6,6 +6,8 @@ import pytest
 
 from tests.compat.releases import as_on
 
+pytestmark = pytest.mark.ci
+
 BOOKING = """
     import datetime, pydantic
 

@@ -7,6 +7,8 @@ import pytest
 
 from rota.io.host import cpu_count
 
+pytestmark = pytest.mark.ci
+
 SHOP = """
     import functools, multiprocessing, threading
     template = []

@@ -9,6 +9,8 @@ import pytest
 from tests.compat.releases import as_on
 from tests.integration.programs import running, until
 
+pytestmark = pytest.mark.ci
+
 REPORT = """
 @app.task(timeout_s=600)
 def report(tenant):

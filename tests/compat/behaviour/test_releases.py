@@ -2,8 +2,12 @@
 
 from pathlib import Path
 
+import pytest
+
 import rota
 from tests.compat.releases import as_on
+
+pytestmark = pytest.mark.ci
 
 
 @as_on("0.2.0", "0.3.0", "0.4.0")

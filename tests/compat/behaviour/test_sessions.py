@@ -7,6 +7,8 @@ import pytest
 from tests.compat.releases import as_on
 from tests.integration.runners.local_apps import local_environ
 
+pytestmark = pytest.mark.ci
+
 FILMS = """
     SPEC = {"requested": {"durationSec": 4, "width": 128, "height": 72}}
 

@@ -4,6 +4,8 @@ import pytest
 
 from tests.compat.releases import as_on
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = """
     import contextlib
     from rota.steps.io import threads

@@ -4,6 +4,8 @@ import pytest
 
 from tests.compat.releases import as_on
 
+pytestmark = pytest.mark.ci
+
 
 def start_worker(site, urls):
     settings = "INSTALLED_APPS = ['rota.contrib.django']\nROOT_URLCONF = 'urls'\nSECRET_KEY = 'test'"

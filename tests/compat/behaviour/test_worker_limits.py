@@ -8,6 +8,8 @@ import pytest
 from tests.compat.releases import CURRENT, as_on
 from tests.integration.programs import until
 
+pytestmark = pytest.mark.ci
+
 LONG_JOBS = """
     def declare(name):
         @app.task(name=name)

@@ -29,7 +29,7 @@ from tests.integration.programs import until
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import found_tools
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(900)]
 GROUPS_OF_A_POOL = 4
 THREADS = 4
 """How many machines start at once, and how many jobs the healthy pool gets at once."""

@@ -20,7 +20,7 @@ from tests.faults.versus_redis.trial import Outcome, Trial
 from tests.levels import sized
 from tests.postgres_servers import unavailable
 
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+pytestmark = [pytest.mark.ci, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 
 
 def advantage(scenario, fact, on_redis, on_rota):

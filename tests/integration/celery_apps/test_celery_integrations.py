@@ -13,7 +13,7 @@ from tests.integration.celery_apps.rig import Shop, outcome
 from tests.integration.console.sites import check_page, serving
 from tests.integration.programs import run_rota, until
 
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+pytestmark = [pytest.mark.ci, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 DJANGO_TASKS = """
 from celery import shared_task
 from django.db import transaction

@@ -11,7 +11,7 @@ from rota.cli.main import COMMANDS
 from tests.integration.celery_apps.rig import Shop, outcome
 from tests.integration.programs import ROTA, running, until
 
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+pytestmark = [pytest.mark.ci, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 CODE = """
 import gc, logging, re
 from celery import bootsteps

@@ -22,7 +22,7 @@ from tests.integration.celery_apps.rig import CELERY, Shop, outcome
 from tests.integration.programs import ROTA, WAIT_S, until
 from tests.postgres_servers import unavailable
 
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+pytestmark = [pytest.mark.ci, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 with_each_backend = pytest.mark.parametrize("shop", ["rota", "redis"], indirect=True, scope="module")
 
 

@@ -17,6 +17,8 @@ from tests.integration.programs import (
 from tests.integration.rota_calls import Rota, folder, refused, rota
 from tests.postgres_servers import Psql, run_psql
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 # --- the command itself ---

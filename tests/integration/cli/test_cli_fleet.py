@@ -12,6 +12,8 @@ from tests.integration.programs import until
 from tests.integration.rota_calls import Rota, at, refused, rota, shop_in
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["rota"]  # a fixture
 
 SHOP = """

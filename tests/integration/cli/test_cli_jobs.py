@@ -25,6 +25,8 @@ from tests.integration.programs import (
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 # --- jobs list ---

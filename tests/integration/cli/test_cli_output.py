@@ -2,9 +2,13 @@
 
 import json
 
+import pytest
+
 from tests.integration.cli.test_cli_jobs import add_sample_jobs
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
 from tests.postgres_servers import Psql
+
+pytestmark = pytest.mark.ci
 
 __all__ = ["folder", "rota"]  # fixtures
 

@@ -26,6 +26,8 @@ from tests.integration.programs import (
 from tests.integration.rota_calls import SHOP, Rota, at, folder, refused, rota
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 SECRET = "hunter2"

@@ -12,6 +12,8 @@ from tests.integration.programs import run_rota
 from tests.integration.rota_calls import refused
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 CASES = {
     "rota jo": ["jobs"],
     "rota jobs de": ["delete"],

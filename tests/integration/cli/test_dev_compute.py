@@ -10,6 +10,8 @@ from tests.integration.cli.test_dev_reload import result_of
 from tests.integration.rota_calls import folder, rota
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 PROGRAM = """

@@ -6,8 +6,12 @@ import re
 import signal
 import urllib.request
 
+import pytest
+
 from tests.integration.programs import nothing_runs, until
 from tests.integration.rota_calls import folder, rota
+
+pytestmark = pytest.mark.ci
 
 __all__ = ["folder", "rota"]  # fixtures
 

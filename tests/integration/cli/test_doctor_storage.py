@@ -13,6 +13,8 @@ from rota.settings import Settings
 from tests.integration.programs import until
 from tests.integration.project.test_grants import granted  # noqa: F401
 
+pytestmark = pytest.mark.ci
+
 
 def checks(dsn, schema="rota"):
     async def run():

@@ -7,6 +7,8 @@ import pytest
 
 from tests.integration.programs import mentioning, run
 
+pytestmark = pytest.mark.ci
+
 SIGNALLED = """
 import signal, sys
 

@@ -6,6 +6,8 @@ import pytest
 
 from tests.integration.programs import run_rota
 
+pytestmark = pytest.mark.ci
+
 ADD = """
     INSERT INTO rota.open_jobs (id, kind, payload)
     SELECT (rota.uuid_v7_head(now(), n) || rota.uuid_v7_tail())::uuid, 'mail', jsonb_build_object('order', n)

@@ -7,6 +7,8 @@ import pytest
 from tests.integration.programs import ROTA, run, run_rota
 from tests.integration.rota_calls import folder, refused, rota
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 MAIL = """

@@ -11,6 +11,8 @@ import pytest
 from tests.integration.programs import ROTA, WAIT_S, clean_environment, until
 from tests.integration.rota_calls import folder, refused, rota
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]  # fixtures
 
 

@@ -2,10 +2,14 @@
 
 import json
 
+import pytest
+
 from rota.queue.job import Finish, Outcome, forever_key, open_key
 from rota.queue.steps import Discard, StepType
 from tests.integration.cli.test_jobs_with_steps import rota  # noqa: F401 - a fixture
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
+
+pytestmark = pytest.mark.ci
 
 # ruff: noqa: F811
 

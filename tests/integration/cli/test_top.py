@@ -15,6 +15,8 @@ import pytest
 from tests.integration.programs import ROTA, clean_environment, run, running, until
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 """Generous: only a failing test waits that long."""
 

@@ -11,6 +11,8 @@ import pytest
 
 from tests.integration.programs import ROTA, clean_environment
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 LEAVE_SCREEN, SHOW_CURSOR = b"\x1b[?1049l", b"\x1b[?25h"
 

@@ -9,6 +9,8 @@ from tests.integration.console.history import OTHER, OWN, PRIVATE, fill, shop
 from tests.integration.console.routes import GET_PATHS, SIGNATURES, filled_in
 from tests.integration.console.sites import PREFIX
 
+pytestmark = pytest.mark.ci
+
 LINKS_PER_SHAPE = 2
 """How many links to follow among those that differ only in their values."""
 

@@ -15,6 +15,8 @@ from rota.console.views import Page, Redirect
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, PREFIX, check_page, serving, text_of, update_now
 
+pytestmark = pytest.mark.ci
+
 TEMPLATE = """
 {% extends "layout.html" %}{% import "ui.html" as ui with context %}
 {% block title %}Notes{% endblock %}

@@ -2,12 +2,15 @@
 
 import json
 
+import pytest
 from opentelemetry import trace
 
 import rota
 from rota.io import tracing
 from tests.integration.console.sites import serving, text_of
 from tests.integration.programs import run_rota
+
+pytestmark = pytest.mark.soak
 
 PARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 METADATA = {"user": "ada@example.com"}

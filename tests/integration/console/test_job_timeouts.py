@@ -2,9 +2,13 @@
 
 import json
 
+import pytest
+
 import rota
 from tests.integration.console.sites import serving, text_of
 from tests.integration.programs import run_rota
+
+pytestmark = pytest.mark.soak
 
 
 async def test_a_timeout_is_set_shown_and_kept_by_a_retry(migrated_dsn, tmp_path):

@@ -12,6 +12,8 @@ from tests.integration.console.sites import MARKUP, check_page, eventually, upda
 from tests.integration.queue.admin.seeding import add, one, query, state_of, states
 from tests.integration.worker.test_worker import working
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def app(migrated_dsn, monkeypatch):

@@ -8,6 +8,8 @@ from tests.integration.console.running_worker import WAIT_S, working
 from tests.integration.console.sites import MARKUP
 from tests.integration.console.workflows import suspended_at
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def app(migrated_dsn):

@@ -11,6 +11,8 @@ from tests.integration.console.history import fill, shop
 from tests.integration.console.routes import SIGNATURES
 from tests.integration.console.sites import serving
 
+pytestmark = pytest.mark.soak
+
 CHECKS = (
     "not_a_server_error", "status_code_conformance", "content_type_conformance", "response_schema_conformance",
     "unsupported_method",

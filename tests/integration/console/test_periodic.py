@@ -8,6 +8,8 @@ from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import run_jobs, working
 from tests.integration.console.sites import MARKUP, check_page, eventually, text_of, update_now
 
+pytestmark = pytest.mark.ci
+
 REPORT = {"name": "report"}
 
 

@@ -15,6 +15,8 @@ from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually
 from tests.integration.programs import run_rota
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def app(migrated_dsn):

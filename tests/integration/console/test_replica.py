@@ -18,6 +18,8 @@ from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import eventually, serving, text_of
 from tests.integration.console.standby import TEMPLATE, primary_and_standby, url_of
 
+pytestmark = pytest.mark.ci
+
 PATIENT = {"console_replica_wait_s": 60, "console_database_timeout_s": 60}
 HEAVY = ("/api/jobs", "/api/overview", "/api/overview/series", "/api/admin/jobs", "/api/errors")
 NUMBERS = itertools.count()

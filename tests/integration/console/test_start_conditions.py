@@ -13,6 +13,8 @@ from tests.integration.console.sites import MARKUP, eventually
 from tests.integration.programs import run_rota
 from tests.integration.queue.admin.seeding import claim, query
 
+pytestmark = pytest.mark.ci
+
 
 async def blocked(app):
     """Returns a failed job, and another tenant's job behind it."""

@@ -11,6 +11,8 @@ from tests.integration.console.sites import MARKUP, serving, text_of
 from tests.integration.console.workflows import Studio, suspended_at
 from tests.integration.queue.admin.seeding import query, state_of
 
+pytestmark = pytest.mark.ci
+
 NEVER_AS_TEXT = re.compile(r"9999-01-01|\d{7} d\b")
 
 

@@ -9,6 +9,8 @@ from tests.integration.console.sites import MARKUP, check_page
 from tests.integration.console.test_jobs_browser import button, confirm
 from tests.integration.console.workflows import Studio, suspended_at
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def studio(migrated_dsn):

@@ -18,6 +18,8 @@ from tests.integration.console.sites import MARKUP, eventually
 from tests.integration.programs import ROTA, run
 from tests.integration.queue.admin.seeding import HOLDER, add, claim, one, query, states
 
+pytestmark = pytest.mark.ci
+
 HOUR_S = 3600
 EXPECTED = {
     "retrying": {"fails", "step", "step and sleep"},

@@ -10,6 +10,8 @@ from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import check_page, eventually, text_of
 
+pytestmark = pytest.mark.soak
+
 RELEASE = threading.Event()
 
 

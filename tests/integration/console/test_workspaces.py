@@ -2,12 +2,16 @@
 
 import asyncio
 
+import pytest
+
 from tests.integration.console.browser import expect
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import MARKUP, check_page, eventually
 from tests.integration.console.test_runners import all_have_connected, app, replica  # noqa: F401 - fixtures
 from tests.integration.runners.gateways import Engine, connected, pair
 from tests.integration.runners.test_runner_why import blockers, run_json
+
+pytestmark = pytest.mark.ci
 
 WORKSPACE = "remotion.workspace-session"
 IMAGE = "sha256:" + "5e" * 32

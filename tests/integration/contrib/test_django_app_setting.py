@@ -6,6 +6,8 @@ import pytest
 
 from tests.integration.programs import run
 
+pytestmark = pytest.mark.ci
+
 SETTINGS = """
 INSTALLED_APPS = ["rota.contrib.django"]
 DATABASES = {{"default": {{"ENGINE": "django.db.backends.postgresql", "NAME": "unused", "HOST": {host!r}}}}}

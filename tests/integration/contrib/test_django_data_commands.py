@@ -9,6 +9,8 @@ import pytest
 from tests.integration.contrib import django_project
 from tests.integration.contrib.django_project import run
 
+pytestmark = pytest.mark.ci
+
 pytest.importorskip("django")
 shop, shop_template = django_project.shop, django_project.shop_template
 

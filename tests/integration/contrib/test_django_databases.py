@@ -7,6 +7,8 @@ import pytest
 from tests.integration.contrib.django_project import environment
 from tests.integration.programs import run, running, until
 
+pytestmark = pytest.mark.ci
+
 FILES = {
     "settings.py": """
 import json, os

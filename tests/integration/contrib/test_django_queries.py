@@ -7,6 +7,8 @@ import pytest
 
 from tests.compat.releases import Site
 
+pytestmark = pytest.mark.ci
+
 SETTINGS = """
     import os, sys
     from psycopg2.extensions import parse_dsn

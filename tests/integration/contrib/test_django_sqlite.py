@@ -6,6 +6,8 @@ import pytest
 
 from tests.integration.programs import run
 
+pytestmark = pytest.mark.ci
+
 SETTINGS = """
 import pathlib, django
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": pathlib.Path("db.sqlite3")}}

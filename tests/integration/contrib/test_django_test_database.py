@@ -11,6 +11,8 @@ from psycopg.conninfo import conninfo_to_dict
 from tests.integration.contrib import django_project
 from tests.integration.contrib.django_project import environment, run
 
+pytestmark = pytest.mark.ci
+
 pytest.importorskip("django")
 shop, shop_template = django_project.shop, django_project.shop_template
 

@@ -17,6 +17,8 @@ from tests.integration.contrib import django_project
 from tests.integration.contrib.django_project import SITE, environment, run
 from tests.integration.io import test_connection_strings
 
+pytestmark = pytest.mark.ci
+
 pytest.importorskip("django")
 shop, shop_template = django_project.shop, django_project.shop_template
 tls = test_connection_strings.tls

@@ -28,6 +28,8 @@ from rota.testing import (
 from tests.integration.queue.callers_libraries import CALLERS, Caller
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def app(migrated_dsn: str) -> AsyncIterator[rota.App]:

@@ -11,6 +11,8 @@ import pytest
 from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.integration.rota_calls import refused, shop_in
 
+pytestmark = pytest.mark.ci
+
 SHOP = """
 import threading
 

@@ -3,9 +3,13 @@
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.integration.programs import ROTA, run, run_rota, running
 from tests.integration.rota_calls import shop_in
 from tests.pages import blocks_of
+
+pytestmark = pytest.mark.soak
 
 PAGE = Path(__file__).parents[3] / "docs/operations/several-databases.md"
 

@@ -8,6 +8,8 @@ import pytest
 
 from tests.integration.programs import ROTA, nothing_runs, running, until
 
+pytestmark = pytest.mark.ci
+
 FACTS = {
     "a child job is done": "rota.jobs WHERE parent_id IS NOT NULL AND state = 'done'",
     "an exception has failed a job": "rota.jobs WHERE state = 'failed' AND last_error LIKE 'KeyError%' AND tries = 3",

@@ -16,6 +16,8 @@ from rota.queue.steps import Step, StepState, StepType
 from rota.runners.media.io.tools import find_tools
 from tests.integration.programs import ROTA, nothing_runs, run, running
 
+pytestmark = pytest.mark.ci
+
 CLIP = "a [b] 100%d clip.mp4"
 PICTURE = ["-f", "lavfi", "-i", "testsrc2=size=160x90:rate=25:duration=4"]
 SOUND = ["-f", "lavfi", "-i", "sine=duration=4"]

@@ -4,9 +4,13 @@ import os
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.faults.processes import ROOT
 from tests.faults.slot_sites import FAULTS_ROTA
 from tests.integration.programs import Done, nothing_runs, run
+
+pytestmark = pytest.mark.soak
 
 LEASE_S = "9"
 

@@ -19,6 +19,8 @@ from rota.runners.media.io.tools import find_tools
 from rota.slots.messages import JobView, Overview, ServiceView, WaitgroupView
 from tests.integration.programs import ROTA, nothing_runs, run
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def work(tmp_path: Path) -> Iterator[Path]:

@@ -6,6 +6,8 @@ from rota.demo.ffmpeg_run import ToolFault
 from rota.demo.probing import probe
 from rota.runners.media.io.tools import Tools
 
+pytestmark = pytest.mark.ci
+
 SCRIPTS = {
     "cannot be started": None,
     "libavcodec.so": "echo 'ffprobe: error while loading shared libraries: libavcodec.so' >&2; exit 127",

@@ -16,6 +16,8 @@ from tests.faults.slot_sites import FAULTS_ROTA
 from tests.integration.programs import ROTA, nothing_runs, run
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.mark.soak
 def test_the_video_comes_from_the_other_runner_and_has_all_frames_and_sound(tmp_path):

@@ -14,6 +14,8 @@ import rota
 from rota.testing import in_memory
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.ci
+
 durable = runpy.run_path(str(ROOT / "examples/chat_agent/durable.py"))["durable"]
 
 

@@ -21,6 +21,8 @@ from tests.integration.console.sites import MARKUP
 from tests.integration.programs import ROTA, WAIT_S, running, until
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.soak
+
 CHECKING = ["Let me check.", "Your parcel is lost. A colleague must approve the refund."]
 
 

@@ -13,6 +13,8 @@ import pytest
 from tests.integration.programs import ROTA, run, running
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.ci
+
 EXAMPLES = ROOT / "examples"
 WAIT_S = 60.0
 

@@ -12,6 +12,8 @@ import pytest
 from tests.integration.programs import ROTA, WAIT_S, run, running
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.soak
+
 ORDER = {"reference": "A-1", "email": "ann@example.com", "quantity": 2}
 
 

@@ -36,7 +36,7 @@ export function Promo() {
 }
 """
 
-pytestmark = pytest.mark.timeout(2 * SLOW_S)
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(2 * SLOW_S)]
 
 
 def ffmpeg(*args):

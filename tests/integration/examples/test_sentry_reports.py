@@ -10,6 +10,8 @@ from rota.io import sync_bridge
 from tests.integration.collectors import sentry_server
 from tests.integration.programs import ROTA, WAIT_S, running, until
 
+pytestmark = pytest.mark.soak
+
 EXAMPLE = Path(__file__).parents[3] / "examples" / "sentry_reports.py"
 ERRORS = {"fetch_prices": "ConnectionError", "send_invoice": "ValueError", "render_report": "OSError"}
 CAPTURES = """

@@ -16,6 +16,8 @@ from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import features_of, found_tools
 
+pytestmark = pytest.mark.soak
+
 LENGTH_S = 5
 H264 = "-c:v libx264 -preset ultrafast"
 SOUND = "-f lavfi -i sine=duration=5"

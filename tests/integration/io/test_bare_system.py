@@ -13,6 +13,8 @@ from tests.integration import bare_system
 from tests.integration.programs import ROTA, lives, run, running, until
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 BARE = (sys.executable, "-P", bare_system.__file__)
 
 

@@ -32,6 +32,8 @@ from tests.integration.slots.test_exec_commands import slow
 from tests.integration.webhooks.test_sender import post
 from tests.unit.slots.server.io.test_driver import driver_of
 
+pytestmark = pytest.mark.ci
+
 uvloop = pytest.importorskip("uvloop")
 
 TIMEOUT_S = 1.0

@@ -27,6 +27,8 @@ from tests.integration.certificates import make_authority
 from tests.integration.programs import ROTA, run, running
 from tests.postgres_servers import BINARIES, unavailable
 
+pytestmark = pytest.mark.ci
+
 NOBODY = 65534
 PASSWORD = "hunter2 ?#[+'\\:é"
 USES_TLS = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"

@@ -16,6 +16,8 @@ from tests.compat.deployment import Deployment
 from tests.integration.contrib import django_project
 from tests.integration.health.services import READY, get, service
 
+pytestmark = pytest.mark.ci
+
 SOURCE = Path(rota.__file__).parent
 LAST = migrate.migrations("rota")[-1].number
 ADD_COLUMNS = """

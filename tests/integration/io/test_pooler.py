@@ -13,6 +13,8 @@ from rota.queue.monitor.io.health import read_health
 from rota.settings import Settings
 from tests.poolers import pgbouncer
 
+pytestmark = pytest.mark.ci
+
 JOBS = 300
 
 

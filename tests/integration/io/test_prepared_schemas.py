@@ -12,6 +12,8 @@ from rota.io.postgres.migrate import require_current, script, status, up
 from tests.integration.contrib.test_django import run
 from tests.postgres_servers import Server, run_psql
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def team(server: Server) -> Iterator[tuple[str, str]]:

@@ -20,6 +20,8 @@ from tests.integration.io import loud_program
 from tests.integration.programs import Program, nothing_runs, run, running
 from tests.integration.runners.runner_fabric import ORG, TOKEN, Fabric
 
+pytestmark = pytest.mark.ci
+
 LOUD = (sys.executable, "-P", loud_program.__file__)
 VERBOSE = {
     "ROTA_LOG_LEVEL": "debug", "PYTHONASYNCIODEBUG": "1", "PYTHONPATH": ":".join(sys.path),

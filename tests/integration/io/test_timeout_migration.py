@@ -1,10 +1,13 @@
 """Migration 0022 changes only the catalog, and keeps the grants of the functions that it recreates."""
 
 import asyncpg
+import pytest
 
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from tests.old_schemas import install_archived
+
+pytestmark = pytest.mark.ci
 
 FILES = "SELECT pg_relation_filenode('rota.open_jobs'), pg_relation_filenode('rota.ended_jobs')"
 MAY_CALL = """

@@ -9,6 +9,8 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import require_current, up
 from tests.old_schemas import install_archived
 
+pytestmark = pytest.mark.ci
+
 RELEASED = 14
 WAITING = """
     SELECT EXISTS (SELECT FROM pg_locks

@@ -18,6 +18,8 @@ from tests.integration.programs import WAIT_S, run_rota
 from tests.old_schemas import archived_sql
 from tests.postgres_servers import run_psql
 
+pytestmark = pytest.mark.ci
+
 SCHEMA = "order"  # a reserved word, so that a missing pair of quotes shows
 ENQUEUE = f"""SELECT "{SCHEMA}".enqueue('work');"""
 COMPLETE = f"""

@@ -21,6 +21,8 @@ from rota.queue.monitor.series import Span
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import Server
 
+pytestmark = pytest.mark.ci
+
 ROWS_MAX = 10_000
 """Each table has 20,000 jobs. A search for rare jobs first tries the newest 2,600 of each."""
 TINY = Viewer("tiny")

@@ -31,6 +31,8 @@ from tests.integration.runners.runner_fabric import ORG, fabric_of
 from tests.integration.runners.test_engine import session_request
 from tests.integration.runners.test_media_stores import make_harness
 
+pytestmark = pytest.mark.ci
+
 MIB = 1024 * 1024
 IGNORED = "path after the bucket's name is ignored"
 

@@ -19,6 +19,8 @@ from tests.integration.objects.minimal_s3 import MinimalS3
 from tests.integration.objects.test_cloud_stores import object_lock, session_on, settings_of
 from tests.integration.runners.runner_fabric import fabric_of
 
+pytestmark = pytest.mark.ci
+
 HEADER = "x-amz-server-side-encryption"
 ARN = "arn:aws:kms:eu-west-1:111122223333:key/fixture"
 KMS = {"objects_encryption": "aws:kms", "objects_kms_key_id": ARN}

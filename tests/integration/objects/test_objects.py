@@ -25,6 +25,8 @@ from rota.objects.io.s3_client import S3Settings
 from rota.objects.store import ObjectStore
 from tests.integration.object_servers import S3Server, folder_store, raw_server, served, small_disk
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture(params=["folder", "s3"])
 async def store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[ObjectStore]:

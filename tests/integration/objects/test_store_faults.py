@@ -20,6 +20,8 @@ from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Sandbox
 from tests.integration.objects.faulty_proxy import copies_to, error, proxy_to
 
+pytestmark = pytest.mark.ci
+
 NEW, OLD = b"the new output", b"the old output"
 MIB = 1024 * 1024
 COPIED = f'<CopyObjectResult><ETag>"{hashlib.md5(NEW).hexdigest()}"</ETag></CopyObjectResult>'

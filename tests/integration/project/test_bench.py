@@ -16,6 +16,8 @@ from bench.queue import main, workloads
 from bench.queue.adapters import raw, rota
 from bench.server import private_server
 
+pytestmark = pytest.mark.soak
+
 REPOSITORY = Path(__file__).parents[3]
 TINY = ["--jobs", "200", "--singles", "10", "--wakeups", "5", "--finished", "300", "--future", "200", "--behind", "300"]
 

@@ -13,6 +13,8 @@ from bench.report import NotMeasured, Sample
 from rota.worker.claiming.budget import DEFAULT_RESERVE
 from tests.integration.project.test_bench import run
 
+pytestmark = pytest.mark.soak
+
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the benchmark needs Linux")
 def test_no_healthy_job_fails_under_a_backlog_or_beside_a_crash(tmp_path):

@@ -12,6 +12,8 @@ from bench.everyday.main import parse
 from bench.everyday.systems import SYSTEMS
 from tests.integration.project.test_bench import run
 
+pytestmark = pytest.mark.soak
+
 
 def test_a_drain_the_busy_slots_and_enqueueing_are_measured(tmp_path):
     json_file = tmp_path / "bench.json"

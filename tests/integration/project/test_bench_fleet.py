@@ -6,9 +6,12 @@ import sys
 from subprocess import PIPE, Popen
 
 import psutil
+import pytest
 
 from bench.fleet.usage import cpu_s_during
 from tests.integration.project.test_bench import run
+
+pytestmark = pytest.mark.soak
 
 
 def test_a_fleet_is_measured(tmp_path):

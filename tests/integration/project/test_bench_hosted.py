@@ -2,7 +2,11 @@
 
 import json
 
+import pytest
+
 from tests.integration.project.test_bench import run
+
+pytestmark = pytest.mark.soak
 
 
 def measured(folder, *args):

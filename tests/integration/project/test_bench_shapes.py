@@ -2,7 +2,11 @@
 
 import json
 
+import pytest
+
 from tests.integration.project.test_bench import run
+
+pytestmark = pytest.mark.soak
 
 
 def test_a_shape_is_measured_beside_its_baseline(tmp_path):

@@ -9,6 +9,8 @@ from bench.steps import records
 from bench.steps.job import RECORD
 from tests.integration.project.test_bench import run
 
+pytestmark = pytest.mark.soak
+
 
 def test_signals_and_children_are_measured(tmp_path):
     json_file = tmp_path / "bench.json"

@@ -7,6 +7,8 @@ import pytest
 from tests.integration.project.test_bench import run
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.soak
+
 
 @pytest.mark.usefixtures("s3_server")  # skips the test without SeaweedFS
 def test_the_benchmark_measures_rota_and_the_bare_tools(tmp_path):

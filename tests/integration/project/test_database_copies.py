@@ -23,6 +23,8 @@ from tests.integration.cli.test_doctor_storage import notes
 from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 PAGE = ROOT / "docs/operations/database.md"
 SHOP = """
 import sys

@@ -1,11 +1,15 @@
 """The roles that the manual recommends can add, resolve and read dependencies."""
 
+import pytest
+
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from rota.queue.steps import Join, Spawn, StepState
 from tests.integration.project.test_grants import granted  # noqa: F401
+
+pytestmark = pytest.mark.ci
 
 
 async def test_the_grants_are_enough_for_dependencies(granted, psql):  # noqa: F811

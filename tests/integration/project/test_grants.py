@@ -27,6 +27,8 @@ from tests.integration.project.roles import current_grants, drop_roles
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = """
 import rota
 

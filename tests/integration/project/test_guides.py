@@ -15,6 +15,8 @@ from tests.integration.programs import until
 from tests.integration.project.reader import open_reader
 from tests.pages import GUIDES, ROOT, blocks_of, name_of
 
+pytestmark = pytest.mark.ci
+
 GETTING_STARTED: Final = ROOT / "docs/guide/first-job.md"
 
 NOT_STANDALONE: Final = frozenset(

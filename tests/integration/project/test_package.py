@@ -27,6 +27,8 @@ import rota
 from rota.runners.media.io.tools import find_tools
 from tests.integration.programs import Done, nothing_runs, run
 
+pytestmark = pytest.mark.ci
+
 ROOT = Path(__file__).parents[3]
 SOURCE = ROOT / "src"
 QUIET = {"PYTHONWARNINGS": "ignore", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}

@@ -16,6 +16,8 @@ from rota.queue.streams import Append, Emitted
 from tests.integration.project.roles import current_grants, released_grants
 from tests.old_schemas import archived_sql
 
+pytestmark = pytest.mark.ci
+
 STEPS_MIGRATION = 25
 ROLES = ("steps_worker", "steps_enqueuer", "steps_reader", "steps_gateway", "steps_console")
 

@@ -8,6 +8,8 @@ import pytest
 import rota
 from rota.queue.job import ClaimRequest, Finish, Outcome
 
+pytestmark = pytest.mark.ci
+
 KEYS = [{"order_key": "k"}, {"key_limit": rota.KeyLimit("k", concurrency=1)}]
 
 

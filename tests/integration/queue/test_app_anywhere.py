@@ -14,6 +14,8 @@ from tests.integration.programs import nothing_runs, run, until
 from tests.integration.slots.real_exec_server import real_exec_server
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 OTHERS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota'"
 LISTENS = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'LISTEN%'"

@@ -15,6 +15,8 @@ from rota.queue.job import ClaimRequest, Dedupe, Finish, NewJob, Outcome, Releas
 from tests.integration.queue.test_lock_order import BLOCKED, MODES
 from tests.integration.worker.test_worker import made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 HOLDER = Holder("here:1:aa")
 LATER = datetime.now(UTC) + timedelta(days=1)
 

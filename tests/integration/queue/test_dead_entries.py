@@ -17,6 +17,8 @@ from rota.worker.claiming.io import claimer as claims_module
 from rota.worker.claiming.io.claimer import Claimer
 from tests.claims import AS_WORKER
 
+pytestmark = pytest.mark.ci
+
 HOLDER = Holder("here:1:aa")
 DEAD = 20_000
 PAGES_MAX = 60

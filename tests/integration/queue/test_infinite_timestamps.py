@@ -18,6 +18,8 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from tests.integration.programs import run_rota
 from tests.integration.worker.test_worker import Bench, bench, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]
 
 HOLDER = Holder("here:1:aa")

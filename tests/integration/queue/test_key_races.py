@@ -14,6 +14,8 @@ from rota.model.ids import Holder
 from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.job import Dedupe, NewJob, debounce_key, merge_key, replace_key, throttle_key
 
+pytestmark = pytest.mark.ci
+
 ENQUEUE = statement("rota.queue.io.sql", "enqueue.sql", "rota")
 CLAIM = statement("rota.queue.io.sql", "claim.sql", "rota")
 CALLERS = 5

@@ -12,6 +12,8 @@ from rota.worker.claiming.io import claimer as claimer_module
 from rota.worker.claiming.io.claimer import Claimer
 from tests.old_schemas import archived_sql
 
+pytestmark = pytest.mark.ci
+
 HOLDER = Holder("here:1:aa")
 ENTRIES = """
     SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint, sum(pg_stat_get_xact_numscans(indexrelid))::bigint

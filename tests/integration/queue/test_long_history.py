@@ -19,6 +19,8 @@ from rota.worker.io.pruner import Pruner
 from tests.old_schemas import archived_sql
 from tests.postgres_servers import Server
 
+pytestmark = pytest.mark.ci
+
 JOBS = 2 * SCAN_ROWS + 1000
 FAILED = 1000
 PAGES_MAX = 200

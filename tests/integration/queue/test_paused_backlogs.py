@@ -18,6 +18,8 @@ from rota.settings import Settings
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import eventually
 
+pytestmark = pytest.mark.ci
+
 JOBS = int(os.environ.get("ROTA_DEV_PAUSED_JOBS", "5000"))
 HOLDER = Holder("test")
 # For each shape: the pause, the options of the paused jobs, and the queue of the others.

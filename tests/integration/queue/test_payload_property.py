@@ -18,6 +18,8 @@ import pytest
 import rota
 from rota.queue.payloads.noted import noted
 
+pytestmark = pytest.mark.ci
+
 SECRET = "hunter2"
 
 

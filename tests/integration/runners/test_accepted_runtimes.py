@@ -6,6 +6,8 @@ import pytest
 
 from tests.integration.runners.gateways import WAIT_S, Engine, connected, gateway, pair
 
+pytestmark = pytest.mark.ci
+
 WORKSPACE = "remotion.workspace-session"
 
 

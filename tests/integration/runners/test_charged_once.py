@@ -11,6 +11,8 @@ from tests.integration.runners.local_apps import COMPILE, TONE
 from tests.integration.runners.test_session_steps import deployment, ended_sessions, is_waiting, row_when, working
 from tests.integration.runners.workspace_deployment import WAIT_S
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["deployment"]
 
 

@@ -15,6 +15,8 @@ from tests.integration.runners.gateways import Engine, connected, gateway, pair
 from tests.integration.runners.test_runner_why import run_json
 from tests.integration.worker.test_worker import made_bench, until
 
+pytestmark = pytest.mark.ci
+
 
 async def ended(replica, engine, outcome: str) -> UUID:
     """Creates a runner job that runs and then ends with this outcome."""

@@ -19,6 +19,8 @@ from rota.model.lease import Lease
 from rota.runners.client.io import channel
 from tests.integration.runners.gateways import ACME, TOKEN, WAIT_S, Engine, connected, gateway, pair
 
+pytestmark = pytest.mark.ci
+
 IMAGE = "sha256:" + "a" * 64
 WORKSPACES = {
     "container": "podman", "runtimeImageDigest": IMAGE,

@@ -12,6 +12,8 @@ from tests.integration.runners.local_apps import COMPILE, ENDLESS, TONE, eventua
 from tests.integration.runners.test_engine import engine_of, session_request
 from tests.integration.runners.test_session_files import app_on
 
+pytestmark = pytest.mark.ci
+
 SLOW = ["-re", "-f", "lavfi", "-i", "sine=duration=3", "slow.wav"]
 
 

@@ -32,6 +32,8 @@ from tests.postgres_servers import unavailable
 from tests.runners.sessions import features_of
 from tests.workspace_image import environ_for, runtime_environ  # noqa: F401 - a fixture
 
+pytestmark = pytest.mark.ci
+
 MIB = 1 << 20
 NOISE = ["-f", "lavfi", "-i", "anoisesrc"]
 DETECTED = {}

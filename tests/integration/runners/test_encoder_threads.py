@@ -11,6 +11,8 @@ from rota.runners.media.sandbox import Limits, SandboxLayer
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import features_of, found_tools
 
+pytestmark = pytest.mark.ci
+
 LIMITS = Limits(cpu_s=60, file_bytes=1 << 20, memory_bytes=64 << 30)
 THREADS = re.compile(r"No thread pool|Thread pool .*|frame threads .*|threads=\d+|using cpu capabilities.*")
 EACH_SANDBOX = pytest.mark.parametrize("layer", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)

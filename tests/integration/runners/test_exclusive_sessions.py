@@ -15,6 +15,8 @@ from rota.runners.client.io import execution_lease
 from rota.settings import load
 from tests.integration.runners.gateways import ACME, NO_POLLING, TOKEN, WAIT_S, Engine, connected, gateway, pair
 
+pytestmark = pytest.mark.ci
+
 JOB = {"target": "CloudPool", "orgId": ACME, "jobType": "video.compile", "executionId": "e", "exclusive": True}
 HOLDER = """
 import asyncio, time, rota

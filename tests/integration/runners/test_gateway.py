@@ -27,6 +27,8 @@ from tests.integration.runners.gateways import (
     pair,
 )
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def replica(migrated_dsn: str) -> AsyncIterator[Replica]:

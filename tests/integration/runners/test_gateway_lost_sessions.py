@@ -7,6 +7,8 @@ import pytest
 from rota.runners.gateway.core import events, op_gate, ops
 from tests.integration.runners.gateways import WAIT_S, Engine, LateReplica, connected, gateway, pair
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def replica(migrated_dsn):

@@ -17,6 +17,8 @@ from rota.runners.gateway import api
 from rota.runners.gateway.io import device_api
 from tests.integration.runners.gateways import TOKEN, WAIT_S, Engine, Runner, connected, gateway, pair
 
+pytestmark = pytest.mark.soak
+
 EXAMPLES = 5
 """The random requests per operation and phase, in addition to the boundary cases."""
 EXCLUDED_CHECK = "use_after_free"

@@ -16,6 +16,8 @@ from rota.settings import Settings
 from tests.integration.runners.gateways import KEY, NO_POLLING, TOKEN, WAIT_S, Engine, connected, pair
 from tests.poolers import pgbouncer
 
+pytestmark = pytest.mark.ci
+
 ONLY_WITHOUT_LISTEN = replace(NO_POLLING, poll_s=0.1, fast_poll_s=0.05)
 
 

@@ -20,6 +20,8 @@ from rota.io.postgres.database import Database
 from rota.runners.gateway.core.rate_limit import RateLimiter
 from tests.integration.runners.gateways import WAIT_S, gateway
 
+pytestmark = pytest.mark.soak
+
 RUNNERS = 300
 JOBS = 60
 MEMORY_KIB_MAX = 150.0

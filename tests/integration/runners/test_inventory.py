@@ -15,6 +15,8 @@ from tests.integration.runners.test_runner_why import run_json
 from tests.integration.runners.test_session_steps import deployment
 from tests.workspace_image import runtime_environ
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["deployment", "runtime_environ"]
 
 

@@ -9,6 +9,8 @@ from rota.errors import SettingsError
 from tests.integration.runners.fake_internal_api import TOKEN, FakeGateway, serving
 from tests.integration.runners.local_apps import COMPILE, local_app
 
+pytestmark = pytest.mark.ci
+
 
 @contextlib.asynccontextmanager
 async def auto_app(folder, **more):

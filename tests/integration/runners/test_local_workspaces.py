@@ -23,6 +23,8 @@ from tests.integration.runners.local_apps import (
 )
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 TINY = """
 import { composition } from "rota-canvas";
 export default composition({ width: 64, height: 36, fps: 10, durationInFrames: 5, defaultProps: {}, draw() {} });

@@ -12,6 +12,8 @@ from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.runner_fabric import fabric_of
 from tests.integration.runners.test_end_to_end import WAIT_S, _until, video  # noqa: F401 - a fixture
 
+pytestmark = pytest.mark.soak
+
 LEASE_S = 12
 
 

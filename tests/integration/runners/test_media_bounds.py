@@ -30,7 +30,7 @@ from tests.runners.sessions import Found, features_of, found_tools
 MIB = 1024 * 1024
 LIMIT_S = 60.0
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")]
 EACH = pytest.mark.parametrize("found", sorted({TOOLS[0], TOOLS[-1]}) if TOOLS else [], ids=lambda found: found.name)
 
 

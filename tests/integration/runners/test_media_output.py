@@ -18,7 +18,7 @@ from tests.integration.runners.test_engine import engine_of, session_request
 from tests.integration.runners.test_media_bounds import EACH, MIB, TOOLS, make_harness
 from tests.runners.sessions import run
 
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")]
 
 UUID = "0197c7a0-0000-7000-8000-0000000000a1"
 TO_NULL = ["-f", "null", "-"]

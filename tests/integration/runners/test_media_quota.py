@@ -17,7 +17,7 @@ from tests.integration.object_servers import folder_store
 from tests.integration.runners.beeps import write_beeps
 from tests.integration.runners.test_media_bounds import MIB, TOOLS, make_harness
 
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")]
 
 KIB = 1024
 

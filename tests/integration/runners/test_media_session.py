@@ -26,6 +26,8 @@ from rota.runners.messages import OpError, Part
 from tests.integration.object_servers import folder_store, raw_server
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 LIMIT_S = 30.0
 MIB = 1024 * 1024
 SIGNATURE = "S3cr3tS1gnatur3"

@@ -32,6 +32,8 @@ from rota.runners.messages import OpError, Part
 from tests.integration.certificates import make_authority
 from tests.integration.object_servers import folder_store, raw_server
 
+pytestmark = pytest.mark.ci
+
 MIB = 1024 * 1024
 LIMIT_S = 30.0
 SIGNATURE = "S3cr3tS1gnatur3"

@@ -3,8 +3,12 @@
 import asyncio
 import re
 
+import pytest
+
 from tests.integration.runners.minimal_runner import SCRIPT, minimal_runner
 from tests.integration.runners.stand_in_gateway import WAIT_S, stand_in
+
+pytestmark = pytest.mark.ci
 
 JOB = "0197c0de-0000-7000-8000-000000000001"
 

@@ -11,6 +11,8 @@ from tests.integration.runners.minimal_runner import minimal_runner
 from tests.integration.runners.runner_fabric import ORG, fabric_of
 from tests.integration.runners.stand_in_gateway import stand_in
 
+pytestmark = pytest.mark.ci
+
 WORKSPACE = "remotion.workspace-session"
 IMAGE = "sha256:" + "ab" * 32
 

@@ -6,6 +6,8 @@ import rota
 from tests.integration.runners.local_apps import COMPILE, TONE, local_app
 from tests.integration.runners.test_local_workspaces import TINY, bubblewrap  # noqa: F401 - a fixture
 
+pytestmark = pytest.mark.ci
+
 SPEC = {"requested": {"durationSec": 4, "width": 128, "height": 72}}
 
 

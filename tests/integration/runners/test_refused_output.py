@@ -18,6 +18,8 @@ from rota.runners.client.io.session import SessionServices
 from rota.runners.gateway.io.usage import UsageRecorder
 from tests.integration.runners.gateways import ACME, NO_POLLING, TOKEN, Engine, Runner, connected, gateway, pair
 
+pytestmark = pytest.mark.ci
+
 MEDIA = b"a film" * 1000
 
 

@@ -10,6 +10,8 @@ from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.runner_fabric import fabric_of
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 
 async def test_a_refused_bubblewrap_runner_is_explained_on_both_sides(migrated_dsn, tmp_path):
     environ = await asyncio.to_thread(environ_for, "bubblewrap")

@@ -22,6 +22,8 @@ from tests.integration.programs import ROTA, nothing_runs, running
 from tests.integration.runners.stand_in_gateway import Connection, StandIn, stand_in
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 JOB = "0197c0de-0000-7000-8000-000000000001"
 PATHS = {"PYTHONPATH": os.environ.get("PYTHONPATH", "")}
 

@@ -8,6 +8,8 @@ import pytest
 from tests.integration.programs import ROTA, run_rota, running
 from tests.integration.runners.gateways import ACME, WAIT_S, Engine, gateway
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def replica(migrated_dsn):

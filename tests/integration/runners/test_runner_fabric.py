@@ -26,6 +26,8 @@ from tests.integration.runners.minimal_runner import minimal_runner
 from tests.integration.runners.stand_in_gateway import WAIT_S, stand_in
 from tests.runner_media import FakeMediaFactory
 
+pytestmark = pytest.mark.ci
+
 CAPABILITIES = Capabilities(
     protocol_version="1.0", agent_version="1.0", os="linux", arch="amd64", slots=1, container="none",
     runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),

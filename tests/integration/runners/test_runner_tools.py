@@ -8,6 +8,8 @@ import rota
 from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.runner_fabric import fabric_of
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = '#!/bin/sh\n[ "$1" = -version ] && echo ffmpeg version 1 && exit\necho Assertion failed >&2; kill -ABRT $$\n'
 ARGV = ["-f", "lavfi", "-i", "sine", "out.wav"]
 

@@ -5,11 +5,14 @@ import json
 import os
 from typing import Any
 
+import pytest
 from typer.testing import CliRunner
 
 from rota.cli.main import app
 from rota.runners.gateway.io.main import Replica
 from tests.integration.runners.gateways import ACME, TOKEN, WAIT_S, Engine, connected, gateway, pair
+
+pytestmark = pytest.mark.ci
 
 
 async def run_json(dsn: str, *words: str, token: str | None = TOKEN) -> Any:

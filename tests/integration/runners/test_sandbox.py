@@ -18,6 +18,8 @@ from rota.settings import Settings
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import Found, found_tools
 
+pytestmark = pytest.mark.ci
+
 PYTHON = os.path.realpath(sys.executable)
 GENEROUS = Limits(cpu_s=60, file_bytes=1 << 30, memory_bytes=8 << 30)
 

@@ -21,6 +21,8 @@ from tests.integration.runners.workspace_deployment import WAIT_S, deploy, until
 from tests.pages import ROOT, blocks_of
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.soak
+
 YEAR_S = 365 * 24 * 3600
 CRASHING = """
 import asyncio, pathlib, rota

@@ -9,6 +9,8 @@ from rota.objects.io.from_settings import folder_of
 from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.runner_fabric import fabric_of
 
+pytestmark = pytest.mark.soak
+
 WAIT_S = 60.0
 OUTCOME = """
     SELECT j.state, r.failure_class, r.failure_code FROM rota.ended_jobs j JOIN rota.runner_jobs r ON r.job_id = j.id

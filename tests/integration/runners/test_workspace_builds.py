@@ -13,6 +13,8 @@ from rota.queue.history.retry_plan import StepChoice
 from tests.integration.runners.local_apps import WAIT_S, local_app, runtime_settings
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 TOO_MUCH = "truncate -s 1T sparse"
 DIGEST = (
     """node -p 'b=fs.readFileSync("footage"); b.length+require("crypto").createHash("md5").update(b).digest("hex")'"""

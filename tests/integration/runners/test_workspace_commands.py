@@ -15,6 +15,8 @@ from rota.runners.workspaces.runtime import ContainerLimits
 from tests.integration.object_servers import small_disk
 from tests.integration.runners.workspace_ops import LIMIT_S, MIB, file_workspaces, workspaces  # noqa: F401
 
+pytestmark = pytest.mark.ci
+
 
 def processes_with(word):
     return [found for found in psutil.process_iter(["cmdline"]) if word in " ".join(found.info["cmdline"] or ())]

@@ -18,6 +18,8 @@ from rota.runners.messages import OpError
 from tests.integration.object_servers import raw_server
 from tests.integration.runners.workspace_ops import MIB, file_workspaces  # noqa: F401
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def workspace(file_workspaces):

@@ -12,6 +12,8 @@ from tests.integration.runners.local_apps import local_app, runtime_settings
 from tests.integration.runners.workspace_ops import file_workspaces  # noqa: F401
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.ci
+
 COMPOSED, DECOMPOSED = "caf\u00e9", "cafe\u0301"
 
 

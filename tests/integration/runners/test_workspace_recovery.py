@@ -11,6 +11,8 @@ from tests.integration.programs import ROTA, running
 from tests.integration.runners.workspace_deployment import WAIT_S, deploy, until
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 HANGS_ONCE = json.dumps(
     {
         "scripts": {

@@ -23,6 +23,8 @@ from tests.integration.runners.test_workspace_commands import first_process_arou
 from tests.integration.runners.workspace_ops import LIMIT_S
 from tests.workspace_image import environ_for, runtime_environ  # noqa: F401
 
+pytestmark = pytest.mark.ci
+
 WORKSPACE = "remotion.workspace-session"
 FIXTURES = Path(__file__).parents[2] / "protocol" / "fixtures" / "runners"
 

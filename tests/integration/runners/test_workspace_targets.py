@@ -10,6 +10,8 @@ from rota.runners.gateway.io.devices import Devices
 from tests.integration.runners.runner_fabric import ORG, fabric_of
 from tests.workspace_image import environ_for
 
+pytestmark = pytest.mark.soak
+
 WAIT_S = 120
 JOBS = """
     SELECT j.place, r.idempotency_key FROM rota.runner_jobs r JOIN rota.jobs j ON j.id = r.job_id ORDER BY j.created_at

@@ -8,6 +8,8 @@ import os
 import psycopg
 import pytest
 
+pytestmark = pytest.mark.ci
+
 JOBS = int(os.environ.get("ROTA_DEV_DEMAND_JOBS", "20000"))
 # Each page holds few jobs, so that reading all of them costs at least twice the limit of the tests.
 FILL = """

@@ -39,6 +39,8 @@ from tests.integration.slots.real_exec_server import real_exec_server, running
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 GUIDE = ROOT / "docs/guide/exec-servers.md"
 BALANCERS = ROOT / "deploy/balancers"
 SLEEPER = """

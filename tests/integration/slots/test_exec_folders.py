@@ -4,6 +4,8 @@ import pytest
 
 from tests.integration.programs import ROTA, run_rota, running
 
+pytestmark = pytest.mark.soak
+
 CONFIG = """
 [server]
 scratch = "{prefix}scratch"

@@ -17,6 +17,8 @@ from tests.integration.slots.test_exec_guide import PAGE, example_config
 from tests.integration.slots.test_legacy import client_of
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 DAMAGED_PDF = b"""%PDF-1.4
 1 0 obj << /Type /Catalog /Pages 2 0 R >> endobj
 2 0 obj << /Type /Pages /Kids [3 0 R] /Count 1 >> endobj

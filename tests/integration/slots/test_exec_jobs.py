@@ -24,6 +24,8 @@ from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, h
 from tests.integration.slots.real_exec_server import real_exec_server
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 COMMANDS = {"cat": cat, "say": say, "fail": fail, "hang": hang}
 WAIT_S = 60.0
 """Generous: only a failing test waits that long."""

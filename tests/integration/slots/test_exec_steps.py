@@ -13,6 +13,8 @@ from tests.integration.slots.real_exec_server import real_exec_server, running, 
 from tests.integration.slots.test_exec_jobs import WAIT_S, bench_of
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 SERVICES = """
 [waitgroups.all]
 processes = 1

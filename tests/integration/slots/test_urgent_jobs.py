@@ -8,6 +8,8 @@ import rota
 from tests.integration.slots.real_exec_server import real_exec_server
 from tests.integration.slots.test_exec_jobs import WAIT_S, bench_of
 
+pytestmark = pytest.mark.ci
+
 SERVICES = """
 [waitgroups.all]
 processes = 1

@@ -6,6 +6,8 @@ import rota
 from tests.integration.steps.again_program import raising, returning
 from tests.integration.worker.test_worker import NEVER_S, bench, sleepy, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench", "sleepy"]  # fixtures
 
 

@@ -8,6 +8,8 @@ import rota
 from tests.integration.steps import saga_program as program
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 SUSPENDED = "SELECT count(*) FROM rota.open_jobs WHERE state = 'queued' AND run_after > now() + interval '10 minutes'"

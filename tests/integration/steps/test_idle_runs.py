@@ -18,6 +18,8 @@ from tests.integration.steps import waiting_program as program
 from tests.integration.steps.waiting_program import behind_a_future
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 

@@ -9,6 +9,8 @@ from rota.queue.steps import NEVER
 from tests.integration.steps import steps_program as program
 from tests.integration.worker.test_worker import bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 PLACES = {

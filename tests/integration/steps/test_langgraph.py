@@ -5,8 +5,12 @@ import shutil
 import signal
 from pathlib import Path
 
+import pytest
+
 import rota
 from tests.integration.programs import ROTA, WAIT_S, running, until
+
+pytestmark = pytest.mark.soak
 
 
 async def test_a_graph_waits_in_a_node_and_repeats_no_step(tmp_path, migrated_dsn, psql):

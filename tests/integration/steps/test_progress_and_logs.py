@@ -9,6 +9,8 @@ from rota.queue.steps import STEPS_MAX
 from tests.integration.steps import interrupted_program as program
 from tests.integration.worker.test_worker import bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 INTERRUPTIONS = {"dies": {"isolation": "process"}, "times out": {"timeout_s": 1}, "stalls": {"lease_s": 1.5}}

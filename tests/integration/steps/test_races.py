@@ -10,6 +10,8 @@ from rota.queue.steps import NEVER
 from tests.integration.steps import races_program as program
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 

@@ -20,6 +20,8 @@ from tests.integration.programs import run
 from tests.integration.steps import interrupted_program as program
 from tests.integration.worker.test_worker import bench, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 BOOK = "INSERT INTO ledger VALUES (1)"

@@ -1,7 +1,11 @@
 """Signals that a job never waits for."""
 
+import pytest
+
 from rota.steps import replay
 from tests.integration.worker.test_worker import WAIT_S, bench, working
+
+pytestmark = pytest.mark.ci
 
 __all__ = ["bench"]  # a fixture
 

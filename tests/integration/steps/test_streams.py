@@ -12,6 +12,8 @@ from tests.integration.programs import run_rota
 from tests.integration.steps import streams_program as program
 from tests.integration.worker.test_worker import WAIT_S, bench, until, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 PLACES = {

@@ -16,6 +16,8 @@ from tests.integration.steps import tries_program as program
 from tests.integration.steps.test_isolations import lines, result_of
 from tests.integration.worker.test_worker import bench, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 

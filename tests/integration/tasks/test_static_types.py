@@ -16,7 +16,7 @@ LINES = PROGRAM.read_text().splitlines()
 REJECTED = {number for number, line in enumerate(LINES, 1) if line.endswith("# rejected")}
 
 # Without a cache, a checker reads all of Rota and its dependencies.
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(900)]
 
 
 def output_of(*command):

@@ -16,6 +16,8 @@ from rota.testing import drain
 from rota.webhooks.io.client import SQL
 from tests.integration.webhooks.receivers import drained, eventually, make_app, reach, sql, working
 
+pytestmark = pytest.mark.ci
+
 EMIT_MANY = "SELECT count(rota.emit_event('ping', to_jsonb(n))) FROM generate_series(1, $1) AS n"
 BACKING_OFF = "SELECT 1 FROM rota.webhook_targets WHERE backoff_until > now() + '10 min'"
 

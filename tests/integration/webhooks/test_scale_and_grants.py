@@ -11,6 +11,8 @@ from rota.webhooks.io.housekeeping import Housekeeping
 from tests.integration.project.roles import current_grants
 from tests.integration.webhooks.receivers import drained, eventually, make_app, reach, sql, working
 
+pytestmark = pytest.mark.ci
+
 BACKLOG = 2000
 ROWS_READ = """
 SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class WHERE relnamespace = 'rota'::regnamespace

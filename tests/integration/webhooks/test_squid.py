@@ -18,6 +18,8 @@ from tests.integration.webhooks.test_sender import FakeResolver, post, post_each
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 NAMES = "acl listed dstdomain -n hooks.test\nhttp_access deny !listed"
 PASSWORD = """
 auth_param basic program /bin/sh FOLDER/login

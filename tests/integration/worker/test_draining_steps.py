@@ -8,6 +8,8 @@ import rota
 from rota.testing import drain
 from tests.integration.steps import steps_program
 
+pytestmark = pytest.mark.ci
+
 DAY_S = 86400
 
 

@@ -24,6 +24,8 @@ from rota.queue.job import ClaimRequest, JobRow, State
 from tests.integration.worker import flow_program
 from tests.integration.worker.test_worker import NEVER_S, Bench, made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 
 

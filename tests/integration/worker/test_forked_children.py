@@ -14,7 +14,7 @@ from rota.io import sync_bridge
 from tests.integration.programs import ROTA, WAIT_S, running, until
 from tests.integration.worker.test_isolation import has_exited
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="children are forked only on Linux")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(sys.platform != "linux", reason="children are forked only on Linux")]
 
 PROGRAM = """
 import asyncio, os, random, signal, socket, subprocess, threading, time, uuid

@@ -22,6 +22,8 @@ from rota.settings import Settings
 from rota.worker.io import pruner
 from tests.integration.worker.history_program import Order, talk
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
 

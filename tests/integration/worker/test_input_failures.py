@@ -6,6 +6,8 @@ import pytest
 
 import rota
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 
 

@@ -16,6 +16,8 @@ from rota.worker.io.execution.job_run import Stopped
 from tests.integration.worker import connection_program
 from tests.poolers import pgbouncer
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 LIMITS = (
     "SELECT current_setting('statement_timeout'), current_setting('lock_timeout'), "

@@ -11,6 +11,8 @@ from rota.queue.io.store import Store
 from rota.queue.monitor.io.conditions import check_conditions
 from tests.integration.console.running_worker import working
 
+pytestmark = pytest.mark.ci
+
 MUTEX = rota.KeyLimit("shop", concurrency=1)
 
 

@@ -1,11 +1,15 @@
 """A worker died during a job's last try, and the only live server has another role."""
 
+import pytest
+
 import rota
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, State
 from tests.integration.runners.test_runner_why import checks, run_json
 from tests.integration.worker.test_worker import made_bench, until, working
+
+pytestmark = pytest.mark.ci
 
 
 def declare(app: rota.App) -> None:

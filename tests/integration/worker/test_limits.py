@@ -18,6 +18,8 @@ from rota.worker.claiming.io import driver
 from rota.worker.claiming.io.claimer import Claimer
 from tests.integration.worker.test_worker import Bench, made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 CLAIMERS = 6
 LEASE_S = 300.0
 TENANTS = ("a", "b", "c", "d", None)

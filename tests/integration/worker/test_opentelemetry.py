@@ -12,6 +12,8 @@ from psycopg.conninfo import conninfo_to_dict
 from tests.integration.collectors import attributes, otlp_server
 from tests.integration.programs import ROTA, run, running, until
 
+pytestmark = pytest.mark.ci
+
 AGENT = Path(sys.executable).with_name("opentelemetry-instrument")
 PRODUCER, CONSUMER, ERROR = 4, 5, 2
 TASKS = """

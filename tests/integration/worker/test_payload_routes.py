@@ -15,6 +15,8 @@ from tests.integration.worker import payload_program
 from tests.integration.worker.payload_program import Draft, Page
 from tests.integration.worker.test_worker import made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 120.0
 
 

@@ -22,6 +22,8 @@ from rota.worker.io import completer as completer_module
 from rota.worker.io.completer import Completer
 from tests.integration.worker.test_worker import NEVER_S, made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 FOREVER_S = 1e6
 LEASED = "SELECT count(*) FROM rota.jobs WHERE state = 'leased'"
 

@@ -6,6 +6,8 @@ from rota.worker.claiming import prefetch
 from tests.integration.worker.test_prefetch import FOREVER_S
 from tests.integration.worker.test_worker import made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.mark.parametrize("enabled", [True, False])
 async def test_a_backlog_is_prefetched_unless_the_setting_is_off(migrated_dsn, monkeypatch, enabled):

@@ -7,6 +7,8 @@ import pytest
 from tests.integration.programs import ROTA, running, until
 from tests.postgres_servers import Psql
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = """
 import pathlib, threading
 import rota

@@ -10,6 +10,8 @@ import pytest
 
 from tests.integration.programs import ROTA, running, until
 
+pytestmark = pytest.mark.ci
+
 ISOLATIONS = ("coroutine", "thread", "process")
 PROGRAM = """
 import asyncio, json, logging, logging.config, os, signal, sys

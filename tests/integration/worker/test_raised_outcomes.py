@@ -12,6 +12,8 @@ from rota.testing import in_memory
 from tests.integration.worker import raising_program as program
 from tests.integration.worker.test_worker import bench, working
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["bench"]  # a fixture
 
 OPTIONS = {"max_tries": 5, "retry": rota.Fixed(3600), "limit": 1, **program.RULES}

@@ -2,7 +2,11 @@
 
 import asyncio
 
+import pytest
+
 import rota
+
+pytestmark = pytest.mark.soak
 
 
 async def test_a_backlog_continues_without_a_poll(migrated_dsn):

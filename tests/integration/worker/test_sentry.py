@@ -11,6 +11,8 @@ from tests.claims import AS_WORKER
 from tests.integration.collectors import sentry_server
 from tests.integration.programs import ROTA, running, until
 
+pytestmark = pytest.mark.ci
+
 PROGRAM = """
 import asyncio, logging, os, sys, threading
 import rota, sentry_sdk

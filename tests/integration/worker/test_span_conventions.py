@@ -3,7 +3,11 @@
 import json
 import sys
 
+import pytest
+
 from tests.integration.programs import run
+
+pytestmark = pytest.mark.ci
 
 PROGRAM = """
 import asyncio, json

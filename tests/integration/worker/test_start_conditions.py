@@ -18,6 +18,8 @@ from rota.worker.claiming.io import condition_loop
 from tests.integration.console.running_worker import working
 from tests.integration.programs import ROTA, running
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 async def app(migrated_dsn):

@@ -16,6 +16,8 @@ from tests.integration.slots.real_exec_server import real_exec_server, slots_in_
 from tests.integration.worker.test_prefetch import LEASED, prefetch_once
 from tests.integration.worker.test_worker import WAIT_S, made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 FOREVER_S = 3600
 
 

@@ -15,6 +15,8 @@ from rota.queue.job import NewJob, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from tests.integration.worker.test_worker import made_bench, until, working
 
+pytestmark = pytest.mark.ci
+
 FOREVER_S = 3600
 LIMIT_S = 2.0
 """Long enough for a handler that has been called to reach its first lines, also on a busy machine."""

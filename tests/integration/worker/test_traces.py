@@ -8,7 +8,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.integration.programs import clean_environment, running, until
+
+pytestmark = pytest.mark.soak
 
 PROGRAM = """
 import asyncio

@@ -12,6 +12,8 @@ import rota
 from rota.settings import Settings
 from tests.claims import AS_WORKER
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
 

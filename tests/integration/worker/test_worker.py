@@ -31,6 +31,8 @@ from rota.worker.io import worker as worker_module
 from rota.worker.io.execution.job_run import FORKED_EXIT
 from tests.postgres_servers import DEFAULT_SERVER
 
+pytestmark = pytest.mark.ci
+
 WAIT_S = 60.0
 """Generous, because only a failing test waits this long."""
 SOON_S = 10.0

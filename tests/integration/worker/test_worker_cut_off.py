@@ -4,11 +4,15 @@ import asyncio
 import sys
 import textwrap
 
+import pytest
+
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
 from rota.queue.job import NewJob
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.integration.programs import clean_environment
+
+pytestmark = pytest.mark.ci
 
 PROGRAM = """
 import asyncio, contextlib, sys, threading

@@ -30,6 +30,8 @@ from tests.integration.runners.containers.runtimes import sandbox_of, settings_f
 from tests.integration.runners.local_apps import local_app
 from tests.workspace_image import configure_client, default_image, environ_for
 
+pytestmark = pytest.mark.ci
+
 BUILD_S = 280
 USE_TEMPLATE = f"cd /tmp && cp -RP {TEMPLATES}/greeting/. . && npm run --silent build"
 

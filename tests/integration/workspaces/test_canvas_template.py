@@ -13,6 +13,8 @@ from rota.runners.workspaces.runtime import TEMPLATES
 from tests.integration.programs import run
 from tests.workspace_image import default_image
 
+pytestmark = pytest.mark.ci
+
 FLAG = """
 import { composition, tone } from "rota-canvas";
 

@@ -16,6 +16,8 @@ from rota.runners.workspaces.io.oci import OciRuntime
 from rota.runners.workspaces.runtime import ContainerLimits
 from tests.integration.programs import run_rota
 
+pytestmark = pytest.mark.ci
+
 OWN_ID = f"sha256:{'d' * 64}"
 DOCKER = f"""#!/bin/sh
 echo "$@" >>"$0.calls"

@@ -8,6 +8,8 @@ from rota.console.accounts.io.store import Accounts
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, PASSWORD, check_page, update_now
 
+pytestmark = pytest.mark.ci
+
 
 async def log_in(page, name, password):
     await page.get_by_label("Name").fill(name)

@@ -14,6 +14,8 @@ import pytest
 from tests.integration.programs import ROTA, WAIT_S, clean_environment, run
 from tests.integration.rota_calls import folder, refused, rota
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["folder", "rota"]
 
 PASSWORD = "crème brûlée"

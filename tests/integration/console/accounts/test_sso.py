@@ -22,9 +22,12 @@ from tests.integration.console.browser import expect
 from tests.integration.console.sites import PASSWORD, PREFIX, check_page, text_of
 
 # The provider uses parts of Authlib's server that are deprecated.
-pytestmark = pytest.mark.filterwarnings(
-    "ignore::authlib.deprecate.AuthlibDeprecationWarning", "ignore:get_jwt_config:DeprecationWarning"
-)
+pytestmark = [
+    pytest.mark.ci,
+    pytest.mark.filterwarnings(
+        "ignore::authlib.deprecate.AuthlibDeprecationWarning", "ignore:get_jwt_config:DeprecationWarning"
+    ),
+]
 
 SECRET = "client-secret+/%41:="
 

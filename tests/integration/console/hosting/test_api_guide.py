@@ -7,11 +7,15 @@ import shutil
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.integration.console.hosting.servers import console_process
 from tests.integration.console.sites import PASSWORD
 from tests.integration.programs import run
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import unavailable
+
+pytestmark = pytest.mark.soak
 
 
 def test_the_examples_run_and_the_error_is_the_documented_one(tmp_path, migrated_dsn, psql):

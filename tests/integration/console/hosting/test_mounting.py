@@ -16,6 +16,8 @@ from tests.integration.console.hosting.servers import client, listening, new_pag
 from tests.integration.console.sites import PASSWORD
 from tests.integration.contrib.django_project import SITE, environment, run
 
+pytestmark = pytest.mark.ci
+
 FASTAPI = """
 import rota
 from fastapi import FastAPI

@@ -26,6 +26,8 @@ from tests.integration.console.sites import PASSWORD
 from tests.integration.programs import ROTA, run, run_rota, until
 from tests.pages import ROOT, blocks_of
 
+pytestmark = pytest.mark.ci
+
 FORWARDED = {
     "X-Forwarded-For": "192.0.2.1, 198.51.100.7",
     "X-Forwarded-Proto": "https",

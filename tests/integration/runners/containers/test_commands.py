@@ -11,6 +11,8 @@ import pytest
 from rota.runners.failures import OpFailure
 from tests.integration.runners.containers.runtimes import LIMITS, Result, cancel, names_in, until
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.mark.matrix
 async def test_exit_codes_and_arguments_arrive_unchanged(sandbox):

@@ -11,6 +11,8 @@ import pytest
 from rota.runners.workspaces.frames import ENVIRONMENT
 from tests.integration.runners.containers.runtimes import LIMITS, MIB, Result, cancel, sandbox_of, until
 
+pytestmark = pytest.mark.ci
+
 FORK_UNTIL_REFUSED = "$| = 1; while ($n < 200 and defined($pid = fork)) { $pid or sleep, exit; $n++ } print $n;"
 
 

@@ -18,6 +18,8 @@ from rota.settings import Settings
 from tests.integration.runners.containers.runtimes import LIMITS, WITHOUT_CGROUPS, runtime_named, settings_for
 from tests.postgres_servers import unavailable
 
+pytestmark = pytest.mark.ci
+
 DIGEST = "sha256:" + "0" * 64
 
 

@@ -12,6 +12,8 @@ from tests.docker.engines import OWN_ENGINE
 from tests.integration.runners.containers.runtimes import names_in, sandbox_of, until
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.soak
+
 OWNER = """
 import asyncio, os, pathlib, sys
 from tests.integration.runners.containers.runtimes import runtime_named, sandbox_of

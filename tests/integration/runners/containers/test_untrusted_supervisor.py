@@ -14,6 +14,8 @@ from rota.runners.workspaces.io import container, supervisor
 from rota.runners.workspaces.io.container import SupervisedContainer
 from tests.integration.runners.containers.runtimes import Sandbox, cancel
 
+pytestmark = pytest.mark.ci
+
 
 def frame(kind, payload):
     return frames.HEADER.pack(kind, len(payload)) + payload
