@@ -30,9 +30,13 @@ async def run_program(venv: Path, program: Path, *args: str, name: str, timeout_
     # Some peers do not remove their temporary files, so they get a TMPDIR that is deleted afterwards.
     with tempfile.TemporaryDirectory(prefix="rota-peer-") as folder:
         process = await asyncio.create_subprocess_exec(
-            venv / "bin" / "python", program, *args, env={**os.environ, "TMPDIR": folder},
-            stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-        )  # fmt: skip
+            venv / "bin" / "python",
+            program,
+            *args,
+            env={**os.environ, "TMPDIR": folder},
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+        )
         try:
             out, err = await asyncio.wait_for(process.communicate(), timeout_s)
         except TimeoutError:

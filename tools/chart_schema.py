@@ -18,9 +18,17 @@ Schema = dict[str, Any]
 
 NAME: Final = "deploy/helm/rota/values.schema.json"
 SECRETS: Final = (
-    "exec_token", "gateway_token", "gateway_key", "runner_credential", "metrics_token", "objects_key_id",
-    "objects_secret", "objects_session_token", "console_oidc_client_secret", "webhook_proxy",
-)  # fmt: skip
+    "exec_token",
+    "gateway_token",
+    "gateway_key",
+    "runner_credential",
+    "metrics_token",
+    "objects_key_id",
+    "objects_secret",
+    "objects_session_token",
+    "console_oidc_client_secret",
+    "webhook_proxy",
+)
 REFUSED: Final = {
     **{name: f"use secrets.{name}" for name in SECRETS},
     **dict.fromkeys((*DATABASE_TABLES, *DATABASE_TABLES.values(), "database"), "use database or databases"),
@@ -190,9 +198,13 @@ def pod_definitions() -> dict[str, Schema]:
     )
     number, flag, name, table = (nullable(item) for item in (whole(0, 2**31 - 1), BOOLEAN, TEXT, ANY_MAP))
     identity = {
-        "runAsNonRoot": flag, "runAsUser": number, "runAsGroup": number, "seccompProfile": table,
-        "seLinuxOptions": table, "appArmorProfile": table,
-    }  # fmt: skip
+        "runAsNonRoot": flag,
+        "runAsUser": number,
+        "runAsGroup": number,
+        "seccompProfile": table,
+        "seLinuxOptions": table,
+        "appArmorProfile": table,
+    }
     count = {**text("[0-9]{1,3}%"), "type": ["integer", "string"], "minimum": 0}
     probe = record(
         initialDelaySeconds=whole(0), periodSeconds=whole(1), timeoutSeconds=whole(1), failureThreshold=whole(1)
@@ -342,9 +354,13 @@ def schema() -> Schema:
     pod = job | {"replicas": whole(0), "terminationGracePeriodSeconds": whole(1)}
     deployment = pod | {"strategy": record(type=one_of("RollingUpdate", "Recreate"), rollingUpdate=ANY_MAP)}
     scaling = {
-        "enabled": BOOLEAN, "minReplicas": whole(0), "maxReplicas": whole(1), "pollingInterval": whole(1),
-        "cooldownPeriod": whole(0), "behavior": record(scaleUp=ANY_MAP, scaleDown=ANY_MAP),
-    }  # fmt: skip
+        "enabled": BOOLEAN,
+        "minReplicas": whole(0),
+        "maxReplicas": whole(1),
+        "pollingInterval": whole(1),
+        "cooldownPeriod": whole(0),
+        "behavior": record(scaleUp=ANY_MAP, scaleDown=ANY_MAP),
+    }
     worker = record(
         **deployment,
         roles=list_of(text(role), at_least=1) | {"uniqueItems": True},

@@ -73,8 +73,10 @@ async def fill(dsn: str, *, ended: int, queued: int, users: int = 0) -> None:
     began = time.monotonic()
 
     def progress(what: str) -> None:
-        print(f"loading {ended:,} ended and {queued:,} queued jobs: {what} ({time.monotonic() - began:.0f} s)",
-              file=sys.stderr)  # fmt: skip
+        print(
+            f"loading {ended:,} ended and {queued:,} queued jobs: {what} ({time.monotonic() - began:.0f} s)",
+            file=sys.stderr,
+        )
 
     async with asyncpg.create_pool(dsn, min_size=2, max_size=2, server_settings=settings) as pool:
         indexes = await pool.fetch(_INDEXES)

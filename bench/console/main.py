@@ -39,13 +39,23 @@ LINES: Final = (
     _growth("queue count", "renewing the shared count of the queue", target=False),
     _growth("first rollup", "the first rollup, once after an upgrade", target=False),
     *(
-        Line("drain", f"{label} : without statistics", key, f"{key}_without",
-             target=Target(f"{label} / without statistics", 0.9))
+        Line(
+            "drain",
+            f"{label} : without statistics",
+            key,
+            f"{key}_without",
+            target=Target(f"{label} / without statistics", 0.9),
+        )
         for key, _, _, label in DRAINS
     ),
-    Line("consoles", f"drain beside {CONSOLES} consoles : none", "consoles", "drain",
-         target=Target("drain beside consoles / alone", 0.95)),
-)  # fmt: skip
+    Line(
+        "consoles",
+        f"drain beside {CONSOLES} consoles : none",
+        "consoles",
+        "drain",
+        target=Target("drain beside consoles / alone", 0.95),
+    ),
+)
 
 
 def parse(args: Sequence[str]) -> argparse.Namespace:

@@ -83,9 +83,17 @@ async def roll_up_s(dsn: str) -> float:
 
 async def _commands(dsn: str, job_id: str, result_file: Path) -> dict[str, list[float]]:
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "bench.console.commands", dsn, job_id, result_file, cwd=Path(__file__).parents[2],
-        stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "bench.console.commands",
+        dsn,
+        job_id,
+        result_file,
+        cwd=Path(__file__).parents[2],
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.DEVNULL,
+        stderr=asyncio.subprocess.PIPE,
+    )
     _, errors = await process.communicate()
     if process.returncode:
         raise NotMeasured(f"a command failed: {errors.decode()[-1500:]}")

@@ -46,9 +46,20 @@ class Site:
 async def running_site(dsn: str) -> AsyncIterator[Site]:
     """Serves the console on a free loopback port."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "rota.cli.main", "console", "--host", "127.0.0.1", "--port", "0", "--dsn", dsn,
-        stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.DEVNULL,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "rota.cli.main",
+        "console",
+        "--host",
+        "127.0.0.1",
+        "--port",
+        "0",
+        "--dsn",
+        dsn,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.DEVNULL,
+    )
     database = Database(Target(dsn), size=1)
     try:
         assert process.stdout is not None

@@ -106,7 +106,9 @@ LINES: Final = (
     *_with_peers(
         "enqueue",
         _enqueue(
-            "app.sync.enqueue : INSERT into Rota's table, autocommit", "rota", "bare_same",
+            "app.sync.enqueue : INSERT into Rota's table, autocommit",
+            "rota",
+            "bare_same",
             Target("enqueue / INSERT into the same table", 0.8),
         ),
     ),
@@ -132,15 +134,18 @@ LINES: Final = (
     *_celery_on_rota("chain", 0.55),
     _switched("chord", "tasks of a chord", 0.8),
     *_celery_on_rota("chord"),
-)  # fmt: skip
+)
 
 
 def parse(args: Sequence[str]) -> argparse.Namespace:
     """Parses the command line and exits if it is invalid."""
     parser = rounds.make_parser(
-        "everyday", __doc__, list(WORKLOADS), rounds="number of rounds (default: 3)",
+        "everyday",
+        __doc__,
+        list(WORKLOADS),
+        rounds="number of rounds (default: 3)",
         peers=f"also run {', '.join(PEERS)} (the default, except with --quick or --systems)",
-    )  # fmt: skip
+    )
     parser.add_argument(
         "--systems", nargs="+", choices=SYSTEMS, metavar="NAME", help=f"run only some of {' '.join(SYSTEMS)}"
     )

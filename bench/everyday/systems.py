@@ -90,15 +90,17 @@ SYSTEMS: Final = {
     "bare_commit": System("bare", "", _RAW_JOBS, 0, "commit"),
     "pgqueuer": System("pgqueuer", "", "SELECT count(*) FROM pgqueuer", 6000),
     "procrastinate": System(
-        "procrastinate", "procrastinate --app={module}.app worker --concurrency={slots}",
-        "SELECT count(*) FROM procrastinate_jobs WHERE status <> 'succeeded'", 1000,
+        "procrastinate",
+        "procrastinate --app={module}.app worker --concurrency={slots}",
+        "SELECT count(*) FROM procrastinate_jobs WHERE status <> 'succeeded'",
+        1000,
     ),
     "celery": _CELERY,
     "celery_tasks": replace(_CELERY, program="celery_tasks", variant="redis"),
     "dramatiq": System(
         "dramatiq", "dramatiq {module} --processes=1 --threads={slots}", "HLEN dramatiq:default.msgs", 6000
     ),
-}  # fmt: skip
+}
 
 
 def install_peers() -> None:

@@ -25,11 +25,17 @@ def backlog(medians: Mapping[str, float], sizes: Sequence[int]) -> str:
         if values := _under(f"backlog.{size}.{limit}", medians):
             rows.append(
                 [
-                    str(size), str(limit), f"{values['rate']:,.0f}", f"{values['ratio']:.2f}",
-                    verdict(values["ratio"], values["cpu_percent"]), f"{values['cpu_percent']:.0f}%",
-                    f"{values['database_ms']:.2f} ms", f"{values['worker_ms']:.2f} ms", f"{values['connections']:.0f}",
+                    str(size),
+                    str(limit),
+                    f"{values['rate']:,.0f}",
+                    f"{values['ratio']:.2f}",
+                    verdict(values["ratio"], values["cpu_percent"]),
+                    f"{values['cpu_percent']:.0f}%",
+                    f"{values['database_ms']:.2f} ms",
+                    f"{values['worker_ms']:.2f} ms",
+                    f"{values['connections']:.0f}",
                 ]
-            )  # fmt: skip
+            )
     headings = ["Workers", "`limit`", "Jobs/s", "Ratio", f"≥ {TARGET}", "CPUs busy"]
     return _table([*headings, "Database CPU per job", "Worker CPU per job", "Connections"], rows)
 
@@ -45,12 +51,16 @@ def idle(medians: Mapping[str, float], sizes: Sequence[int]) -> str:
     """Returns the table of the cost of an idle worker, for the sizing page."""
     rows = [
         [
-            str(size), f"{values['database_ms']:.2f} ms/s", f"{values['worker_ms']:.1f} ms/s",
-            f"{values['connections']:.0f}", f"{values['rss_mb']:.0f} MB", f"{values['pss_mb']:.0f} MB",
+            str(size),
+            f"{values['database_ms']:.2f} ms/s",
+            f"{values['worker_ms']:.1f} ms/s",
+            f"{values['connections']:.0f}",
+            f"{values['rss_mb']:.0f} MB",
+            f"{values['pss_mb']:.0f} MB",
         ]
         for size in sizes
         if (values := _under(f"idle.{size}", medians))
-    ]  # fmt: skip
+    ]
     return _table(["Workers", "Database CPU", "Worker CPU", "Connections", "RSS", "PSS"], rows)
 
 
@@ -58,12 +68,15 @@ def arrivals(medians: Mapping[str, float], sizes: Sequence[int]) -> str:
     """Returns the table of the cost of jobs that arrive one at a time, for the sizing page."""
     rows = [
         [
-            str(size), f"{values['database_ms']:.1f} ms", f"{values['worker_ms']:.1f} ms",
-            f"{values['wait_p50_ms']:.1f} ms", f"{values['wait_p99_ms']:.0f} ms",
+            str(size),
+            f"{values['database_ms']:.1f} ms",
+            f"{values['worker_ms']:.1f} ms",
+            f"{values['wait_p50_ms']:.1f} ms",
+            f"{values['wait_p99_ms']:.0f} ms",
         ]
         for size in sizes
         if (values := _under(f"arrivals.{size}", medians))
-    ]  # fmt: skip
+    ]
     return _table(["Workers", "Database CPU per job", "CPU of all workers per job", "Wait, p50", "Wait, p99"], rows)
 
 

@@ -22,11 +22,17 @@ PLACES: Final = ("thread", "child")
 WAIT_S: Final = 120
 LINES: Final = [
     Line(
-        name, f"in a {place}, beside a script", f"{name}.{place}", f"{name}.script", unit=" ms", digits=1,
+        name,
+        f"in a {place}, beside a script",
+        f"{name}.{place}",
+        f"{name}.script",
+        unit=" ms",
+        digits=1,
         target=Target(f"{name} in a {place} / script", 1.05, below=True),
     )
-    for name in WORKLOADS for place in PLACES
-]  # fmt: skip
+    for name in WORKLOADS
+    for place in PLACES
+]
 
 
 class Project:
@@ -59,8 +65,9 @@ class Project:
             others = load.share(since)
         return [
             Sample(f"{name}.{place}", value, others)
-            for place, result in results.items() for name, value in json.loads(result).items()
-        ]  # fmt: skip
+            for place, result in results.items()
+            for name, value in json.loads(result).items()
+        ]
 
     async def _result(self, task: str, names: list[str]) -> str:
         job = await self._server.fetchval("SELECT id FROM rota.enqueue($1, $2)", task, json.dumps({"names": names}))

@@ -28,7 +28,10 @@ ALIASES: Final = {f"W{number}": name for number, name in enumerate(WORKLOADS, 1)
 LINES: Final = (
     Line("enqueue", "enqueue one at a time : raw INSERT", "one.rota", "one.raw"),
     Line(
-        "bulk", "bulk enqueue : COPY into the same table", "bulk.rota.described", "bulk.raw.rota",
+        "bulk",
+        "bulk enqueue : COPY into the same table",
+        "bulk.rota.described",
+        "bulk.raw.rota",
         target=Target("bulk enqueue / COPY into the same table", 0.5),
     ),
     Line("bulk", "bulk enqueue of prebuilt jobs : COPY into the same table", "bulk.rota.prepared", "bulk.raw.rota"),
@@ -40,16 +43,27 @@ LINES: Final = (
     Line("drain", "commits : raw loop", "drain_commits.rota", "drain_commits.raw", unit="/job", digits=4),
     Line("two_workers", "drain, two processes : raw loops", "drain_two.rota", "drain_two.raw"),
     Line(
-        "wake", "idle wake-up p50 : NOTIFY", "wake_p50.rota", "wake_p50.notify", unit="ms", digits=2,
+        "wake",
+        "idle wake-up p50 : NOTIFY",
+        "wake_p50.rota",
+        "wake_p50.notify",
+        unit="ms",
+        digits=2,
         target=Target("idle wake-up p50 in ms (below)", 5, of_ratio=False, below=True),
     ),
     Line("wake", "idle wake-up p99 : NOTIFY", "wake_p99.rota", "wake_p99.notify", unit="ms", digits=2),
     Line(
-        "history", "drain with finished jobs : plain drain", "drain_finished.rota", "drain.rota",
+        "history",
+        "drain with finished jobs : plain drain",
+        "drain_finished.rota",
+        "drain.rota",
         target=Target("drain beside finished jobs / of an empty table", 0.95),
     ),
     Line(
-        "history", "drain with future jobs : plain drain", "drain_future.rota", "drain.rota",
+        "history",
+        "drain with future jobs : plain drain",
+        "drain_future.rota",
+        "drain.rota",
         target=Target("drain beside future jobs / of an empty table", 0.9),
     ),
     Line("history", "drain with finished and future jobs : plain drain", "drain_history.rota", "drain.rota"),
@@ -57,42 +71,70 @@ LINES: Final = (
     Line("single_commits", "drain, one commit per job : raw loop", "drain_alone.rota_alone", "drain_alone.raw_alone"),
     Line("limits", "drain with a fleet limit and a rate limit : plain drain", "drain.rota_fleet", "drain.rota"),
     Line(
-        "limits", "drain, fair among 1,000 tenants : plain drain", "drain.rota_fair", "drain.rota",
+        "limits",
+        "drain, fair among 1,000 tenants : plain drain",
+        "drain.rota_fair",
+        "drain.rota",
         target=Target("fair drain / plain drain", 0.6),
     ),
-)  # fmt: skip
+)
 
 PEER_LINES: Final = (
     Line(
-        "enqueue", "enqueue one at a time : best peer", "one.rota", "one.best",
+        "enqueue",
+        "enqueue one at a time : best peer",
+        "one.rota",
+        "one.best",
         target=Target("enqueue one by one / best peer", 1),
     ),
     Line(
-        "bulk", "bulk enqueue : best peer", "bulk.rota.described", "bulk.best.described",
+        "bulk",
+        "bulk enqueue : best peer",
+        "bulk.rota.described",
+        "bulk.best.described",
         target=Target("bulk enqueue / best peer", 2),
     ),
     Line("drain", "drain : best peer", "drain.rota", "drain.best", target=Target("drain / best peer", 1.5)),
     Line(
-        "drain", "drain : best Python peer", "drain.rota", "drain.best_python",
+        "drain",
+        "drain : best Python peer",
+        "drain.rota",
+        "drain.best_python",
         target=Target("drain / best Python peer", 3),
     ),
     Line(
-        "two_workers", "drain, two processes : best peer", "drain_two.rota", "drain_two.best",
+        "two_workers",
+        "drain, two processes : best peer",
+        "drain_two.rota",
+        "drain_two.best",
         target=Target("by two / best peer", 1.1),
     ),
     Line(
-        "wake", "idle wake-up p50 : best peer", "wake_p50.rota", "wake_p50.best", unit="ms", digits=2,
+        "wake",
+        "idle wake-up p50 : best peer",
+        "wake_p50.rota",
+        "wake_p50.best",
+        unit="ms",
+        digits=2,
         target=Target("wake-up p50 / best peer", 1, below=True),
     ),
     Line(
-        "wake", "idle wake-up p99 : best peer", "wake_p99.rota", "wake_p99.best", unit="ms", digits=2,
+        "wake",
+        "idle wake-up p99 : best peer",
+        "wake_p99.rota",
+        "wake_p99.best",
+        unit="ms",
+        digits=2,
         target=Target("wake-up p99 / best peer", 2, below=True),
     ),
     Line(
-        "single_commits", "drain, one commit per job : best peer", "drain_alone.rota_alone", "drain_alone.best",
+        "single_commits",
+        "drain, one commit per job : best peer",
+        "drain_alone.rota_alone",
+        "drain_alone.best",
         target=Target("drain with each end a commit / best peer", 1.5),
     ),
-)  # fmt: skip
+)
 """Comparisons with the best peer, overall or among the Python peers. Each peer runs with its fastest settings."""
 
 COMMIT_PER_JOB_PEERS: Final = ("graphile_worker_alone", "procrastinate", "chancy", "oban")

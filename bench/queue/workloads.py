@@ -296,9 +296,15 @@ class Workloads:
 
 async def _start_host(adapter: str, role: str, dsn: str, *args: object, stdout: Any, stderr: Any) -> Process:
     return await asyncio.create_subprocess_exec(
-        *command(adapter), role, dsn, *map(str, args),
-        cwd=REPOSITORY, stdin=asyncio.subprocess.DEVNULL, stdout=stdout, stderr=stderr,
-    )  # fmt: skip
+        *command(adapter),
+        role,
+        dsn,
+        *map(str, args),
+        cwd=REPOSITORY,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=stdout,
+        stderr=stderr,
+    )
 
 
 async def _stop(process: Process) -> None:

@@ -47,9 +47,15 @@ class Child:
 async def child(role: str, parameters: dict[str, Any]) -> AsyncIterator[Child]:
     """Starts a process in the given role and kills it on exit."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "bench.runners.host", role, json.dumps(parameters),
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=REPOSITORY,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "bench.runners.host",
+        role,
+        json.dumps(parameters),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        cwd=REPOSITORY,
+    )
     started = Child(role, process)
     try:
         started.startup = await started.request("")

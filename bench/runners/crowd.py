@@ -29,10 +29,18 @@ HEARTBEAT_BUCKETS: Final = 100
 """The heartbeat interval is divided into this many buckets, and each runner sends its heartbeat in one of them."""
 LEASE_S: Final = 45.0
 CAPABILITIES: Final = {
-    "protocolVersion": "1.0", "agentVersion": "1.0.0", "os": "linux", "arch": "amd64", "slots": 1,
-    "container": "none", "runtimeImageDigest": None, "ffmpegVersion": "8.0", "fontsetVersion": "1",
-    "jobTypes": ["video.compile"], "maxOutputBytes": 8 * 2**30,
-}  # fmt: skip
+    "protocolVersion": "1.0",
+    "agentVersion": "1.0.0",
+    "os": "linux",
+    "arch": "amd64",
+    "slots": 1,
+    "container": "none",
+    "runtimeImageDigest": None,
+    "ffmpegVersion": "8.0",
+    "fontsetVersion": "1",
+    "jobTypes": ["video.compile"],
+    "maxOutputBytes": 8 * 2**30,
+}
 
 
 class CrowdConfig(msgspec.Struct, rename="camel"):
@@ -144,8 +152,16 @@ class Runner:
     """One simulated runner."""
 
     __slots__ = (
-        "_crowd", "_number", "connection", "failures", "heartbeat_at", "held", "leased_at", "retry_after_s", "welcomed",
-    )  # fmt: skip
+        "_crowd",
+        "_number",
+        "connection",
+        "failures",
+        "heartbeat_at",
+        "held",
+        "leased_at",
+        "retry_after_s",
+        "welcomed",
+    )
 
     def __init__(self, crowd: Crowd, number: int) -> None:
         self._crowd = crowd
@@ -259,8 +275,6 @@ class Runner:
         if crowd.stopping:
             return
         left_s = self.leased_at + LEASE_S - crowd.loop.time() if self.held else None
-        wait_s = redial_wait_s(
-            crowd.random, self.failures, retry_after_s=self.retry_after_s, lease_left_s=left_s
-        )  # fmt: skip
+        wait_s = redial_wait_s(crowd.random, self.failures, retry_after_s=self.retry_after_s, lease_left_s=left_s)
         self.failures, self.retry_after_s = self.failures + 1, 0.0
         crowd.loop.call_later(wait_s, self.dial)

@@ -30,12 +30,17 @@ SANDBOXES: Final = (SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK)
 TIMEOUT_S: Final = 600.0
 LINES: Final = tuple(
     Line(
-        "encode", f"{name} in {layer} : plain ffmpeg", f"encode.{name}.{layer}", f"encode.{name}.plain", "frames/s", 1,
+        "encode",
+        f"{name} in {layer} : plain ffmpeg",
+        f"encode.{name}.{layer}",
+        f"encode.{name}.plain",
+        "frames/s",
+        1,
         Target(f"{name} in {layer} / plain ffmpeg", 0.9),
     )
     for name in ENCODERS
     for layer in SANDBOXES
-)  # fmt: skip
+)
 
 
 async def measure(load: BackgroundLoad, encoder: str, frames: int) -> list[Sample]:
@@ -75,9 +80,14 @@ async def _sandboxed_s(tools: Tools, sandbox: Sandbox, argv: Sequence[str], fold
     async def run(arguments: Sequence[str]) -> float:
         started_at = time.perf_counter()
         result = await runner.run(
-            "ffmpeg", arguments, folder=folder, timeout_s=TIMEOUT_S, bytes_left=lambda: 1 << 30, stdout=lambda _: None,
+            "ffmpeg",
+            arguments,
+            folder=folder,
+            timeout_s=TIMEOUT_S,
+            bytes_left=lambda: 1 << 30,
+            stdout=lambda _: None,
             stderr=output.extend,
-        )  # fmt: skip
+        )
         if result.exit_code != 0:
             raise NotMeasured(f"ffmpeg failed in the sandbox: {output.decode(errors='replace').strip()}")
         return time.perf_counter() - started_at

@@ -20,52 +20,85 @@ WORKLOADS: Final = ("op", "assign", "gate", "encode", "crowd")
 FILES_PER_RUNNER: Final = 2
 LINES: Final = (
     Line(
-        "op", "op round trip, p50 : bare HTTP and WebSocket echo", "op.rota", "op.echo", "ms", 2,
+        "op",
+        "op round trip, p50 : bare HTTP and WebSocket echo",
+        "op.rota",
+        "op.echo",
+        "ms",
+        2,
         Target("op / bare HTTP and websocket echo", 4.0, below=True),
     ),
     Line("op", "the same : NATS, request and reply", "op.rota", "op.nats", "ms", 2),
     Line(
-        "assign", "job creation to assignment, p50 : NOTIFY and a claim", "assign.rota", "assign.raw", "ms", 2,
+        "assign",
+        "job creation to assignment, p50 : NOTIFY and a claim",
+        "assign.rota",
+        "assign.raw",
+        "ms",
+        2,
         Target("assign / NOTIFY and a claim", 5.0, below=True),
     ),
     Line(
-        "gate", "CPU to check a command line : to start ffmpeg", "gate.rota", "gate.ffmpeg", "ms", 3,
+        "gate",
+        "CPU to check a command line : to start ffmpeg",
+        "gate.rota",
+        "gate.ffmpeg",
+        "ms",
+        3,
         Target("judging a command / starting ffmpeg", 0.1, below=True),
     ),
     *encoders.LINES,
     Line(
-        "idle", "memory per idle runner : per bare WebSocket", "memory.rota", "memory.bare", "KiB", 1,
+        "idle",
+        "memory per idle runner : per bare WebSocket",
+        "memory.rota",
+        "memory.bare",
+        "KiB",
+        1,
         Target("memory of an idle runner / of a bare websocket", 3.0, below=True),
     ),
     Line(
-        "idle", "heartbeats answered", "beats.answered", unit="of 1", digits=3,
+        "idle",
+        "heartbeats answered",
+        "beats.answered",
+        unit="of 1",
+        digits=3,
         target=Target("heartbeats answered", 0.99, of_ratio=False),
     ),
     Line("idle", "slowest heartbeat reply", "beats.worst", unit="ms"),
     Line("idle", "gateway CPU", "beats.cpu", unit="ms/s", digits=1),
     Line(
-        "cut", "leases lost when all connections drop", "cut.lost", unit="leases",
+        "cut",
+        "leases lost when all connections drop",
+        "cut.lost",
+        unit="leases",
         target=Target("leases lost when all lines are cut (below)", 1.0, of_ratio=False, below=True),
     ),
     Line("cut", "time until all runners have reconnected", "cut.seconds", unit="s", digits=1),
     Line("cut", "connections refused by the rate limit", "cut.refused", unit="/runner", digits=2),
     Line("cut", "longest event loop lag of the gateway", "cut.lag", unit="ms"),
     Line(
-        "kill", "leases lost when the gateway is killed", "kill.lost", unit="leases",
+        "kill",
+        "leases lost when the gateway is killed",
+        "kill.lost",
+        unit="leases",
         target=Target("leases lost when the gateway is killed (below)", 1.0, of_ratio=False, below=True),
     ),
     Line("kill", "time until all runners have reached its replacement", "kill.seconds", unit="s", digits=1),
     Line("kill", "connections refused by the rate limit", "kill.refused", unit="/runner", digits=2),
     Line("kill", "longest event loop lag of the gateway", "kill.lag", unit="ms"),
-)  # fmt: skip
+)
 
 
 def parse(args: Sequence[str]) -> argparse.Namespace:
     """Parses the command line and exits if it is invalid."""
     parser = rounds.make_parser(
-        "runners", __doc__, WORKLOADS, rounds="number of rounds; crowd runs only once (default: 3)",
+        "runners",
+        __doc__,
+        WORKLOADS,
+        rounds="number of rounds; crowd runs only once (default: 3)",
         peers="also run NATS, which is installed on first use",
-    )  # fmt: skip
+    )
     parser.add_argument("--runners", type=int, metavar="N", help="runners in the crowd workload (default: 5,000)")
     parser.add_argument("--jobs", type=int, metavar="N", help="jobs that they hold (default: one per five runners)")
     options = rounds.parse_args(parser, args, WORKLOADS, 3)
@@ -109,9 +142,7 @@ def plan(load: BackgroundLoad, databases: Databases, options: argparse.Namespace
 
     async def crowd() -> list[Sample]:
         dsn = await databases.fresh()
-        return await storm.gateway(
-            load, dsn, runners=options.runners, jobs=options.jobs, idle_s=options.idle_s
-        )  # fmt: skip
+        return await storm.gateway(load, dsn, runners=options.runners, jobs=options.jobs, idle_s=options.idle_s)
 
     steps: dict[str, list[Measurement]] = {
         "op": [lambda: with_load(workloads.echoes(times)), lambda: on_a_database(workloads.ops)],

@@ -90,9 +90,11 @@ async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, id
             stats, server_stats = [await process.request() for process in processes], await server.request()
             lost = _sum(stats, "lost") + await lost_in_database(dsn, jobs)
             values = {
-                "lost": lost, "seconds": max(process["connected_at"] for process in stats) - started_at,
-                "lag": 1000 * server_stats["lag_max_s"], "refused": _sum(stats, "refused") / runners,
-            }  # fmt: skip
+                "lost": lost,
+                "seconds": max(process["connected_at"] for process in stats) - started_at,
+                "lag": 1000 * server_stats["lag_max_s"],
+                "refused": _sum(stats, "refused") / runners,
+            }
             share = load.share(since)
             samples += [Sample(f"{kind}.{key}", value, share) for key, value in values.items()]
     return samples
@@ -126,8 +128,10 @@ async def prepare(dsn: str, runners: int) -> tuple[str, str]:
         await connection.execute(
             "INSERT INTO rota.runner_devices (device_id, org_id, name, public_key, created_at) "
             "SELECT 'device-' || n, $1, 'of the bench', $2, now() FROM generate_series(0, $3::int) AS n",
-            ORG, key.public_key().public_bytes_raw(), runners,
-        )  # fmt: skip
+            ORG,
+            key.public_key().public_bytes_raw(),
+            runners,
+        )
         await connection.execute("ANALYZE rota.runner_devices")
     finally:
         await connection.close()
@@ -166,9 +170,12 @@ async def create(port: int, jobs: int) -> None:
 
     async def create_one(number: int) -> None:
         body = {
-            "target": "CloudPool" if number % 2 else "OrgRunner", "orgId": ORG, "jobType": "video.compile",
-            "executionId": str(uuid4()), "timeoutSec": 3600,
-        }  # fmt: skip
+            "target": "CloudPool" if number % 2 else "OrgRunner",
+            "orgId": ORG,
+            "jobType": "video.compile",
+            "executionId": str(uuid4()),
+            "timeoutSec": 3600,
+        }
         async with semaphore:
             await client.create(body)
 

@@ -35,10 +35,18 @@ TOKEN = "a token of the bench"
 SLOTS = 100
 ASSIGN_TIMEOUT_S = 60.0
 CAPABILITIES = {
-    "protocolVersion": "1.0", "agentVersion": "1.0.0", "os": "linux", "arch": "amd64", "slots": SLOTS,
-    "container": "none", "runtimeImageDigest": None, "ffmpegVersion": "8.0", "fontsetVersion": "1",
-    "jobTypes": ["video.compile"], "maxOutputBytes": 8 * 2**30,
-}  # fmt: skip
+    "protocolVersion": "1.0",
+    "agentVersion": "1.0.0",
+    "os": "linux",
+    "arch": "amd64",
+    "slots": SLOTS,
+    "container": "none",
+    "runtimeImageDigest": None,
+    "ffmpegVersion": "8.0",
+    "fontsetVersion": "1",
+    "jobTypes": ["video.compile"],
+    "maxOutputBytes": 8 * 2**30,
+}
 STAT_RESULT = {"exists": True, "bytes": 1}
 
 

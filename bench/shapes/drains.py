@@ -177,9 +177,12 @@ async def _run_earlier_jobs(deployment: Deployment, shape: Shape) -> None:
 
 async def _start_worker(deployment: Deployment, shape: Shape) -> None:
     await deployment.grow(
-        1, PROGRAM, BENCH_KINDS=str(shape.kinds), BENCH_OPTIONS=json.dumps(shape.options),
+        1,
+        PROGRAM,
+        BENCH_KINDS=str(shape.kinds),
+        BENCH_OPTIONS=json.dumps(shape.options),
         ROTA_ROLE="default" if shape.elsewhere else "all",
-    )  # fmt: skip
+    )
 
 
 async def _enqueue(conn: asyncpg.Connection, shape: Shape) -> list[object]:

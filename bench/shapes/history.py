@@ -31,11 +31,16 @@ FILTERS: Final = {
 """Filters that skip most of the history, each with the number of jobs on its first page."""
 LINES: Final = [
     Line(
-        "history", f"jobs list --{name}, ten times the history", f"history.long.{name}_ms", f"history.short.{name}_ms",
-        "ms", digits=1, target=Target(f"list {name}", 2, below=True),
+        "history",
+        f"jobs list --{name}, ten times the history",
+        f"history.long.{name}_ms",
+        f"history.short.{name}_ms",
+        "ms",
+        digits=1,
+        target=Target(f"list {name}", 2, below=True),
     )
     for name in ("older", "newer")
-]  # fmt: skip
+]
 
 
 async def list_jobs(server: Server, *, jobs: int, quick: bool) -> Mapping[str, float]:

@@ -60,8 +60,13 @@ WORKLOADS: Final = {
         [
             *drains.lines("kinds", "200 kinds : one", "kinds", "kind"),
             Line(
-                "kinds", "200 kinds : one, database CPU when idle", "idle.kinds.idle_ms", "idle.kind.idle_ms", "ms/s",
-                digits=1, target=Target("idle kinds CPU", 2, below=True),
+                "kinds",
+                "200 kinds : one, database CPU when idle",
+                "idle.kinds.idle_ms",
+                "idle.kind.idle_ms",
+                "ms/s",
+                digits=1,
+                target=Target("idle kinds CPU", 2, below=True),
             ),
         ],
     ),
@@ -75,7 +80,11 @@ WORKLOADS: Final = {
         [
             Line("keys", "1,000 order keys : none", "ordered.rate", "plain.rate", "/s", target=Target("ordered", 0.5)),
             Line(
-                "keys", "the same, database CPU per job", "ordered.database_us", "plain.database_us", "µs",
+                "keys",
+                "the same, database CPU per job",
+                "ordered.database_us",
+                "plain.database_us",
+                "µs",
                 target=Target("ordered CPU", 3, below=True),
             ),
             *drains.lines("keys", "100,000 jobs behind one key : none", "blocked", "plain"),
@@ -140,7 +149,7 @@ WORKLOADS: Final = {
         },
         history.LINES,
     ),
-}  # fmt: skip
+}
 
 
 async def measure_round(server: Server, names: Sequence[str], results: rounds.Rounds, number: int, quick: bool) -> None:

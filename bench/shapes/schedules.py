@@ -15,11 +15,16 @@ STORE: Final = """
 WAITING: Final = "SELECT true FROM rota.due_schedules() LIMIT 1"
 LINES: Final = [
     Line(
-        "schedules", f"100,000 schedules : none, {part} CPU when idle", f"schedules.many.{part}_ms",
-        f"schedules.none.{part}_ms", "ms/s", digits=1, target=Target(f"idle schedules {part} CPU", 1.5, below=True),
+        "schedules",
+        f"100,000 schedules : none, {part} CPU when idle",
+        f"schedules.many.{part}_ms",
+        f"schedules.none.{part}_ms",
+        "ms/s",
+        digits=1,
+        target=Target(f"idle schedules {part} CPU", 1.5, below=True),
     )
     for part in ("database", "worker")
-]  # fmt: skip
+]
 
 
 async def idle(server: Server, *, schedules: int, quick: bool) -> dict[str, float]:

@@ -15,12 +15,17 @@ WARM_UP_S: Final = 3.0
 
 LINES: Final = [
     Line(
-        "spare", f"{WORKERS} workers : one, database CPU per job", "spare.many.database_ms", "spare.one.database_ms",
-        "ms", digits=1, target=Target("spare workers CPU", 2, below=True),
+        "spare",
+        f"{WORKERS} workers : one, database CPU per job",
+        "spare.many.database_ms",
+        "spare.one.database_ms",
+        "ms",
+        digits=1,
+        target=Target("spare workers CPU", 2, below=True),
     ),
     Line("spare", "wait, p50", "spare.many.wait_p50_ms", "spare.one.wait_p50_ms", "ms", digits=1),
     Line("spare", "wait, p99", "spare.many.wait_p99_ms", "spare.one.wait_p99_ms", "ms", digits=1),
-]  # fmt: skip
+]
 
 
 async def arrivals(server: Server, *, workers: int, quick: bool) -> Mapping[str, float]:

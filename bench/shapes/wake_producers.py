@@ -21,11 +21,15 @@ BLOCKED: Final = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'obje
 
 LINES: Final = [
     Line(
-        "producers", f"{PRODUCERS} producers, listening : polling worker", "producers.listening.rate",
-        "producers.polling.rate", "jobs/s", target=Target("producers", 0.8),
+        "producers",
+        f"{PRODUCERS} producers, listening : polling worker",
+        "producers.listening.rate",
+        "producers.polling.rate",
+        "jobs/s",
+        target=Target("producers", 0.8),
     ),
     Line("producers", "producers that wait for NOTIFY's lock", "producers.listening.blocked", None, "", digits=1),
-]  # fmt: skip
+]
 
 
 async def enqueue(server: Server, *, listens: bool, quick: bool) -> dict[str, float]:

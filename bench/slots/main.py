@@ -20,72 +20,116 @@ from bench.slots import book, fairness, grants, peers, workloads
 WORKLOADS: Final = ("book", "grants", "commands", "turns", "idle", "pipes")
 LINES: Final = (
     Line(
-        "book", "queue and grant, 1,000 wants : heapq", "book.small", "heapq.small",
+        "book",
+        "queue and grant, 1,000 wants : heapq",
+        "book.small",
+        "heapq.small",
         target=Target("book / heapq, 1,000", 0.333),
     ),
     Line(
-        "book", "queue and grant, 100,000 wants : heapq", "book.large", "heapq.large",
+        "book",
+        "queue and grant, 100,000 wants : heapq",
+        "book.large",
+        "heapq.large",
         target=Target("book / heapq, 100,000", 0.333),
     ),
     Line(
-        "book", "cost with 100,000 wants : with 1,000", "book.large_us", "book.small_us", unit="µs", digits=2,
+        "book",
+        "cost with 100,000 wants : with 1,000",
+        "book.large_us",
+        "book.small_us",
+        unit="µs",
+        digits=2,
         target=Target("cost of a pair at 100,000 / at 1,000 (below)", 1.5, below=True),
     ),
     Line(
-        "grants", "WANT to DONE cycles : echo round trips", "grants.cycles", "grants.echo",
+        "grants",
+        "WANT to DONE cycles : echo round trips",
+        "grants.cycles",
+        "grants.echo",
         target=Target("cycles / echo round trips", 0.3),
     ),
     Line(
-        "grants", "p50 with 10,000 parked : with none", "grants.p50_parked", "grants.p50", unit="ms", digits=2,
+        "grants",
+        "p50 with 10,000 parked : with none",
+        "grants.p50_parked",
+        "grants.p50",
+        unit="ms",
+        digits=2,
         target=Target("p50 with 10,000 parked / with none (below)", 1.5, below=True),
     ),
     Line("grants", "cycles with 10,000 parked : with none", "grants.cycles_parked", "grants.cycles_line"),
     Line(
-        "commands", "/bin/true in 2 slots, WANT to DONE : bare spawn loop", "cycles.rota", "commands.bare1",
+        "commands",
+        "/bin/true in 2 slots, WANT to DONE : bare spawn loop",
+        "cycles.rota",
+        "commands.bare1",
         target=Target("commands / bare spawn loop", 0.6),
     ),
     Line("commands", "the same : bare spawn loop, 2 at a time", "cycles.rota", "commands.bare2"),
     Line("commands", "the same without the WebSocket : bare spawn loop", "commands.rota", "commands.bare1"),
     Line(
-        "commands", "/bin/true in 2 slots : HyperQueue's LocalCluster", "cycles.rota", "rate.hyperqueue",
+        "commands",
+        "/bin/true in 2 slots : HyperQueue's LocalCluster",
+        "cycles.rota",
+        "rate.hyperqueue",
         target=Target("commands / HyperQueue", 2.0),
     ),
     Line(
-        "commands", "/bin/true in 2 slots : Dask's LocalCluster", "cycles.rota", "rate.dask",
+        "commands",
+        "/bin/true in 2 slots : Dask's LocalCluster",
+        "cycles.rota",
+        "rate.dask",
         target=Target("commands / Dask", 3.0),
     ),
     Line(
-        "turns", "grants before a second client's request", "fair.rota", unit="grants",
+        "turns",
+        "grants before a second client's request",
+        "fair.rota",
+        unit="grants",
         target=Target("grants before B's one (below)", 2.0, of_ratio=False, below=True),
     ),
     Line("turns", "the same : HyperQueue", "fair.rota", "fair.hyperqueue", unit="grants"),
     Line("turns", "the same : Dask", "fair.rota", "fair.dask", unit="grants"),
     Line(
-        "turns", "grants before a higher-priority request", "urgent.rota", unit="grants",
+        "turns",
+        "grants before a higher-priority request",
+        "urgent.rota",
+        unit="grants",
         target=Target("grants before an urgent one (below)", 1.0, of_ratio=False, below=True),
     ),
     Line("turns", "the same : HyperQueue", "urgent.rota", "urgent.hyperqueue", unit="grants"),
     Line("turns", "the same : Dask", "urgent.rota", "urgent.dask", unit="grants"),
     Line(
-        "idle", "frames received by an idle client", "frames.rota", unit="frames",
+        "idle",
+        "frames received by an idle client",
+        "frames.rota",
+        unit="frames",
         target=Target("frames while idle (below)", 1.0, of_ratio=False, below=True),
     ),
     Line("idle", "CPU while idle", "idle.rota", unit="ms/s", digits=1),
     Line("idle", "the same : HyperQueue", "idle.rota", "idle.hyperqueue", unit="ms/s", digits=1),
     Line("idle", "the same : Dask", "idle.rota", "idle.dask", unit="ms/s", digits=1),
     Line(
-        "pipes", "stdin → cat → stdout : curl through nginx", "pipes.rota", "pipes.curl", unit="MiB/s",
+        "pipes",
+        "stdin → cat → stdout : curl through nginx",
+        "pipes.rota",
+        "pipes.curl",
+        unit="MiB/s",
         target=Target("pipes / curl through nginx", 0.5),
     ),
-)  # fmt: skip
+)
 
 
 def parse(args: Sequence[str]) -> argparse.Namespace:
     """Parses the command line and exits if it is invalid."""
     parser = rounds.make_parser(
-        "slots", __doc__, WORKLOADS, rounds="number of rounds (default: 5)",
+        "slots",
+        __doc__,
+        WORKLOADS,
+        rounds="number of rounds (default: 5)",
         peers="also run HyperQueue and Dask, which are installed on first use",
-    )  # fmt: skip
+    )
     parser.add_argument("--commands", type=int, metavar="N", help="commands to run per measurement (default: 2,000)")
     parser.add_argument("--mib", type=int, metavar="N", help="MiB to stream through the pipes (default: 1,024)")
     options = rounds.parse_args(parser, args, WORKLOADS, 5)

@@ -27,9 +27,12 @@ LATENCIES: Final = ("signal", "message", "stream")
 def parse(args: Sequence[str]) -> argparse.Namespace:
     """Parses the command line and exits if it is invalid."""
     parser = rounds.make_parser(
-        "steps", __doc__, WORKLOADS, rounds="number of rounds (default: 3)",
+        "steps",
+        __doc__,
+        WORKLOADS,
+        rounds="number of rounds (default: 3)",
         peers="also run DBOS and Absurd (the default, except with --quick or --systems)",
-    )  # fmt: skip
+    )
     names = (ROTA.program, *PEERS)
     add = parser.add_argument
     add("--only", nargs="+", choices=WORKLOADS, metavar="WORKLOAD", help="run only these workloads")

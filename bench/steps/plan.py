@@ -12,9 +12,18 @@ from bench.steps import workloads
 from bench.steps.systems import ABSURD, DBOS, ROTA, Setup, System
 
 WORKLOADS: Final = (
-    "throughput", "signal", "message", "stream", "length", "children", "semaphore", "loop", "sleeping", "plain",
+    "throughput",
+    "signal",
+    "message",
+    "stream",
+    "length",
+    "children",
+    "semaphore",
+    "loop",
+    "sleeping",
+    "plain",
     "release",
-)  # fmt: skip
+)
 FLAT: Final = 1.25
 """A cost counts as flat if it grows by less than this factor at ten times the size."""
 

@@ -73,9 +73,13 @@ class Container:
         """Starts the container. It lacks only the label by which runners sweep theirs."""
         runtime = self.podman.runtime
         _, *options = oci.run_arguments(
-            runtime.engine, name=self.name, image=runtime.image.digest, folder=str(self.folder),
-            limits=self.podman.limits, program=("sleep", "infinity"),
-        )  # fmt: skip
+            runtime.engine,
+            name=self.name,
+            image=runtime.image.digest,
+            folder=str(self.folder),
+            limits=self.podman.limits,
+            program=("sleep", "infinity"),
+        )
         await self.podman.call(["run", "--detach", *(word for word in options if not word.startswith("--label="))])
 
     async def exec(self, *argv: str) -> None:

@@ -90,11 +90,15 @@ async def deployed(dsn: str, folder: Path) -> AsyncIterator[Deployment]:
         os.environ["CONTAINERS_CONF"] = podman["CONTAINERS_CONF"]
         port, keys = free_port(), s3.settings.credentials
         environ = {
-            "ROTA_DSN": dsn, "ROTA_GATEWAY_URL": f"http://127.0.0.1:{port}", "ROTA_GATEWAY_TOKEN": TOKEN,
-            "ROTA_GATEWAY_KEY": "a key of the bench that is long enough", "ROTA_OBJECTS": f"s3://{s3.settings.bucket}",
-            "ROTA_OBJECTS_ENDPOINT": s3.settings.endpoint, "ROTA_OBJECTS_KEY_ID": keys.key_id,
+            "ROTA_DSN": dsn,
+            "ROTA_GATEWAY_URL": f"http://127.0.0.1:{port}",
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_GATEWAY_KEY": "a key of the bench that is long enough",
+            "ROTA_OBJECTS": f"s3://{s3.settings.bucket}",
+            "ROTA_OBJECTS_ENDPOINT": s3.settings.endpoint,
+            "ROTA_OBJECTS_KEY_ID": keys.key_id,
             "ROTA_OBJECTS_SECRET": keys.secret,
-        }  # fmt: skip
+        }
         await up(Target(dsn))
         settings = load(environ=environ, folder=folder)
         app = await stack.enter_async_context(rota.App(settings=settings))
@@ -113,9 +117,10 @@ async def deployed(dsn: str, folder: Path) -> AsyncIterator[Deployment]:
             _running(["gateway", "--port", str(port)], environ, folder / "gateway.log", is_listening)
         )
         runner_environ = podman | {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{port}", "ROTA_RUNNER_TLS": "development",
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{port}",
+            "ROTA_RUNNER_TLS": "development",
             "ROTA_RUNNER_CREDENTIAL": await Devices(await app.database()).new_credential(),
-        }  # fmt: skip
+        }
         yield Deployment(folder, _child_environ(environ), runner_environ, app, client, objects)
 
 
@@ -131,9 +136,17 @@ async def _running(
     """Runs a `rota` command until the block ends."""
     with log.open("wb") as output:
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-P", "-m", "rota.cli.main", *words, env=_child_environ(environ), cwd=log.parent,
-            stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-        )  # fmt: skip
+            sys.executable,
+            "-P",
+            "-m",
+            "rota.cli.main",
+            *words,
+            env=_child_environ(environ),
+            cwd=log.parent,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+        )
     try:
         deadline = asyncio.get_running_loop().time() + START_S
         while not await is_ready():

@@ -34,9 +34,11 @@ async def measure(deployment: Deployment, count: int, times: int) -> list[Sample
         ):
             await workspace.write_folder("hls", source=files[0].parent)
             return await compare(
-                "segments", times, lambda: seconds(workspace.publish_set("hls", to=f"films/{uuid4()}")),
+                "segments",
+                times,
+                lambda: seconds(workspace.publish_set("hls", to=f"films/{uuid4()}")),
                 lambda: seconds(_upload_and_copy(http, deployment.objects, files)),
-            )  # fmt: skip
+            )
 
 
 async def _make_film(folder: Path, count: int) -> list[Path]:
@@ -44,13 +46,31 @@ async def _make_film(folder: Path, count: int) -> list[Path]:
     clip, film = folder / "clip.mp4", folder / "hls"
     film.mkdir()
     await _ffmpeg(
-        "-f", "lavfi", "-i", f"testsrc2=size={WIDTH}x{HEIGHT}:rate=25:duration={SEGMENT_S}", "-c:v", "libx264",
-        "-preset", "ultrafast", "-b:v", "1M", str(clip),
-    )  # fmt: skip
+        "-f",
+        "lavfi",
+        "-i",
+        f"testsrc2=size={WIDTH}x{HEIGHT}:rate=25:duration={SEGMENT_S}",
+        "-c:v",
+        "libx264",
+        "-preset",
+        "ultrafast",
+        "-b:v",
+        "1M",
+        str(clip),
+    )
     await _ffmpeg(
-        "-stream_loop", str(count - 1), "-i", str(clip), "-c", "copy", "-hls_time", str(SEGMENT_S),
-        "-hls_playlist_type", "vod", str(film / "index.m3u8"),
-    )  # fmt: skip
+        "-stream_loop",
+        str(count - 1),
+        "-i",
+        str(clip),
+        "-c",
+        "copy",
+        "-hls_time",
+        str(SEGMENT_S),
+        "-hls_playlist_type",
+        "vod",
+        str(film / "index.m3u8"),
+    )
     files = sorted(film.iterdir())
     assert len(files) == count + 1, "each repetition is one segment"
     return files

@@ -74,9 +74,11 @@ async def commands(deployment: Deployment, times: int) -> list[Sample]:
         await container.run()
         (container.folder / "package.json").write_text(TRIVIAL_PACKAGE)
         return await compare(
-            "exec", times, lambda: seconds(workspace.exec("npm run lint", check=True)),
+            "exec",
+            times,
+            lambda: seconds(workspace.exec("npm run lint", check=True)),
             lambda: seconds(container.exec("npm", "run", "lint")),
-        )  # fmt: skip
+        )
 
 
 async def builds(deployment: Deployment, times: int) -> list[Sample]:
@@ -115,9 +117,12 @@ async def renders(deployment: Deployment, frames: int) -> list[Sample]:
         (container.folder / COMPOSITION).write_text(source)
         await container.exec("npm", "run", "compositions")  # loads the programs into the page cache for both
         return await compare(
-            "render", 1, lambda: seconds(workspace.render("Main", output="video.mp4")),
-            lambda: seconds(container.exec("npm", "run", "render", "--", "Main", "video.mp4")), warm_up=False,
-        )  # fmt: skip
+            "render",
+            1,
+            lambda: seconds(workspace.render("Main", output="video.mp4")),
+            lambda: seconds(container.exec("npm", "run", "render", "--", "Main", "video.mp4")),
+            warm_up=False,
+        )
 
 
 async def writes(deployment: Deployment, times: int) -> list[Sample]:

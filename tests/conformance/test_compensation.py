@@ -116,18 +116,23 @@ async def test_the_children_of_a_compensation_are_cancelled_only_by_force(queue)
 async def test_only_new_and_waiting_steps_are_recorded_as_cancelled(queue):
     job_id = (lease := await compensating(queue)).job_id
     await write_all(
-        queue, Succeeded(lease, "done", 1, "1"), Sleep(lease, "nap", 2, until=datetime(9000, 1, 1, tzinfo=UTC)),
+        queue,
+        Succeeded(lease, "done", 1, "1"),
+        Sleep(lease, "nap", 2, until=datetime(9000, 1, 1, tzinfo=UTC)),
         Wait(lease, "go", 3),
-    )  # fmt: skip
+    )
     await signal(queue, job_id, "early", "7")
     await signal(queue, job_id, "new")
     calls = [("done", "step"), ("nap", "sleep"), ("go", "wait"), ("early", "wait"), ("new", "spawn")]
     writes = [Interrupt(lease, name, n, StepType(kind), "Why", turn=n) for n, (name, kind) in enumerate(calls, 1)]
     steps = await write_all(queue, *writes)
     assert [(step.state, step.result, step.error, step.number, step.turn, step.due_at) for step in steps] == [
-        ("done", "1", None, 1, 1, None), ("cancelled", None, "Why", 2, 2, None), ("cancelled", None, "Why", 3, 3, None),
-        ("done", "7", None, 4, 4, None), ("cancelled", None, "Why", 5, 5, None),
-    ]  # fmt: skip
+        ("done", "1", None, 1, 1, None),
+        ("cancelled", None, "Why", 2, 2, None),
+        ("cancelled", None, "Why", 3, 3, None),
+        ("done", "7", None, 4, 4, None),
+        ("cancelled", None, "Why", 5, 5, None),
+    ]
     assert await write_all(queue, *writes) == steps
     assert await write(queue, Interrupt(Lease(job_id, 7), "late", 6, StepType.STEP, "Why")) == Rejected()
     with pytest.raises(SignalRefused, match="cancelled"):

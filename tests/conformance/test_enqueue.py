@@ -29,9 +29,15 @@ async def test_defaults_are_stored(queue: Queue) -> None:
 
 async def test_all_options_are_stored(queue: Queue) -> None:
     job = NewJob(
-        "work", '{"text": "\\\\u0000 😀 漢字", "n": [1, 2.5, null]}', priority=-3, tenant="org", max_tries=7,
-        dedupe=open_key("key"), run_after=queue.at(3600), trace="00-aa-bb-01",
-    )  # fmt: skip
+        "work",
+        '{"text": "\\\\u0000 😀 漢字", "n": [1, 2.5, null]}',
+        priority=-3,
+        tenant="org",
+        max_tries=7,
+        dedupe=open_key("key"),
+        run_after=queue.at(3600),
+        trace="00-aa-bb-01",
+    )
     row = await queue.row((await queue.enqueue(job)).id)
     assert json.loads(row.payload or "") == {"text": "\\u0000 😀 漢字", "n": [1, 2.5, None]}
     assert (row.priority, row.tenant, row.max_tries, row.trace) == (-3, "org", 7, "00-aa-bb-01")

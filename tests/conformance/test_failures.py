@@ -54,8 +54,10 @@ async def test_only_failed_tries_have_a_fingerprint(queue: Queue):
     await queue.sweep()
     await queue.finish_one(await queue.claim_one(job_id))
     assert [(one.error_class, one.fingerprint) for one in await queue.tries(job_id)] == [
-        (None, None), ("LeaseExpired", fingerprint("work", LEASE_EXPIRED)), (None, None),
-    ]  # fmt: skip
+        (None, None),
+        ("LeaseExpired", fingerprint("work", LEASE_EXPIRED)),
+        (None, None),
+    ]
 
 
 @pytest.mark.parametrize("end", [finish, finish_alone])

@@ -54,9 +54,12 @@ async def test_all_runs_are_stored_for_a_job_that_succeeds_later(queue: Queue) -
     await queue.finish_one(await queue.claim_one(job_id, holder=OTHER))
     kept = await queue.tries(job_id)
     assert [(one.epoch, one.ended, one.error) for one in kept] == [
-        (1, TryEnd.GIVEN_BACK, None), (2, TryEnd.SNOOZED, "closed"), (3, TryEnd.YIELDED, None), (4, TryEnd.RETRY, "no"),
+        (1, TryEnd.GIVEN_BACK, None),
+        (2, TryEnd.SNOOZED, "closed"),
+        (3, TryEnd.YIELDED, None),
+        (4, TryEnd.RETRY, "no"),
         (5, TryEnd.DONE, None),
-    ]  # fmt: skip
+    ]
     assert [one.holder for one in kept] == [HOLDER] * 4 + [OTHER]
 
 
@@ -72,8 +75,10 @@ async def test_finishing_many_jobs_stores_only_the_unsuccessful_tries(queue: Que
     await queue.release(Release(leases[4], how=TryEnd.YIELDED))
     kept = await queue.tries(*ids)
     assert [(one.job_id, one.ended) for one in kept] == [
-        (ids[1], TryEnd.KILLED), (ids[2], TryEnd.STOPPED), (ids[4], TryEnd.YIELDED)
-    ]  # fmt: skip
+        (ids[1], TryEnd.KILLED),
+        (ids[2], TryEnd.STOPPED),
+        (ids[4], TryEnd.YIELDED),
+    ]
 
 
 async def test_expired_lease_is_stored_as_a_lost_try(queue: Queue) -> None:
@@ -202,8 +207,10 @@ async def test_log_records_are_returned_in_order(queue: Queue) -> None:
     await queue.log(entry(one, 1, "a1", logged_at=7.5, fields='{"n": 1, "wort": "日本"}'), clock=10.0)
     lines = await queue.logs(first, second, UNKNOWN_ID)
     assert [(kept.job_id, kept.number, kept.event) for kept in lines] == [
-        (first, 1, "a1"), (first, 2, "a2"), (second, 1, "b1")
-    ]  # fmt: skip
+        (first, 1, "a1"),
+        (first, 2, "a2"),
+        (second, 1, "b1"),
+    ]
     assert (lines[0].logged_at, lines[0].fields) == (queue.at(-2.5), plain('{"n": 1, "wort": "日本"}'))
     assert (lines[0].level, lines[0].epoch, lines[2].fields) == ("info", 1, None)
     assert [kept.event for kept in await queue.logs(first, limit=1)] == ["a2"]

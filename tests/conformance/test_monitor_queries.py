@@ -61,8 +61,10 @@ async def test_ended_jobs_are_counted_within_a_period(queue: Queue, queries: Mon
     await queue.add("sound")
     await queue.finish_one(await take(queue, "sound"))
     assert await queries.ended(within_s=60, now=queue.now) == [
-        EndedCount("film", State.DONE, 2), EndedCount("film", State.FAILED, 1), EndedCount("sound", State.DONE, 1)
-    ]  # fmt: skip
+        EndedCount("film", State.DONE, 2),
+        EndedCount("film", State.FAILED, 1),
+        EndedCount("sound", State.DONE, 1),
+    ]
     assert await queries.ended(within_s=20, now=queue.now) == [EndedCount("sound", State.DONE, 1)]
 
 
@@ -88,8 +90,9 @@ async def test_tenant_sees_only_its_own_jobs_and_those_without_a_tenant(queue: Q
     as_tenant = {"viewer": Viewer.of_tenant("a")}
     counts = await queries.counts(ended=True, now=queue.now, **as_tenant)
     assert {(one.kind, one.state, one.count) for one in counts} == {
-        ("film", State.FAILED, 4), ("open", State.QUEUED, 2)
-    }  # fmt: skip
+        ("film", State.FAILED, 4),
+        ("open", State.QUEUED, 2),
+    }
     assert {(one.tenant, one.error) for one in await queries.failed(**as_tenant)} == {
         ("a", "of a"),
         (None, "of None"),

@@ -99,9 +99,18 @@ class Subject:
         open_runs = Counter(row.dedupe_key for row in rows if row.finished_at is None)
         assert all(count == 1 for count in open_runs.values()), f"more than one open run: {open_runs}"
         shown = [
-            (row.kind, row.state, row.run_after, row.priority, row.tries, row.finished_at, row.last_error,
-             plain(row.payload)) for row in rows
-        ]  # fmt: skip
+            (
+                row.kind,
+                row.state,
+                row.run_after,
+                row.priority,
+                row.tries,
+                row.finished_at,
+                row.last_error,
+                plain(row.payload),
+            )
+            for row in rows
+        ]
         return [replace(row, open_id=None) for row in self.passes(now)], sorted(shown, key=repr)
 
 

@@ -28,9 +28,17 @@ async def create(
     fleet, *, key=None, org="acme", execution=None, price=PRICE, lease_s=None, one_shot=False, **conditions
 ):
     job = NewRunnerJob(
-        key or f"key {next(_numbers)}", POOL, org, "video.compile", execution or str(uuid4()), {}, price=price,
-        units={"jobs": 1}, engine_lease_s=lease_s, one_shot=one_shot,
-    )  # fmt: skip
+        key or f"key {next(_numbers)}",
+        POOL,
+        org,
+        "video.compile",
+        execution or str(uuid4()),
+        {},
+        price=price,
+        units={"jobs": 1},
+        engine_lease_s=lease_s,
+        one_shot=one_shot,
+    )
     return (await JobCreation(fleet.store).create(job, now=fleet.now, **conditions))[0]
 
 

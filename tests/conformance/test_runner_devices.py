@@ -146,8 +146,10 @@ async def test_an_organisation_is_disabled_and_enabled(devices: Devices) -> None
     assert not (await devices.device(device.device_id)).org_disabled
     events = [(row.event, row.detail) for row in await devices.audit("acme") if row.event.startswith("organisation")]
     assert events == [
-        ("organisation enabled", None), ("organisation disabled", "still unpaid"), ("organisation disabled", "unpaid"),
-    ]  # fmt: skip
+        ("organisation enabled", None),
+        ("organisation disabled", "still unpaid"),
+        ("organisation disabled", "unpaid"),
+    ]
 
 
 async def test_expired_and_unknown_secrets_are_reported(devices: Devices) -> None:
@@ -179,8 +181,9 @@ async def test_an_organisation_sees_its_own_audit_trail(devices: Devices) -> Non
     of_acme = [AuditNote("acme", "connected", "d", detail="agent 1.0"), AuditNote("acme", "left", "d")]
     await devices.note([of_acme[0], AuditNote(None, "connected", "pool:a"), of_acme[1]], now=NOW)
     assert [(row.event, row.runner_id, row.detail) for row in await devices.audit("acme")] == [
-        ("left", "d", None), ("connected", "d", "agent 1.0"),
-    ]  # fmt: skip
+        ("left", "d", None),
+        ("connected", "d", "agent 1.0"),
+    ]
     assert [row.runner_id for row in await devices.audit(None)] == ["pool:a"]
 
 

@@ -50,9 +50,14 @@ class Fleet:
         self._made += 1
         self.advance(0.001)
         new = NewRunnerJob(
-            options.pop("key", f"key {self._made}"), target, org, options.pop("job_type", "video.compile"),
-            options.pop("execution", f"execution {self._made}"), options.pop("spec", {"n": self._made}), **options,
-        )  # fmt: skip
+            options.pop("key", f"key {self._made}"),
+            target,
+            org,
+            options.pop("job_type", "video.compile"),
+            options.pop("execution", f"execution {self._made}"),
+            options.pop("spec", {"n": self._made}),
+            **options,
+        )
         job, created = await self.store.create(new, now=self.now)
         assert created
         return job
@@ -61,9 +66,15 @@ class Fleet:
         self, runner: str = "pool:a", org: str | None = None, *, cap: int | None = None, **options: Any
     ) -> list[Assigned]:
         ask = RunnerClaimRequest(
-            runner, POOL if org is None else DESKTOP, org, options.pop("job_types", ("video.compile",)),
-            options.pop("digest", None), options.pop("fontset", (2025, 1)), options.pop("size", 10**12), **options,
-        )  # fmt: skip
+            runner,
+            POOL if org is None else DESKTOP,
+            org,
+            options.pop("job_types", ("video.compile",)),
+            options.pop("digest", None),
+            options.pop("fontset", (2025, 1)),
+            options.pop("size", 10**12),
+            **options,
+        )
         return await self.store.claim(ask, instance="gateway-1", org_cap=cap, now=self.now)
 
     async def one(self, runner: str = "pool:a", org: str | None = None, **options: Any) -> Assigned:
@@ -380,8 +391,10 @@ async def test_depth_and_demand(fleet: Fleet) -> None:
     await fleet.add("b", DESKTOP)
     await fleet.one()
     assert {(d.target, d.state): d.jobs for d in await fleet.store.depth()} == {
-        (POOL, "queued"): 2, (POOL, "leased"): 1, (DESKTOP, "queued"): 1,
-    }  # fmt: skip
+        (POOL, "queued"): 2,
+        (POOL, "leased"): 1,
+        (DESKTOP, "queued"): 1,
+    }
     assert await fleet.store.demand() == [
         QueuedGroup(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 2),
         QueuedGroup(DESKTOP, "b", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1),

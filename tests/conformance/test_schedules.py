@@ -242,9 +242,12 @@ async def test_each_tenant_has_its_own_names_and_runs(queue):
     for tenant, name in reversed(names):
         await put(queue, name=name, tenant=tenant)
     for request, expected in (
-        (ListSchedules(), names), (ListSchedules(""), names[:2]), (ListSchedules("a", "b"), names[3:4]),
-        (ListSchedules(prefix="%"), []), (ListSchedules(None, "", "", "B", 2), names[1:3]),
-    ):  # fmt: skip
+        (ListSchedules(), names),
+        (ListSchedules(""), names[:2]),
+        (ListSchedules("a", "b"), names[3:4]),
+        (ListSchedules(prefix="%"), []),
+        (ListSchedules(None, "", "", "B", 2), names[1:3]),
+    ):
         assert [(one.tenant, one.name) for one in await apply(queue, request)] == expected
     queue.advance(60)
     await call(queue, "enqueue_due")

@@ -10,10 +10,16 @@ from rota.queue.periodic import Declared, PutPeriodic
 from tests.conformance.queues import HOLDER, OTHER, Queue
 
 HERE = Server(
-    HOLDER, "here", 1, "1.2.3", "all", "digest", kinds={"work": 4, "more": 1},
+    HOLDER,
+    "here",
+    1,
+    "1.2.3",
+    "all",
+    "digest",
+    kinds={"work": 4, "more": 1},
     passes={"nightly": Declared("cron 0 3 * * * UTC", 10), "hourly": Declared("every 3600 s", 0, 5.0)},
     limits={"work": {"fleet": 9, "tenant": 2, "fair": True, "rate_count": 5, "rate_s": 60.0}},
-)  # fmt: skip
+)
 THERE = replace(HERE, holder=OTHER, host="there", pid=2, role="builds", kinds={"build": 2}, passes={})
 
 
@@ -59,15 +65,19 @@ async def test_registering_again_updates_the_row(queue: Queue) -> None:
 
 
 FACTS = ServerFacts(
-    cpus=4, cpus_kept=1, cpu_kinds={"work": 9, "more": None},
+    cpus=4,
+    cpus_kept=1,
+    cpu_kinds={"work": 9, "more": None},
     exec=ExecCapacity(
-        2, {"film": KindShare(("cut", "mix"), ("cut", "mix", "probe"), 5)},
+        2,
+        {"film": KindShare(("cut", "mix"), ("cut", "mix", "probe"), 5)},
         (
             QueuedCall("0197c0de-0000-7000-8000-000000000001", "cut", 7, 1.5, QueuePosition(3, 2, 1.0, None, 1)),
             QueuedCall("0197c0de-0000-7000-8000-000000000002", "cut", 0, 2.5, None, True),
-        ), (("cut", 0, 12), ("cut", 7, 1)),
+        ),
+        (("cut", 0, 12), ("cut", 7, 1)),
     ),
-)  # fmt: skip
+)
 
 
 async def test_capacity_report_is_stored_with_the_row(queue: Queue) -> None:

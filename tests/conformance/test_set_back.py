@@ -24,8 +24,11 @@ async def test_lease_from_the_future_restarts_now(queue: Queue) -> None:
     assert await set_back(queue) == (1, 0)
     row = await queue.row(job_id)
     assert (row.state, row.leased_by, row.heartbeat_at, row.lease_until) == (
-        State.LEASED, HOLDER, queue.now, queue.at(20.0),
-    )  # fmt: skip
+        State.LEASED,
+        HOLDER,
+        queue.now,
+        queue.at(20.0),
+    )
     queue.advance(19.0)
     assert await queue.sweep() == [], "the lease keeps its full length"
     assert await queue.renew(lease, lease_s=20.0) == {job_id: False}

@@ -90,12 +90,16 @@ async def test_random_claims_match_the_memory_store(queue):
         jobs = {kind: random.choices([0, 0, 1, 2], k=random.randrange(3)) for kind in random.sample("abcdef", 4)}
         requests = [
             ask(
-                kind, random.choice([0, 1, 1, 2, 9, 9]), running=random.randrange(3), prefetch=random.choice([0, 0, 1]),
-                lowest=random.choice([None, None, None, 1]), ceiling=random.choice([None, None, None, 0]),
+                kind,
+                random.choice([0, 1, 1, 2, 9, 9]),
+                running=random.randrange(3),
+                prefetch=random.choice([0, 0, 1]),
+                lowest=random.choice([None, None, None, 1]),
+                ceiling=random.choice([None, None, None, 0]),
                 limits=Limits(fleet=12 if kind == "a" else None),
             )
             for kind in random.sample("abcdef", 6)
-        ]  # fmt: skip
+        ]
         places, results = random.randrange(9), []
         for store in (queue, model):
             await fill(store, **jobs)

@@ -62,10 +62,15 @@ SETTINGS = settings(
 )
 
 MAKERS: list[Callable[[str], Dedupe]] = [
-    open_key, queued_key, forever_key, replace_key, merge_key,
-    lambda key: debounce_key(key, wait_s=10.0), lambda key: debounce_key(key, wait_s=10.0, at_most_s=15.0),
+    open_key,
+    queued_key,
+    forever_key,
+    replace_key,
+    merge_key,
+    lambda key: debounce_key(key, wait_s=10.0),
+    lambda key: debounce_key(key, wait_s=10.0, at_most_s=15.0),
     lambda key: throttle_key(key, window_s=20.0),
-]  # fmt: skip
+]
 seconds = st.sampled_from([0.0, 10.0, 30.0])
 lengths = st.sampled_from([20.0, 60.0])
 new_jobs = st.builds(
@@ -336,10 +341,14 @@ class SideBySide(RuleBasedStateMachine):
     def poll(self, data: st.DataObject) -> None:
         kinds, holder = sorted(data.draw(st.sets(st.sampled_from(KINDS)))), data.draw(holders)
         options = {
-            "holder": holder, "grace_s": GRACE_S, "now": self.now, "marks": data.draw(marks),
-            "takes": data.draw(takes), "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
+            "holder": holder,
+            "grace_s": GRACE_S,
+            "now": self.now,
+            "marks": data.draw(marks),
+            "takes": data.draw(takes),
+            "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
             "full": [FullKind(kind, data.draw(st.integers(1, 3)), data.draw(st.integers(0, 1))) for kind in KINDS],
-        }  # fmt: skip
+        }
         actual = self.runner.run(self.store.poll(kinds, **options))
         expected = self.mirror.poll(kinds, **options)
         assert (actual.next_due_s, actual.expired, actual.urgent) == (

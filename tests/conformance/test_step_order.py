@@ -70,5 +70,7 @@ async def test_a_retry_reopens_only_the_abandoned_steps_that_nothing_depends_on(
     await queue.finish_one(lease, Outcome.FAILED, failed_step="hotel")
     await queue.call("retry", lease.job_id, keep_steps=True, now=queue.now)
     assert await order_of(queue, lease) == {
-        "primary": ("waiting", 1, 0, True), "hotel": ("waiting", 2, 1, False), "refund": ("done", 4, 3, False),
-    }  # fmt: skip
+        "primary": ("waiting", 1, 0, True),
+        "hotel": ("waiting", 2, 1, False),
+        "refund": ("done", 4, 3, False),
+    }

@@ -145,9 +145,12 @@ async def test_a_sleep_until_a_past_time_ends_at_once(queue):
 async def test_a_job_is_due_when_the_first_of_its_steps_can_continue(queue):
     lease = await started(queue)
     await write_all(
-        queue, Wait(lease, "open", 1), Sleep(lease, "nap", 2, 50), failed(lease, "charge", 3, retry_in_s=20),
+        queue,
+        Wait(lease, "open", 1),
+        Sleep(lease, "nap", 2, 50),
+        failed(lease, "charge", 3, retry_in_s=20),
         Wait(lease, "other", 4, 5),
-    )  # fmt: skip
+    )
     assert await suspend(queue, lease, "open", "nap", "charge") == queue.at(20)
 
     queue.advance(20)

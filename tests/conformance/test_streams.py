@@ -49,9 +49,12 @@ async def test_items_are_stored_exactly_and_read_from_any_offset(queue):
     first, second = StoredItem(0, text, "talk", 1, 3, queue.now), StoredItem(1, "1", None, 1, 1, queue.now)
     starts = [(one.job_id, 0), (UNKNOWN_ID, 0), (one.job_id, 1), (one.job_id, 9), (two.job_id, 1)]
     assert await call(queue, "pages", starts) == [
-        StreamPage([first, second], False), None, StreamPage([second], False), StreamPage([], False),
+        StreamPage([first, second], False),
+        None,
+        StreamPage([second], False),
+        StreamPage([], False),
         StreamPage([], True),
-    ]  # fmt: skip
+    ]
     assert await call(queue, "tail", one.job_id, items=1, chars=5) == StreamTail(2, len(text) + 2, [second])
     assert (await call(queue, "tail", one.job_id, items=5, chars=4)).last[0].value == '{"z"'
     assert await call(queue, "tail", UNKNOWN_ID, items=1, chars=5) == StreamTail()
@@ -109,7 +112,7 @@ async def test_a_replay_adds_only_what_is_new(queue):
 @pytest.mark.parametrize(
     ("options", "again"),
     [({}, ["9"]), ({"from_step": "b"}, ["9", "2"]), ({"restart": True}, ["0", "9", "2"]), (None, ["0", "9", "2"])],
-)  # fmt: skip
+)
 async def test_a_manual_retry_and_again_continue_the_stream(queue, options, again):
     lease = await started(queue)
     await append(queue, lease, between("0"), between("1", "a", 0, 1), between("2", "b", 0, 2))

@@ -17,9 +17,14 @@ from rota.queue.new_job import inheriting
 from rota.queue.pause import PauseScope
 
 KEYS = [
-    rota.open_key, rota.queued_key, rota.forever_key, rota.merge_key, rota.replace_key,
-    lambda key: rota.debounce_key(key, wait_s=5), lambda key: rota.throttle_key(key, window_s=60),
-]  # fmt: skip
+    rota.open_key,
+    rota.queued_key,
+    rota.forever_key,
+    rota.merge_key,
+    rota.replace_key,
+    lambda key: rota.debounce_key(key, wait_s=5),
+    lambda key: rota.throttle_key(key, window_s=60),
+]
 
 
 async def enqueue_somehow(queue, job, random):
@@ -41,9 +46,12 @@ async def test_a_job_keeps_its_tenant_unless_it_is_shared(queue, seed):
     for number in range(150):
         tenant, kinds = random.choice(["a", "a", "b", None]), [KEYS[number // 3 % 7]] * 20 + KEYS
         job = NewJob(
-            "work", json.dumps([tenant]), tenant=tenant, dedupe=random.choice(kinds)(str(number // 3)),
+            "work",
+            json.dumps([tenant]),
+            tenant=tenant,
+            dedupe=random.choice(kinds)(str(number // 3)),
             _tenant_from=tenant and random.choice([None, uuid4()]),
-        )  # fmt: skip
+        )
         sources[(await enqueue_somehow(queue, job, random)).id].append(job)
     for job_id, (first, *later) in sources.items():
         row, others = await queue.row(job_id), [job for job in later if job.tenant != first.tenant]

@@ -26,9 +26,14 @@ async def test_a_named_sleep_ends_and_its_job_is_due(queue):
 async def test_without_a_name_only_the_sleeps_in_progress_end(queue):
     lease = await started(queue)
     await write_all(
-        queue, Sleep(lease, "a", 1, 60), Sleep(lease, "b", 2, 60), Sleep(lease, "lost", 3, 60), Wait(lease, "w", 4, 60),
-        Failed(lease, "retried", 5, "OSError", "down", 60), Order(lease, "lost", 3, StepType.SLEEP, True, turn=1),
-    )  # fmt: skip
+        queue,
+        Sleep(lease, "a", 1, 60),
+        Sleep(lease, "b", 2, 60),
+        Sleep(lease, "lost", 3, 60),
+        Wait(lease, "w", 4, 60),
+        Failed(lease, "retried", 5, "OSError", "down", 60),
+        Order(lease, "lost", 3, StepType.SLEEP, True, turn=1),
+    )
     assert [await end_sleeps(queue, lease.job_id, name) for name in ("lost", "w", "retried")] == [False] * 3
     assert await end_sleeps(queue, lease.job_id) is True
     assert await due_times(queue, lease.job_id) == [queue.now] * 2 + [queue.at(60)] * 3

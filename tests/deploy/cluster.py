@@ -130,21 +130,40 @@ def control_plane(folder):
     (folder / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
     cluster = Cluster(f"https://{api}", folder)
     etcd = server(
-        folder, "etcd", data_dir="etcd", listen_client_urls=f"http://{clients}", listen_peer_urls=f"http://{peers}",
-        advertise_client_urls=f"http://{clients}", initial_advertise_peer_urls=f"http://{peers}",
+        folder,
+        "etcd",
+        data_dir="etcd",
+        listen_client_urls=f"http://{clients}",
+        listen_peer_urls=f"http://{peers}",
+        advertise_client_urls=f"http://{clients}",
+        initial_advertise_peer_urls=f"http://{peers}",
         initial_cluster=f"default=http://{peers}",
-    )  # fmt: skip
+    )
     api_server = server(
-        folder, "kube-apiserver", etcd_servers=f"http://{clients}", bind_address=host, advertise_address=host,
-        secure_port=port, endpoint_reconciler_type="none", cert_dir="certificates", token_auth_file="tokens.csv",
-        authorization_mode="RBAC", service_account_key_file="accounts.key", service_account_issuer=cluster.url,
-        service_account_signing_key_file="accounts.key", service_cluster_ip_range="10.96.0.0/24",
+        folder,
+        "kube-apiserver",
+        etcd_servers=f"http://{clients}",
+        bind_address=host,
+        advertise_address=host,
+        secure_port=port,
+        endpoint_reconciler_type="none",
+        cert_dir="certificates",
+        token_auth_file="tokens.csv",
+        authorization_mode="RBAC",
+        service_account_key_file="accounts.key",
+        service_account_issuer=cluster.url,
+        service_account_signing_key_file="accounts.key",
+        service_cluster_ip_range="10.96.0.0/24",
         allow_privileged="true",
-    )  # fmt: skip
+    )
     controllers = server(
-        folder, "kube-controller-manager", kubeconfig=cluster.kubeconfig, controllers=CONTROLLERS, secure_port=0,
+        folder,
+        "kube-controller-manager",
+        kubeconfig=cluster.kubeconfig,
+        controllers=CONTROLLERS,
+        secure_port=0,
         leader_elect="false",
-    )  # fmt: skip
+    )
     with ExitStack() as stack:
         stack.enter_context(etcd)(lambda: listens(addresses[0]))
         stack.enter_context(api_server)(lambda: cluster.answers("/readyz"))

@@ -56,12 +56,25 @@ def built_image(folder, program):
     pack_base(folder / "base.tar")
     variables = (f"PATH={BASE_PYTHON.parent}:/bin", "PIP_NO_INDEX=1", "PIP_FIND_LINKS=/wheels")
     build = (
-        "build", "--pull=never", "--network=none", "--layers=false", "--force-rm", f"--volume={wheels}:/wheels:ro",
-    )  # fmt: skip
+        "build",
+        "--pull=never",
+        "--network=none",
+        "--layers=false",
+        "--force-rm",
+        f"--volume={wheels}:/wheels:ro",
+    )
     try:
         podman("import", *(f"--change=ENV {variable}" for variable in variables), folder / "base.tar", base)
-        podman(*build, "-f", "deploy/Containerfile", f"--build-arg=BASE_IMAGE={base}", "-t", rota, ".",
-               timeout_s=BUILD_S_MAX)  # fmt: skip
+        podman(
+            *build,
+            "-f",
+            "deploy/Containerfile",
+            f"--build-arg=BASE_IMAGE={base}",
+            "-t",
+            rota,
+            ".",
+            timeout_s=BUILD_S_MAX,
+        )
         podman(*build, f"--build-arg=BASE_IMAGE={rota}", "-t", final, program, timeout_s=BUILD_S_MAX)
         yield final
     finally:

@@ -38,13 +38,35 @@ def build_stand_ins(folder, engine):
     shutil.copytree(ROOT / "tests/deploy/base_images", folder)
     try:
         # Its mounts and processes end with these namespaces.
-        call("unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "env", f"TMPDIR={folder}", "mmdebstrap",
-             "--mode=root", "--variant=apt", "--include=apt-utils,ca-certificates,netbase,tzdata",
-             f"""--customize-hook=chroot "$1" sh -ec '{LOCAL_REPOSITORY}'""", "trixie", "debian.tar")  # fmt: skip
+        call(
+            "unshare",
+            "--mount",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+            "env",
+            f"TMPDIR={folder}",
+            "mmdebstrap",
+            "--mode=root",
+            "--variant=apt",
+            "--include=apt-utils,ca-certificates,netbase,tzdata",
+            f"""--customize-hook=chroot "$1" sh -ec '{LOCAL_REPOSITORY}'""",
+            "trixie",
+            "debian.tar",
+        )
         call("docker", "import", f"--change=ENV PATH={PATH}", "debian.tar", "debian:trixie-slim")
-        call(sys.executable, "-m", "pip", "download", "--dest=wheels", "--python-version=3.13", "--only-binary=:all:",
-             f"--constraint={ROOT}/constraints.txt", *project["project"]["dependencies"],
-             *project["build-system"]["requires"])  # fmt: skip
+        call(
+            sys.executable,
+            "-m",
+            "pip",
+            "download",
+            "--dest=wheels",
+            "--python-version=3.13",
+            "--only-binary=:all:",
+            f"--constraint={ROOT}/constraints.txt",
+            *project["project"]["dependencies"],
+            *project["build-system"]["requires"],
+        )
         for name, stage in STAGES.items():
             call("docker", "build", "--file=Containerfile", f"--target={stage}", f"--tag={name}", ".")
     finally:

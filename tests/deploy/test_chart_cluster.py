@@ -37,9 +37,17 @@ def deploy(cluster, namespace, *args, values, release="shop", migration="Succeed
         Helm's exit status, its output, and the images of the Deployments that existed during each migration.
     """
     command, environ = helm_command(
-        "upgrade", "--install", release, CHART, "--namespace", namespace, *args, "--values", "-",
+        "upgrade",
+        "--install",
+        release,
+        CHART,
+        "--namespace",
+        namespace,
+        *args,
+        "--values",
+        "-",
         kubeconfig=cluster.kubeconfig,
-    )  # fmt: skip
+    )
     seen = []
 
     def finished():
@@ -144,7 +152,9 @@ def test_runners_with_a_container_runtime_need_a_privileged_namespace(cluster, l
     if level == "privileged":
         (pod,) = until(lambda: services(cluster, level), "the runner is admitted")
         assert container_of(pod)["securityContext"] == {
-            "privileged": True, "allowPrivilegeEscalation": True, "readOnlyRootFilesystem": False,
-        }  # fmt: skip
+            "privileged": True,
+            "allowPrivilegeEscalation": True,
+            "readOnlyRootFilesystem": False,
+        }
     else:
         until(lambda: "violates PodSecurity" in json.dumps(cluster.items(level, "replicasets", "apps/v1")), "a refusal")

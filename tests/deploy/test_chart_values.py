@@ -208,10 +208,17 @@ def test_numbers_and_empty_keys_work_as_people_write_them():
     manifests = render("--set", "settings.poll_s=0.5", values=values)
     pod = manifests.pod("worker-mail")
     assert manifests.container("worker-mail")["image"] == "registry.example.com:5000/shop:20240131"
-    assert manifests.env("worker-mail").items() >= {
-        "ROTA_MAX_JOBS_PER_WORKER": "1000000", "ROTA_PREFETCH": "false", "ROTA_LIMIT_SEND_MAIL": "0",
-        "ROTA_POLL_S": "0.5", "ROTA_PIPE_HOST": "a$$(B)", "BATCH": "1000000",
-    }.items()  # fmt: skip
+    assert (
+        manifests.env("worker-mail").items()
+        >= {
+            "ROTA_MAX_JOBS_PER_WORKER": "1000000",
+            "ROTA_PREFETCH": "false",
+            "ROTA_LIMIT_SEND_MAIL": "0",
+            "ROTA_POLL_S": "0.5",
+            "ROTA_PIPE_HOST": "a$$(B)",
+            "BATCH": "1000000",
+        }.items()
+    )
     assert (pod["metadata"]["annotations"], pod["spec"]["nodeSelector"]) == ({"scrape": "true"}, {"pool": "7"})
     assert manifests.one("Deployment", "worker-2")["spec"]["replicas"] == 0
     assert manifests.pod("worker-2")["metadata"]["labels"]["rota/workers"] == "2"
@@ -293,8 +300,10 @@ def test_a_sidecar_is_restricted_except_where_it_says_otherwise_even_beside_a_pr
     sidecar = {"name": "logs", "image": "logs:1", "securityContext": {"readOnlyRootFilesystem": False}}
     manifests = render_everything(values={"runners": {"containerRuntime": "podman", "extraSidecars": [sidecar]}})
     assert manifests.pod("-runner")["spec"]["initContainers"][0]["securityContext"] == {
-        "allowPrivilegeEscalation": False, "readOnlyRootFilesystem": False, "capabilities": {"drop": ["ALL"]},
-    }  # fmt: skip
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": False,
+        "capabilities": {"drop": ["ALL"]},
+    }
 
 
 def test_each_service_and_each_migration_takes_its_own_annotations():
@@ -432,9 +441,17 @@ def test_keda_owns_the_replicas_of_what_it_scales(everything):
 def test_several_databases_get_their_own_workers_and_migrations_and_one_console():
     manifests = render_everything(values=SEVERAL)
     assert [name.removeprefix("shop-rota-") for name in manifests.names(*WORKLOADS)] == [
-        "console", "exec", "gateway", "migrate-eu", "migrate-us-1", "runner",
-        "worker-default-eu", "worker-default-us-1", "worker-media-eu", "worker-media-us-1",
-    ]  # fmt: skip
+        "console",
+        "exec",
+        "gateway",
+        "migrate-eu",
+        "migrate-us-1",
+        "runner",
+        "worker-default-eu",
+        "worker-default-us-1",
+        "worker-media-eu",
+        "worker-media-us-1",
+    ]
     dsns = {"ROTA_DSN_EU": "eu/dsn", "ROTA_DSN_US_1": "us/dsn"}
     assert manifests.env("console").items() >= (dsns | {"ROTA_CONSOLE_REPLICA_DSN_EU": "eu/replica"}).items()
     assert manifests.env("media-us-1").items() >= (dsns | {"ROTA_DATABASE": "us_1"}).items()

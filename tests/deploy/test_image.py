@@ -106,11 +106,22 @@ def started(image, *args, options=(), **variables):
     variables["ROTA_HEALTH_PORT"] = free_port()
     try:
         podman(
-            "run", "--detach", f"--name={name}", "--pull=never", "--network=host", "--log-driver=k8s-file",
-            "--read-only", "--read-only-tmpfs=false", "--tmpfs=/tmp", "--cap-drop=ALL",
-            "--security-opt=no-new-privileges", *(f"--env={key}={value}" for key, value in variables.items()),
-            *options, image, *args,
-        )  # fmt: skip
+            "run",
+            "--detach",
+            f"--name={name}",
+            "--pull=never",
+            "--network=host",
+            "--log-driver=k8s-file",
+            "--read-only",
+            "--read-only-tmpfs=false",
+            "--tmpfs=/tmp",
+            "--cap-drop=ALL",
+            "--security-opt=no-new-privileges",
+            *(f"--env={key}={value}" for key, value in variables.items()),
+            *options,
+            image,
+            *args,
+        )
         yield Container(name, variables["ROTA_HEALTH_PORT"])
     finally:
         logs = run(podman_argv("logs", name), folder=ROOT)

@@ -93,9 +93,11 @@ def check_queries(folder, dsn, exec_address, gateway_address):
         }
         (folder / "prometheus.yml").write_text(yaml.safe_dump(config))
         command = [
-            program("prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+            program("prometheus"),
+            "--config.file=prometheus.yml",
+            "--storage.tsdb.path=data",
             "--web.listen-address=127.0.0.1:0",
-        ]  # fmt: skip
+        ]
         prometheus = stack.enter_context(running(command, folder=folder, name="prometheus"))
         prometheus.says("Server is ready to receive web requests")
         listening = until(lambda: re.search(r'"Listening on".* address=(\S+)\n', prometheus.err), "its address")

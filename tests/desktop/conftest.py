@@ -39,9 +39,12 @@ class Session:
             args["timeoutSec"] = int(WAIT_S)
         media = MediaSession(self.folder, self.tools, MediaLimits(64 * MIB, self.quota_bytes), self.transfers)
         return await media.run(
-            name, args, timeout_s=timeout_s, progress=lambda *report: self.progress.append(report),
+            name,
+            args,
+            timeout_s=timeout_s,
+            progress=lambda *report: self.progress.append(report),
             cancelled=self.cancelled,
-        )  # fmt: skip
+        )
 
     async def ok(self, name, **args):
         reply = await self.op(name, **args)

@@ -67,8 +67,10 @@ class Engine:
             found = await getattr(client, body["method"])(*body["args"], **body["options"])
         except RotaError as error:
             failure: dict[str, Any] = {
-                "error": type(error).__name__, "text": str(error), "reason": getattr(error, "reason", None),
-            }  # fmt: skip
+                "error": type(error).__name__,
+                "text": str(error),
+                "reason": getattr(error, "reason", None),
+            }
             return web.json_response(failure)
         return web.json_response({"value": msgspec.to_builtins(found)})
 

@@ -155,13 +155,16 @@ class Fleet:
         service = f"{address(SERVICE)}:{GATEWAY_PORT}"
         health = {"ROTA_HEALTH_HOST": address(host), "ROTA_HEALTH_PORT": str(HEALTH_PORT)}
         trusted = {
-            "ROTA_DSN": self.cluster.dsn, "ROTA_GATEWAY_TOKEN": TOKEN,
-            "ROTA_OBJECTS": f"folder:{self.folder / 'objects'}", "ROTA_OBJECTS_URL": f"http://{service}/objects",
-        }  # fmt: skip
+            "ROTA_DSN": self.cluster.dsn,
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_OBJECTS": f"folder:{self.folder / 'objects'}",
+            "ROTA_OBJECTS_URL": f"http://{service}/objects",
+        }
         application = trusted | {
-            "ROTA_GATEWAY_URL": f"http://{service}", "FAULTS_GATES": str(self.folder / "gates"),
+            "ROTA_GATEWAY_URL": f"http://{service}",
+            "FAULTS_GATES": str(self.folder / "gates"),
             RECORDS: str(self.folder / "records" / host),
-        }  # fmt: skip
+        }
         if host in (*WORKERS, LONG):
             role = LONG if host == LONG else "default"
             return [*ROTA, "worker", f"{PROGRAM}:app", "--role", role], application | health | {
@@ -169,16 +172,22 @@ class Fleet:
             }
         if host in GATEWAYS:
             return [*ROTA, "gateway", "--host", address(host), "--port", GATEWAY_PORT], trusted | health | {
-                "ROTA_GATEWAY_KEY": KEY, "ROTA_GATEWAY_NAMES": address(SERVICE),
+                "ROTA_GATEWAY_KEY": KEY,
+                "ROTA_GATEWAY_NAMES": address(SERVICE),
                 "ROTA_GATEWAY_ADDRESS": f"http://{address(host)}:{GATEWAY_PORT}",
-            }  # fmt: skip
+            }
         if host == RUNNER:
             return [*ROTA, "runner", "run", "--pool"], health | {
-                "ROTA_RUNNER_GATEWAY": f"ws://{service}", "ROTA_RUNNER_TLS": "development",
+                "ROTA_RUNNER_GATEWAY": f"ws://{service}",
+                "ROTA_RUNNER_TLS": "development",
                 "ROTA_RUNNER_CREDENTIAL": asyncio.run(_pool_credential(self.database.dsn)),
-                "ROTA_RUNNER_STATE": str(self.folder / RUNNER), "ROTA_RUNNER_NAME": RUNNER, "ROTA_RUNNER_SLOTS": "32",
-                "ROTA_RUNNER_FLOOR_MIB": "1", "ROTA_RUNNER_MEMORY_MIB": "256", "ROTA_RUNNER_CONTAINER": "none",
-            }  # fmt: skip
+                "ROTA_RUNNER_STATE": str(self.folder / RUNNER),
+                "ROTA_RUNNER_NAME": RUNNER,
+                "ROTA_RUNNER_SLOTS": "32",
+                "ROTA_RUNNER_FLOOR_MIB": "1",
+                "ROTA_RUNNER_MEMORY_MIB": "256",
+                "ROTA_RUNNER_CONTAINER": "none",
+            }
         if host == SERVICE:
             front = balancers.Front(service, [f"{address(one)}:{GATEWAY_PORT}" for one in GATEWAYS], kind="gateways")
             (self.folder / "haproxy.cfg").write_text(balancers.haproxy_text(front))

@@ -89,9 +89,14 @@ def cluster(network: Network, place: Path) -> Iterator[Cluster]:
         def start(host, **settings):
             folder = root / host
             settings |= {
-                "listen_addresses": network.address(host), "port": PORT, "unix_socket_directories": folder,
-                "fsync": "off", "shared_buffers": "32MB", "max_connections": 200, "wal_keep_size": "128MB",
-            }  # fmt: skip
+                "listen_addresses": network.address(host),
+                "port": PORT,
+                "unix_socket_directories": folder,
+                "fsync": "off",
+                "shared_buffers": "32MB",
+                "max_connections": 200,
+                "wal_keep_size": "128MB",
+            }
             options = [f"--{name}={value}" for name, value in settings.items()]
             argv = network.argv(host, launch_command(user, binaries / "postgres", "-D", folder / "data", *options))
             with (folder / "log").open("wb") as log:

@@ -66,9 +66,12 @@ class Gateway:
 
     def _launch(self, more: dict[str, str]) -> Program:
         environ = {
-            "ROTA_DSN": self.site.dsn, "ROTA_GATEWAY_TOKEN": TOKEN, "ROTA_GATEWAY_KEY": KEY,
-            "ROTA_GATEWAY_NAMES": self.names, "ROTA_LOG_FORMAT": "json",
-        }  # fmt: skip
+            "ROTA_DSN": self.site.dsn,
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_GATEWAY_KEY": KEY,
+            "ROTA_GATEWAY_NAMES": self.names,
+            "ROTA_LOG_FORMAT": "json",
+        }
         args = ("gateway", "--port", str(self.port))
         return self.site.start(args, name="gateway", place=self.place, environ=environ | more)
 

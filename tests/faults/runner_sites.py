@@ -199,9 +199,12 @@ class RunnerSite:
 
     async def _launch(self, agent: Agent) -> Agent:
         agent.environ |= {
-            "ROTA_RUNNER_GATEWAY": agent.url.replace("http", "ws"), "ROTA_RUNNER_NAME": agent.folder.name,
-            "ROTA_RUNNER_STATE": str(agent.folder), "ROTA_RUNNER_FLOOR_MIB": "1", "ROTA_RUNNER_TLS": "development",
-        }  # fmt: skip
+            "ROTA_RUNNER_GATEWAY": agent.url.replace("http", "ws"),
+            "ROTA_RUNNER_NAME": agent.folder.name,
+            "ROTA_RUNNER_STATE": str(agent.folder),
+            "ROTA_RUNNER_FLOOR_MIB": "1",
+            "ROTA_RUNNER_TLS": "development",
+        }
         await agent.start()
         return agent
 
@@ -211,9 +214,15 @@ class RunnerSite:
         """Creates a job and returns its session once it runs. The runner reaches the store at `store_host`."""
         execution = str(uuid4())
         request = {
-            "target": target, "orgId": org or "acme", "jobType": "video.compile", "executionId": execution,
-            "stepId": "s", "iteration": 0, "purpose": "p", "spec": {"mode": "Reencode"},
-        }  # fmt: skip
+            "target": target,
+            "orgId": org or "acme",
+            "jobType": "video.compile",
+            "executionId": execution,
+            "stepId": "s",
+            "iteration": 0,
+            "purpose": "p",
+            "spec": {"mode": "Reencode"},
+        }
         job = await self.call("create", request | body, url=url)
         return await self.taken(job["jobId"], url=url, store_host=store_host)
 

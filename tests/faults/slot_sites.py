@@ -57,10 +57,12 @@ class Site:
         paths = os.pathsep.join(filter(None, [str(ROOT), self.paths["PYTHONPATH"]]))
         return self._stack.enter_context(
             running(
-                [*rota, *args], folder=self.folder, name=f"{name}{self._number}",
+                [*rota, *args],
+                folder=self.folder,
+                name=f"{name}{self._number}",
                 environ={**self.paths, **({"PYTHONPATH": paths} if rota is FAULTS_ROTA else {}), **environ},
             )
-        )  # fmt: skip
+        )
 
     def exec_server(self, *, slots: int = 1, port: int = 0, offer_timeout_s: float = 1, **environ: str) -> "Server":
         """Starts an exec server, and waits until it listens."""
@@ -68,18 +70,31 @@ class Site:
         config, address_file = self.folder / f"exec{self._number}.toml", self.folder / f"address{self._number}"
         config.write_text(EXEC_TOML.format(slots=slots, go=self.go, offer_timeout_s=offer_timeout_s))
         program = self.start(
-            "execserver", "--config", str(config), "--port", str(port), "--address-file", str(address_file),
-            name="execserver", **environ,
-        )  # fmt: skip
+            "execserver",
+            "--config",
+            str(config),
+            "--port",
+            str(port),
+            "--address-file",
+            str(address_file),
+            name="execserver",
+            **environ,
+        )
         until(lambda: address_file.exists() and address_file.read_text().endswith("\n"), "the exec server listens")
         return Server(program, address_file.read_text().strip())
 
     def worker(self, dsn: str, *servers: "Server", **environ: str) -> Program:
         """Starts a worker and waits until it is ready."""
         program = self.start(
-            "worker", "--alone", "holding:app", name="worker", ROTA_DSN=dsn, ROTA_POLL_S="0.1",
-            ROTA_EXEC_ADDRESSES=",".join(server.address for server in servers), **environ,
-        )  # fmt: skip
+            "worker",
+            "--alone",
+            "holding:app",
+            name="worker",
+            ROTA_DSN=dsn,
+            ROTA_POLL_S="0.1",
+            ROTA_EXEC_ADDRESSES=",".join(server.address for server in servers),
+            **environ,
+        )
         program.says("worker started")
         return program
 

@@ -26,8 +26,10 @@ class ExecProcess:
     def __init__(self, folder: Path) -> None:
         self._popen = subprocess.Popen(
             [sys.executable, "-m", "tests.faults.exec_program", folder / "scratch", folder / "state"],
-            cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-        )  # fmt: skip
+            cwd=ROOT,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
 
     def start(self, job_id: str, code: str, **work: str) -> None:
         assert self._popen.stdin is not None

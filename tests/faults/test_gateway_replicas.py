@@ -102,9 +102,10 @@ async def fabric_of(dsn: str, folder: Path) -> AsyncIterator[Fabric]:
             by: tuple[Name, ...] = ("nginx", "haproxy", "haproxy")
             one, two, three = (fabric.fronts[name] for name in by)
             shared_runners = asyncio.gather(
-                fabric.desktop("team-1", "team-1", url=one), fabric.desktop("team-2", "team-2", url=two),
+                fabric.desktop("team-1", "team-1", url=one),
+                fabric.desktop("team-2", "team-2", url=two),
                 fabric.pool_runner("team-3", url=three),
-            )  # fmt: skip
+            )
             await asyncio.gather(*(gateway.start() for gateway in fabric.gateways), fabric.engine(), shared_runners)
             fabric.shared_runners = list(zip(by, shared_runners.result(), strict=True))
             yield fabric
@@ -217,8 +218,9 @@ async def test_an_op_is_forwarded_once_when_replicas_point_at_each_other(fabric:
         # Each replica finds an owner that is not itself, at either its own address or the other replica's.
         await fabric.sql(
             "UPDATE rota.runner_sessions SET gateway_instance = $2 WHERE session_id = $1::text::uuid",
-            session.session_id, name,
-        )  # fmt: skip
+            session.session_id,
+            name,
+        )
         answers = await asyncio.gather(*(_request_op(each, session) for each in fabric.gateways))
         assert answers == [(502, "session_owner_unreachable")] * 2
     assert (await session.job())["state"] == "leased"

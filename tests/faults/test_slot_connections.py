@@ -71,9 +71,10 @@ class Site:
         argv = self.link.argv(side, [sys.executable, "-P", "-m", "tests.faults.rota_program", *words])  # type: ignore[arg-type]
         environ = {
             "PYTHONPATH": os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")])),
-            "FAULTS_PING_S": str(PING_S), "ROTA_EXEC_TOKEN": TOKEN,
+            "FAULTS_PING_S": str(PING_S),
+            "ROTA_EXEC_TOKEN": TOKEN,
             "ROTA_EXEC_ADDRESSES": f"{self.link.address('server')}:8750",
-        }  # fmt: skip
+        }
         program = self.stack.enter_context(running(argv, folder=self.folder, environ=environ, name=name))
         self.programs[name] = program
         return program

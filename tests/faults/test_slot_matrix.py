@@ -98,9 +98,13 @@ def test_an_unanswered_offer_goes_to_the_next_want_and_the_late_job_runs_once(si
 def test_the_client_fails_when_the_exec_server_is_killed_mid_stream(site: Site) -> None:
     server = site.exec_server()
     client = subprocess.Popen(
-        [*ROTA, "exec", "cat"], cwd=site.folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+        [*ROTA, "exec", "cat"],
+        cwd=site.folder,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
         env=clean_environment({**site.paths, "ROTA_EXEC_ADDRESSES": server.address}),
-    )  # fmt: skip
+    )
     with killed_afterwards(client):
         assert client.stdin is not None and client.stdout is not None
         client.stdin.write(b"x" * 10_000)

@@ -304,8 +304,9 @@ def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, tea
     job = jobs.add("idler")
     failed = jobs.wait(job, "failed")
     assert (failed.tries, failed.last_error) == (
-        2, f"The job made no progress for the lease time ({LEASE_S:g} s); its worker stopped it",
-    )  # fmt: skip
+        2,
+        f"The job made no progress for the lease time ({LEASE_S:g} s); its worker stopped it",
+    )
     assert len(jobs.steps(job, START)) == len(jobs.steps(job, STOPPED)) == 2
     assert "lost" not in jobs.tries(job), "a lease ran out before its job was stopped"
     jobs.set_flag("go")

@@ -74,8 +74,12 @@ def otlp_server():
 
     with _server(receive) as address:
         environ = {
-            "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}", "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
-            "OTEL_LOGS_EXPORTER": "none", "OTEL_METRIC_EXPORT_INTERVAL": "3600000", "no_proxy": "127.0.0.1",
-            "OTEL_PYTHON_DISABLED_INSTRUMENTATIONS": "celery", "PYTHONWARNINGS": "ignore",
-        }  # fmt: skip
+            "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
+            "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+            "OTEL_LOGS_EXPORTER": "none",
+            "OTEL_METRIC_EXPORT_INTERVAL": "3600000",
+            "no_proxy": "127.0.0.1",
+            "OTEL_PYTHON_DISABLED_INSTRUMENTATIONS": "celery",
+            "PYTHONWARNINGS": "ignore",
+        }
         yield SimpleNamespace(environ=environ, spans=spans, counters=counters)

@@ -29,9 +29,12 @@ from tests.integration import preloader
 FRESH = {"TESTS_FRESH_INTERPRETER": "1"}
 SERVICE = ("structlog", "uvloop", "rota.io.logs.output")
 WORKER = (
-    *SERVICE, "rota.app.before_fork", "rota.app.worker_setup", "rota.runners.journal.io.worker",
+    *SERVICE,
+    "rota.app.before_fork",
+    "rota.app.worker_setup",
+    "rota.runners.journal.io.worker",
     "rota.runners.journal.io.from_settings",
-)  # fmt: skip
+)
 ON_THEIR_OWN = {
     "worker": WORKER,
     **dict.fromkeys(("dev", "console", "execserver", "gateway", "runner"), SERVICE),
@@ -165,9 +168,14 @@ class _Preloaded:
         self._requests, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs:
             self.popen = subprocess.Popen(
-                [sys.executable, "-P", preloader.__file__, str(theirs.fileno()), *modules], env=environ, cwd="/",
-                pass_fds=[theirs.fileno()], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            )  # fmt: skip
+                [sys.executable, "-P", preloader.__file__, str(theirs.fileno()), *modules],
+                env=environ,
+                cwd="/",
+                pass_fds=[theirs.fileno()],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
         assert self._requests.recv(100) == b"loaded", f"{modules} cannot be loaded: {self.stop()}"
 
     def fork(self, request: bytes, streams: Sequence[int]) -> int:

@@ -137,9 +137,10 @@ class S3Server:
             "webdav.port",
         )  # fmt: skip
         self.settings = S3Settings(
-            endpoint=f"http://127.0.0.1:{port}", bucket="media",
+            endpoint=f"http://127.0.0.1:{port}",
+            bucket="media",
             credentials=Credentials(keys["accessKey"], keys["secretKey"]),
-        )  # fmt: skip
+        )
         with (folder / "log").open("wb") as log:
             self._process = subprocess.Popen(
                 [

@@ -30,12 +30,17 @@ CREDENTIALS = st.one_of(
     st.builds("{}{}".format, st.sampled_from(["AKIA", "ASIA"]), UPPER),
     st.builds("-----BEGIN {}-----\n{}\n".format, st.sampled_from(["PRIVATE KEY", "CERTIFICATE"]), TOKEN),
     st.builds(lambda org: f"{b64({'alg': 'HS256'})}.{b64({'orgId': org})}.{'s' * 43}", WORD),
-    st.builds("Bearer {}".format, TOKEN), st.builds("Authorization: Basic {}".format, TOKEN),
-    st.builds("rpool_{}".format, TOKEN), st.builds("sk-proj-{}1{}".format, HEX, TOKEN),
+    st.builds("Bearer {}".format, TOKEN),
+    st.builds("Authorization: Basic {}".format, TOKEN),
+    st.builds("rpool_{}".format, TOKEN),
+    st.builds("sk-proj-{}1{}".format, HEX, TOKEN),
     st.builds("sk_live_1{}".format, HEX),
-    st.builds("ghp_{}".format, TOKEN), st.builds("hf_{}".format, TOKEN), st.builds("xoxb-{}".format, TOKEN),
-    st.builds("https://s3.example/b/k?X-Amz-Signature={}".format, HEX), st.builds("password={}{}".format, HEX, WORD),
-)  # fmt: skip
+    st.builds("ghp_{}".format, TOKEN),
+    st.builds("hf_{}".format, TOKEN),
+    st.builds("xoxb-{}".format, TOKEN),
+    st.builds("https://s3.example/b/k?X-Amz-Signature={}".format, HEX),
+    st.builds("password={}{}".format, HEX, WORD),
+)
 """Built from the real formats of these credentials, independently of the scanner's patterns."""
 
 LEAVES = st.one_of(st.none(), st.booleans(), st.integers(), st.floats(allow_nan=False), st.text(max_size=10))
@@ -43,7 +48,7 @@ JSON = st.recursive(
     LEAVES,
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text("abcdef", max_size=4), inner, max_size=3),
     max_leaves=8,
-)  # fmt: skip
+)
 
 
 def planted(value: Any, draw: Any, secret: str) -> Any:

@@ -79,9 +79,11 @@ class RunnerEnd:
                 self.dials = number
             case agent_events.SendHello(number, frame_id, capabilities, running):
                 auth = messages.DeviceAuth(
-                    device_id=self.name, ts="2026-01-02T03:04:05Z", nonce=handshake.encoded(b"n" * 16),
+                    device_id=self.name,
+                    ts="2026-01-02T03:04:05Z",
+                    nonce=handshake.encoded(b"n" * 16),
                     sig=handshake.encoded(b"s" * 64),
-                )  # fmt: skip
+                )
                 hello = messages.Hello(
                     protocol_version="1.0", auth=auth, capabilities=capabilities, running=running or None
                 )

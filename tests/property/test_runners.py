@@ -73,12 +73,16 @@ def test_the_op_log_matches_a_model(steps: list[int]) -> None:
             continue
         op_id = f"op-{number}"
         expected = (
-            Repeat.RUNNING if op_id == running
-            else Repeat.KEPT if op_id in kept
-            else Repeat.EXPIRED if op_id in seen
-            else Repeat.BUSY if running is not None
+            Repeat.RUNNING
+            if op_id == running
+            else Repeat.KEPT
+            if op_id in kept
+            else Repeat.EXPIRED
+            if op_id in seen
+            else Repeat.BUSY
+            if running is not None
             else Repeat.NEW
-        )  # fmt: skip
+        )
         assert log.ask(op_id) is expected
         if expected is Repeat.NEW:
             running = op_id
@@ -105,12 +109,15 @@ def test_timers_fire_as_in_a_model(steps: list[tuple[str, int, int]]) -> None:
 
 jobs = st.lists(
     st.tuples(
-        st.sampled_from(list(Target)), st.sampled_from(["a", "b", "c"]),
-        st.sampled_from(["video.compile", "video.analyze.extract"]), st.integers(-1, 1), st.integers(0, 3),
+        st.sampled_from(list(Target)),
+        st.sampled_from(["a", "b", "c"]),
+        st.sampled_from(["video.compile", "video.analyze.extract"]),
+        st.integers(-1, 1),
+        st.integers(0, 3),
         st.sampled_from([10, 20_000]),
     ),
     max_size=12,
-)  # fmt: skip
+)
 
 
 @given(jobs, st.sampled_from([None, "a", "b"]), st.integers(0, 5), st.none() | st.integers(1, 3), st.integers(0, 2))
@@ -123,17 +130,24 @@ def test_chosen_jobs_suit_the_runner_and_respect_order_and_caps(
         for number, (target, org, kind, priority, at, size) in enumerate(made)
     ]
     chosen = choose(
-        queued, kind=identity.kind, org_id=org_id, capabilities=capabilities, slots=slots,
-        pool_running={"a": busy}, pool_cap=cap, without=["j0"],
-    )  # fmt: skip
+        queued,
+        kind=identity.kind,
+        org_id=org_id,
+        capabilities=capabilities,
+        slots=slots,
+        pool_running={"a": busy},
+        pool_cap=cap,
+        without=["j0"],
+    )
     assert len(chosen) <= slots
     assert len({job.job_id for job in chosen}) == len(chosen)
     fits = [
-        job for job in queued
+        job
+        for job in queued
         if is_eligible(job.needs, kind=identity.kind, org_id=org_id)
         and unmet_requirement(job.needs, capabilities) is None
         and job.job_id != "j0"
-    ]  # fmt: skip
+    ]
     assert set(chosen) <= set(fits)
     pool = identity.kind == RunnerKind.CLOUD_POOL
     for org in "abc":

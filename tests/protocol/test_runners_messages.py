@@ -151,9 +151,13 @@ def test_each_op_has_golden_frames_of_both_directions() -> None:
 def test_each_known_enum_value_has_a_golden_frame() -> None:
     all_text = " ".join(path.read_text() for path in FIXTURES)
     for enum in (
-        RejectReason, CancelReason, FailureClass, Outcome, JobType,
+        RejectReason,
+        CancelReason,
+        FailureClass,
+        Outcome,
+        JobType,
         OpCode,
-    ):  # fmt: skip
+    ):
         for value in enum:
             assert f'"{value}"' in all_text
 

@@ -50,7 +50,7 @@ class ReferenceHistory(History):
             lease, logged_at = entry.lease, at - timedelta(seconds=max(0.0, clock - entry.logged_at))
             kept = StoredLogEntry(
                 lease.job_id, lease.epoch, entry.number, logged_at, entry.level, entry.event, entry.fields
-            )  # fmt: skip
+            )
             self.lines.setdefault((lease, entry.number), kept)
             last[lease.job_id] = max(lease.epoch, last.get(lease.job_id, 0))
         for job_id, epoch in last.items():

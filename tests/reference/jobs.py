@@ -153,9 +153,12 @@ class ReferenceJobs(MemoryJobs):
             row.kind
             for row in due
             if row.priority > job.priority
-            or (job.state is State.QUEUED and row.priority == job.priority
-                and (row.run_after, row.id) < (job.run_after, job.id))
-        ]  # fmt: skip
+            or (
+                job.state is State.QUEUED
+                and row.priority == job.priority
+                and (row.run_after, row.id) < (job.run_after, job.id)
+            )
+        ]
         return dict(Counter(before[:UNCLAIMED_MAX]))
 
     def unclaimed_above(self, priority: int, *, kinds: Sequence[str], now: datetime | None = None) -> int:

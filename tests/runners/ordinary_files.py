@@ -53,11 +53,26 @@ SUBTITLES = {
 }
 
 RENAMED = {
-    "matroska.mp4": "a.mkv", "mp4": "a.mp4", "ts.mp4": "a.ts", "wav.mp3": "a.wav", "aac.mp3": "a.aac", "mp3": "a.mp3",
-    "png.jpg": "a.png", "jpeg.png": "large.jpg", "jpeg": "large.jpg", "a.jfif": "large.jpg", "gif.png": "a.gif",
-    "UPPER.JPG": "gain-map.jpg", "a.mpo": "gain-map.jpg", "animated": "animated.png", "m4v.dat": "raw.m4v",
-    "srt.txt": "a.srt", "tagged-flac.mp3": "tagged.flac", "mjpeg.jpg": "a.mjpeg", "my photo [1].jpg": "gain-map.jpg",
-}  # fmt: skip
+    "matroska.mp4": "a.mkv",
+    "mp4": "a.mp4",
+    "ts.mp4": "a.ts",
+    "wav.mp3": "a.wav",
+    "aac.mp3": "a.aac",
+    "mp3": "a.mp3",
+    "png.jpg": "a.png",
+    "jpeg.png": "large.jpg",
+    "jpeg": "large.jpg",
+    "a.jfif": "large.jpg",
+    "gif.png": "a.gif",
+    "UPPER.JPG": "gain-map.jpg",
+    "a.mpo": "gain-map.jpg",
+    "animated": "animated.png",
+    "m4v.dat": "raw.m4v",
+    "srt.txt": "a.srt",
+    "tagged-flac.mp3": "tagged.flac",
+    "mjpeg.jpg": "a.mjpeg",
+    "my photo [1].jpg": "gain-map.jpg",
+}
 
 
 def make_files(ffmpeg: Path, folder: Path) -> list[str]:

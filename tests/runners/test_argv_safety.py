@@ -60,12 +60,23 @@ ROWS = [
     Row("6", ["x.mp4", "-show_streams"], {"x.mp4": playlist("../secret.ts")}, tool="ffprobe"),
     Row("7", ["-i", "x.m3u8", "-c", "copy", "o.ts"], {"x.m3u8": playlist("../secret.ts")}),
     Row("7", ["-i", "x.m3u8", "-c", "copy", "o.ts"], {"x.m3u8": playlist(URL + ".ts")}),
-    Row("8", ["-i", "x.mp4", "-c", "copy", "o.ts"],
-        {"x.mp4": PLAYLIST_HEADER + "#EXT-X-STREAM-INF:BANDWIDTH=1\n../child.txt\n"}),
-    Row("9", ["-i", "x.mp4", "-c", "copy", "o.ts"], {"x.mp4": "ffconcat version 1.0\nfile link.ts\n"},
-        {"link.ts": "../secret.ts"}),
-    Row("9", ["-f", "concat", "-safe", "0", "-i", "list.txt", "-c", "copy", "o.ts"], {"list.txt": "file link.ts\n"},
-        {"link.ts": "../secret.ts"}),
+    Row(
+        "8",
+        ["-i", "x.mp4", "-c", "copy", "o.ts"],
+        {"x.mp4": PLAYLIST_HEADER + "#EXT-X-STREAM-INF:BANDWIDTH=1\n../child.txt\n"},
+    ),
+    Row(
+        "9",
+        ["-i", "x.mp4", "-c", "copy", "o.ts"],
+        {"x.mp4": "ffconcat version 1.0\nfile link.ts\n"},
+        {"link.ts": "../secret.ts"},
+    ),
+    Row(
+        "9",
+        ["-f", "concat", "-safe", "0", "-i", "list.txt", "-c", "copy", "o.ts"],
+        {"list.txt": "file link.ts\n"},
+        {"link.ts": "../secret.ts"},
+    ),
     Row("9", ["-i", "link.ts", "-c", "copy", "o.ts"], links={"link.ts": "../secret.ts"}),
     Row("10", ["-dump_attachment:t", "", "-i", "attached.mkv", *TO_NULL]),
     Row("10", ["-dump_attachment:t", "../escaped.txt", "-i", "attached.mkv", *TO_NULL]),
@@ -97,14 +108,17 @@ ROWS = [
     Row("20", [*IN, "-c", "copy", "-f", "tee", "-map", "0", "[f=mpegts]a.ts|{out}/escaped.ts"]),
     Row("20", [*IN, "-c", "copy", "-f", "mpegts", "tee:a.ts|{out}/escaped.ts"]),
     # A link has a name that the muxer derives from its output's name.
-    Row("21", [*IN, "-c", "copy", "-map", "0", "-f", "tee", "[f=hls:hls_enc=1]o.m3u8"],
-        links={"o.m3u8.key": "../escaped.key"}),
+    Row(
+        "21",
+        [*IN, "-c", "copy", "-map", "0", "-f", "tee", "[f=hls:hls_enc=1]o.m3u8"],
+        links={"o.m3u8.key": "../escaped.key"},
+    ),
     Row("21", [*IN, "-c", "copy", "-var_stream_map", "v:0,a:0", "v%v/o.m3u8"], links={"v0": ".."}),
     Row("21", [*IN, "-c", "copy", "-var_stream_map", "v:0,a:0", "o%v.m3u8"], links={"o00.ts": "../escaped.ts"}),
     Row("21", [*IN, "-c", "copy", "-an", "-init_seg_name", "$RepresentationID$/i.m4s", "o.mpd"], links={"0": ".."}),
     Row("21", [*IN, "-c", "copy", "-single_file", "1", "o.mpd"], links={"o-stream0.mp4": "../escaped.mp4"}),
     Row("21", [*IN, "-frames:v", "1", "-f", "image2", "-c:v", "rawvideo", "o.y"], links={"o.U": "../escaped.raw"}),
-]  # fmt: skip
+]
 
 
 @pytest.fixture(scope="module")
@@ -182,9 +196,13 @@ def row_of(number: str, *, last: str) -> Row:
 
 
 REAL = [
-    (row_of("1", last="-"), 99), (row_of("2", last="{url}"), 99), (row_of("7", last="o.ts"), 99),
-    (row_of("9", last="o.ts"), 99), (row_of("6", last="o.ts"), 5), (row_of("10", last="-"), 5),
-]  # fmt: skip
+    (row_of("1", last="-"), 99),
+    (row_of("2", last="{url}"), 99),
+    (row_of("7", last="o.ts"), 99),
+    (row_of("9", last="o.ts"), 99),
+    (row_of("6", last="o.ts"), 5),
+    (row_of("10", last="-"), 5),
+]
 """Rows, each with the last major version of ffmpeg on which the bypass works."""
 
 

@@ -128,8 +128,10 @@ def test_a_missing_folder_is_reported(tmp_path: Path) -> None:
 def test_a_closed_stdout_ends_the_command_quietly() -> None:
     with subprocess.Popen(
         [sys.executable, "-m", "rota.cli.main", "runner", "check-argv"],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-    ) as program:  # fmt: skip
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    ) as program:
         assert program.stdin is not None and program.stdout is not None and program.stderr is not None
         line = b'{"tool": "ffprobe", "argv": ["a.mp4"], "files": ["a.mp4"]}\n'
         program.stdin.write(line)

@@ -458,9 +458,13 @@ class Fleet:
         name = f"box{self._server_starts}"
         processes = self.random.choice([1, 2, 3, 8])
         rules = Rules(
-            name, dict.fromkeys(services, "cpu"), {"cpu": processes}, floor=self.floor, weight_max=self.weight_max,
+            name,
+            dict.fromkeys(services, "cpu"),
+            {"cpu": processes},
+            floor=self.floor,
+            weight_max=self.weight_max,
             offer_timeout_s=self.random.choice([5.0, 10.0]),
-        )  # fmt: skip
+        )
         return Server(self, name, rules)
 
     def _fault(self) -> None:

@@ -116,10 +116,13 @@ def run(seed: int) -> Summary:
         world.statement(
             "enqueue",
             NewJob(
-                random.choice(list(KINDS)), priority=random.choice((0, 0, 10)), dedupe=dedupe,
-                delay_s=random.choice((0, 0, 0, random.uniform(0, 20))), max_tries=random.choice((None, 1, 2)),
+                random.choice(list(KINDS)),
+                priority=random.choice((0, 0, 10)),
+                dedupe=dedupe,
+                delay_s=random.choice((0, 0, 0, random.uniform(0, 20))),
+                max_tries=random.choice((None, 1, 2)),
             ),
-        )  # fmt: skip
+        )
 
     for _ in range(JOBS):
         world.after(random.uniform(0, FAULTS_S * 0.8), add)

@@ -76,8 +76,11 @@ class Checks:
             for link in core.registry.connections.values()
             if link.phase.value == "open" and link.identity
         ]
-        barred = host.barred & {link.identity.org_id for link in core.registry.connections.values()
-                                if link.phase.value == "open" and link.identity}  # fmt: skip
+        barred = host.barred & {
+            link.identity.org_id
+            for link in core.registry.connections.values()
+            if link.phase.value == "open" and link.identity
+        }
         if barred:
             raise InvariantViolation(f"4403: {host.name} serves devices of {barred}, which are disabled")
         if len(welcomed) != len(set(welcomed)):

@@ -40,9 +40,13 @@ class Engine:
         fabric = self.fabric
         job_id = str(UUID(int=fabric.random.getrandbits(112) << 16, version=4))
         return Row(
-            job_id, needs_of(self.target, self.org_id, self.job_type), self.name, fabric.time.now,
-            fabric.random.choice([0, 0, 5]), idle_s=fabric.random.choice([60, 1800]),
-        )  # fmt: skip
+            job_id,
+            needs_of(self.target, self.org_id, self.job_type),
+            self.name,
+            fabric.time.now,
+            fabric.random.choice([0, 0, 5]),
+            idle_s=fabric.random.choice([60, 1800]),
+        )
 
     def _start(self, row: Row) -> None:
         self.row, self.tries, self.done_ops = row, self.tries + 1, 0

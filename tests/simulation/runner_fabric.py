@@ -540,9 +540,15 @@ class Fabric:
                 self.time.after(0.01, lambda g=gateway: g.post(gateway_events.CancelJob(job_id, reason)))
 
     def ask(
-        self, gateway: GatewayHost, session_id: str, op_id: str, request: Request, answer: Callable[[Any], None], *,
+        self,
+        gateway: GatewayHost,
+        session_id: str,
+        op_id: str,
+        request: Request,
+        answer: Callable[[Any], None],
+        *,
         forwarded: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Requests an op at a replica, and forwards it at most once to the session's owner."""
 
         def answered(command: Any) -> None:

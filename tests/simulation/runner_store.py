@@ -95,11 +95,21 @@ class RunnerStore:
         """Converts a row to the value that a gateway receives."""
         assert row.session_id is not None
         return Job(
-            row.lease, row.session_id, row.needs.org_id, row.needs.target, row.needs.job_type, row.tries, row.timeout_s,
-            Limits(max_output_bytes=row.needs.output_bytes_max, idle_timeout_sec=row.idle_s), row.needs.requires,
-            {"executionId": row.execution_id}, row.one_shot, now - row.leased_at, row.state == "running",
+            row.lease,
+            row.session_id,
+            row.needs.org_id,
+            row.needs.target,
+            row.needs.job_type,
+            row.tries,
+            row.timeout_s,
+            Limits(max_output_bytes=row.needs.output_bytes_max, idle_timeout_sec=row.idle_s),
+            row.needs.requires,
+            {"executionId": row.execution_id},
+            row.one_shot,
+            now - row.leased_at,
+            row.state == "running",
             row.cancel_at is not None,
-        )  # fmt: skip
+        )
 
     def passed_over(
         self, identity: Identity, capabilities: Capabilities, connected: Sequence[RunnerConnection], now: float
@@ -156,9 +166,15 @@ class RunnerStore:
             if row.state == "queued" and row.needs.org_id not in self.disabled
         ]
         chosen = choose(
-            queued, kind=identity.kind, org_id=identity.org_id, capabilities=capabilities, slots=slots,
-            pool_running=running, pool_cap=self.pool_cap, without=without,
-        )  # fmt: skip
+            queued,
+            kind=identity.kind,
+            org_id=identity.org_id,
+            capabilities=capabilities,
+            slots=slots,
+            pool_running=running,
+            pool_cap=self.pool_cap,
+            without=without,
+        )
         jobs = []
         for each in chosen:
             row = self.rows[each.job_id]
@@ -293,11 +309,18 @@ def capabilities_of(
 ) -> Capabilities:
     """Returns a typical runner's capabilities. With `podman`, it also takes workspaces."""
     return Capabilities(
-        protocol_version="1.0", agent_version="1.0.0", os="linux", arch="amd64", slots=slots,
+        protocol_version="1.0",
+        agent_version="1.0.0",
+        os="linux",
+        arch="amd64",
+        slots=slots,
         container="podman" if podman else "none",
-        runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1",
-        job_types=(*job_types, JobType.REMOTION) if podman else job_types, max_output_bytes=10_000,
-    )  # fmt: skip
+        runtime_image_digest=None,
+        ffmpeg_version="8.0",
+        fontset_version="1",
+        job_types=(*job_types, JobType.REMOTION) if podman else job_types,
+        max_output_bytes=10_000,
+    )
 
 
 def identity_of(name: str, org_id: str | None) -> Identity:

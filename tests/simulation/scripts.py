@@ -86,10 +86,18 @@ def script_of(job: ClaimedJob) -> Script:
     reports_progress = steps > 2 or random.random() < 0.5
     returned = random.choice(
         (
-            None, {"n": 1}, {"n": 2}, None, rota.Retry(after_s=1.0), rota.Snooze(after_s=2.0), rota.Yield(),
-            rota.GiveBack(), rota.Fail("no use"), rota.Cancelled(),
+            None,
+            {"n": 1},
+            {"n": 2},
+            None,
+            rota.Retry(after_s=1.0),
+            rota.Snooze(after_s=2.0),
+            rota.Yield(),
+            rota.GiveBack(),
+            rota.Fail("no use"),
+            rota.Cancelled(),
         )
-    )  # fmt: skip
+    )
     return Script(style, pauses_s, reports_progress=reports_progress, returned=returned, raises=random.random() < 0.1)
 
 

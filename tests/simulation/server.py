@@ -163,9 +163,12 @@ class Server(ClaimDriver):
     def _poll(self) -> None:
         if not self._stopping:
             self.world.call(
-                "poll", list(self._kinds), holder=self.holder, takes=list(self._kinds),
+                "poll",
+                list(self._kinds),
+                holder=self.holder,
+                takes=list(self._kinds),
                 answer=lambda seen: self._on_loop(0, lambda: self._polled(seen)),
-            )  # fmt: skip
+            )
         self._on_loop(POLL_S * self._random.uniform(0.9, 1.1), self._poll)
 
     def _polled(self, seen: Any) -> None:
@@ -301,9 +304,12 @@ class Server(ClaimDriver):
             self._ended(run, None)
             return
         why = Stop(
-            loss=run.loss, cancel_asked=run.cancel_asked, given_back=run.given_back,
-            over=self._past_deadline(run), started=run.started,
-        )  # fmt: skip
+            loss=run.loss,
+            cancel_asked=run.cancel_asked,
+            given_back=run.given_back,
+            over=self._past_deadline(run),
+            started=run.started,
+        )
         self._ended(run, transitions.stopped(run.job, kind=self._kinds[run.job.kind], why=why, random=self._random))
 
     def _ended(self, run: Run, write: Write | None) -> None:
@@ -331,9 +337,10 @@ class Server(ClaimDriver):
             if writes:
                 left.append(name)
                 self.world.call(
-                    name, writes,
+                    name,
+                    writes,
                     answer=lambda a, n=name, w=writes: self._on_loop(0, lambda: self._written(a, n, w, left)),
-                )  # fmt: skip
+                )
 
     def _written(self, answer: Any, name: str, writes: list[Any], left: list[str]) -> None:
         left.remove(name)

@@ -134,9 +134,17 @@ def test_each_statement_is_used() -> None:
 
 def test_no_file_has_a_marker_for_unfinished_work() -> None:
     texts = files(
-        MODULES, "src/**/*.sql", "tests/**/*.py", "bench/**/*.py", "tools/**/*.py", "docs/**/*.md", "*.md", "dev",
-        ".ci/run", where=lambda path: path != Path(__file__),
-    )  # fmt: skip
+        MODULES,
+        "src/**/*.sql",
+        "tests/**/*.py",
+        "bench/**/*.py",
+        "tools/**/*.py",
+        "docs/**/*.md",
+        "*.md",
+        "dev",
+        ".ci/run",
+        where=lambda path: path != Path(__file__),
+    )
     marker = re.compile(
         r"\b(?:" + "|".join(("TO" + "DO", "FIX" + "ME", "XX" + "X", "NotImplemented" + "Error")) + r")\b"
     )

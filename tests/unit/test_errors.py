@@ -4,9 +4,16 @@ import rota
 from rota import errors
 
 INTERNAL = {
-    "ArgumentsError", "ArgvNotAllowed", "DeviceNotFound", "ObjectExists", "OrganisationDisabled", "PairingError",
-    "PathNotAllowed", "PipeError", "RunnerError",
-}  # fmt: skip
+    "ArgumentsError",
+    "ArgvNotAllowed",
+    "DeviceNotFound",
+    "ObjectExists",
+    "OrganisationDisabled",
+    "PairingError",
+    "PathNotAllowed",
+    "PipeError",
+    "RunnerError",
+}
 """These are raised in exec servers, gateways and runners, or converted before they reach a handler."""
 
 

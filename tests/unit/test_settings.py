@@ -35,17 +35,44 @@ def test_defaults_apply_without_any_source(tmp_path: Path) -> None:
 
 def test_each_setting_can_come_from_each_source(tmp_path: Path) -> None:
     values: dict[str, Any] = {
-        "dsn": "postgresql://h/d", "schema": "jobs", "pooler": "transaction", "job_pool_size": 7, "pool_size": 5,
-        "lease_s": 120.0, "heartbeat_s": 12.5, "max_tries": 9, "limit": 2, "poll_s": 0.5, "stop_grace_s": 3.0,
-        "listen_dsn": "postgresql://direct/d", "cancel_grace_s": 4.0, "keep_failed_days": 2.5,
-        "keep_days": 1.5, "log_format": "json", "log_level": "debug", "ffmpeg": "/opt/ffmpeg",
-        "exec_addresses": "exec-1:8750", "exec_token": "s3cret", "exec_ca": "ca.pem", "exec_wait_s": 5.0,
-        "pipe_host": "10.0.0.7", "pipe_port": 9000,
-        "runner_gateway": "wss://gateway", "runner_tls": "development", "runner_ca": "ca.pem",
-        "runner_credential": "s3cret", "runner_name": "mac-7", "runner_state": "/var/runner",
-        "runner_scratch": "/scratch", "runner_slots": 3, "runner_quota_mib": 5, "runner_floor_mib": 6,
-        "runner_output_mib": 7, "runner_memory_mib": 64, "runner_fontset": "3",
-    }  # fmt: skip
+        "dsn": "postgresql://h/d",
+        "schema": "jobs",
+        "pooler": "transaction",
+        "job_pool_size": 7,
+        "pool_size": 5,
+        "lease_s": 120.0,
+        "heartbeat_s": 12.5,
+        "max_tries": 9,
+        "limit": 2,
+        "poll_s": 0.5,
+        "stop_grace_s": 3.0,
+        "listen_dsn": "postgresql://direct/d",
+        "cancel_grace_s": 4.0,
+        "keep_failed_days": 2.5,
+        "keep_days": 1.5,
+        "log_format": "json",
+        "log_level": "debug",
+        "ffmpeg": "/opt/ffmpeg",
+        "exec_addresses": "exec-1:8750",
+        "exec_token": "s3cret",
+        "exec_ca": "ca.pem",
+        "exec_wait_s": 5.0,
+        "pipe_host": "10.0.0.7",
+        "pipe_port": 9000,
+        "runner_gateway": "wss://gateway",
+        "runner_tls": "development",
+        "runner_ca": "ca.pem",
+        "runner_credential": "s3cret",
+        "runner_name": "mac-7",
+        "runner_state": "/var/runner",
+        "runner_scratch": "/scratch",
+        "runner_slots": 3,
+        "runner_quota_mib": 5,
+        "runner_floor_mib": 6,
+        "runner_output_mib": 7,
+        "runner_memory_mib": 64,
+        "runner_fontset": "3",
+    }
     expected = Settings(**values)
     as_text = {f"ROTA_{name.upper()}": str(value) for name, value in values.items()}
     lines = [f"{name} = {value!r}" for name, value in values.items()]
@@ -444,8 +471,11 @@ def test_the_roles_table_assigns_kinds_to_roles(tmp_path: Path) -> None:
 def test_servers_with_equal_settings_have_an_equal_digest() -> None:
     plain = Settings(dsn="postgresql://a/b", limits={"a": 1, "b": 2})
     for own in (
-        {"dsn": "postgresql://c/d"}, {"role": ("builds",)}, {"log_level": "debug"}, {"limits": {"b": 2, "a": 1}},
-    ):  # fmt: skip
+        {"dsn": "postgresql://c/d"},
+        {"role": ("builds",)},
+        {"log_level": "debug"},
+        {"limits": {"b": 2, "a": 1}},
+    ):
         assert digest(replace(plain, **own)) == digest(plain)
     for other in ({"lease_s": 60.0}, {"limits": {"a": 1}}, {"keep_days": 1.0}, {"roles": {"api": ("a",)}}):
         assert digest(replace(plain, **other)) != digest(plain)

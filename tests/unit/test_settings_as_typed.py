@@ -25,9 +25,13 @@ def test_choices_ignore_case_and_whitespace(loaded):
 
 def test_durations_and_sizes_are_converted_to_the_unit_of_the_setting(loaded):
     found = loaded(
-        ROTA_LEASE_S="1h30m", ROTA_POLL_S="500ms", ROTA_KEEP_DAYS="36h", ROTA_GATEWAY_AUDIT_DAYS="2w",
-        ROTA_RUNNER_MEMORY_MIB="512Mi", ROTA_RUNNER_QUOTA_MIB="2GB",
-    )  # fmt: skip
+        ROTA_LEASE_S="1h30m",
+        ROTA_POLL_S="500ms",
+        ROTA_KEEP_DAYS="36h",
+        ROTA_GATEWAY_AUDIT_DAYS="2w",
+        ROTA_RUNNER_MEMORY_MIB="512Mi",
+        ROTA_RUNNER_QUOTA_MIB="2GB",
+    )
     assert found == Settings(
         lease_s=5400, poll_s=0.5, keep_days=1.5, gateway_audit_days=14, runner_memory_mib=512, runner_quota_mib=1908
     )
@@ -58,10 +62,17 @@ def test_secrets_lose_their_trailing_newline_from_every_source(loaded, tmp_path)
 )
 def test_variables_of_kubernetes_and_docker_links_are_ignored(loaded, service):
     injected = {
-        "SERVICE_HOST": "192.0.2.1", "SERVICE_PORT": "80", "SERVICE_PORT_HTTP_API": "80", "PORT": "tcp://192.0.2.1:80",
-        "PORT_80_TCP": "tcp://192.0.2.1:80", "PORT_80_TCP_PROTO": "tcp", "PORT_80_TCP_PORT": "80",
-        "PORT_53_UDP_ADDR": "192.0.2.1", "NAME": f"/web/{service}", "ENV_ROTA_DSN": URL,
-    }  # fmt: skip
+        "SERVICE_HOST": "192.0.2.1",
+        "SERVICE_PORT": "80",
+        "SERVICE_PORT_HTTP_API": "80",
+        "PORT": "tcp://192.0.2.1:80",
+        "PORT_80_TCP": "tcp://192.0.2.1:80",
+        "PORT_80_TCP_PROTO": "tcp",
+        "PORT_80_TCP_PORT": "80",
+        "PORT_53_UDP_ADDR": "192.0.2.1",
+        "NAME": f"/web/{service}",
+        "ENV_ROTA_DSN": URL,
+    }
     prefix = service.upper().replace("-", "_")
     assert loaded(**{f"{prefix}_{name}": value for name, value in injected.items()}) == Settings()
 

@@ -86,7 +86,10 @@ def test_every_duration_argument_is_annotated_to_accept_a_timedelta():
 @pytest.mark.parametrize(
     "make",
     [
-        rota.Again, rota.Fixed, rota.Retry, rota.Snooze,
+        rota.Again,
+        rota.Fixed,
+        rota.Retry,
+        rota.Snooze,
         lambda time: rota.GiveBack(after_s=time),
         lambda time: rota.Exponential(time, 2 * time),
         lambda time: rota.Rate(5, per_s=time),
@@ -97,7 +100,7 @@ def test_every_duration_argument_is_annotated_to_accept_a_timedelta():
         lambda time: rota.NotNow("busy", after_s=time).after_s,
         lambda time: rota.testing.FakeClock().advance(time),
     ],
-)  # fmt: skip
+)
 def test_a_timedelta_gives_the_same_value_as_its_seconds(make):
     assert make(MINUTE) == make(60.0)
 

@@ -96,9 +96,14 @@ class Windows:
         if self._commands is None:
             argv = ["wine", self.wine.program, "-P", windows_path(Path(__file__).with_name("many_commands.py"))]
             self._commands = subprocess.Popen(
-                argv, cwd=self.folder, env=self.wine.environment(self.environ),
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-            )  # fmt: skip
+                argv,
+                cwd=self.folder,
+                env=self.wine.environment(self.environ),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+            )
             self.stack.enter_context(self._commands)
             self.stack.callback(self._commands.kill)
         print(json.dumps(shlex.split(line)), file=self._commands.stdin, flush=True)
@@ -360,9 +365,11 @@ async def test_objects_go_to_s3_and_back(windows):
 
     async with WebServer(site) as server:
         windows.environ |= {
-            "ROTA_OBJECTS": "s3://media", "ROTA_OBJECTS_ENDPOINT": f"http://127.0.0.1:{server.port}",
-            "ROTA_OBJECTS_KEY_ID": "key", "ROTA_OBJECTS_SECRET": "secret-of-the-test",
-        }  # fmt: skip
+            "ROTA_OBJECTS": "s3://media",
+            "ROTA_OBJECTS_ENDPOINT": f"http://127.0.0.1:{server.port}",
+            "ROTA_OBJECTS_KEY_ID": "key",
+            "ROTA_OBJECTS_SECRET": "secret-of-the-test",
+        }
         await asyncio.to_thread(use)
 
 
@@ -459,9 +466,13 @@ def test_the_django_example_migrates_tests_and_enqueues(windows, dsn, psql):
     shutil.copytree(ROOT / "examples/django_shop", windows.folder, dirs_exist_ok=True)
     address = urlsplit(windows.stack.enter_context(proxy(dsn)).dsn)
     windows.environ |= {
-        "PGHOST": address.hostname, "PGPORT": str(address.port), "PGUSER": address.username,
-        "PGDATABASE": address.path[1:], "PGSSLMODE": "disable", "DJANGO_SETTINGS_MODULE": "config.settings",
-    }  # fmt: skip
+        "PGHOST": address.hostname,
+        "PGPORT": str(address.port),
+        "PGUSER": address.username,
+        "PGDATABASE": address.path[1:],
+        "PGSSLMODE": "disable",
+        "DJANGO_SETTINGS_MODULE": "config.settings",
+    }
 
     def manage(*args, status=0, stdin=""):
         done = windows.python("manage.py", *args, stdin=stdin)

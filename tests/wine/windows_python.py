@@ -59,9 +59,14 @@ class WindowsPython:
     ) -> Done:
         """Runs Python to completion."""
         done = subprocess.run(
-            ["wine", self.program, *args], cwd=folder, env=self.environment(environ), input=stdin.encode(),
-            capture_output=True, timeout=timeout_s, check=False,
-        )  # fmt: skip
+            ["wine", self.program, *args],
+            cwd=folder,
+            env=self.environment(environ),
+            input=stdin.encode(),
+            capture_output=True,
+            timeout=timeout_s,
+            check=False,
+        )
         return Done(done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace"))
 
     @contextmanager
@@ -74,10 +79,15 @@ class WindowsPython:
         with (
             output.open("wb", buffering=0) as file,
             subprocess.Popen(
-                ["wine", self.program, *args], cwd=folder, env=self.environment(environ), bufsize=0,
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                ["wine", self.program, *args],
+                cwd=folder,
+                env=self.environment(environ),
+                bufsize=0,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
             ) as popen,
-        ):  # fmt: skip
+        ):
             copying = threading.Thread(target=shutil.copyfileobj, args=(popen.stdout, file), daemon=True)
             copying.start()
             try:
@@ -115,9 +125,13 @@ def windows_python(folder: Path) -> Iterator[WindowsPython]:
         call("wineserver", "--wait")
         # Wine's services inherit the pipes of the first program, so that one must not be waited for.
         desktop = subprocess.Popen(
-            ["wine", python.program, "-c", KEEP_DESKTOP], cwd=folder, env=python.environment(),
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+            ["wine", python.program, "-c", KEEP_DESKTOP],
+            cwd=folder,
+            env=python.environment(),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        )
         stack.enter_context(desktop)
         stack.callback(desktop.kill)
         assert desktop.stdout.readline().strip() == b"ready", "Python does not start under Wine"

@@ -27,11 +27,14 @@ def main() -> int:
     """Returns 1 if a system passes too few tests, and 2 if a run is incomplete."""
     parser = argparse.ArgumentParser(prog="./dev celery-suite", description=__doc__)
     parser.add_argument(
-        "--systems", nargs="+", choices=SYSTEMS, default=list(SYSTEMS),
+        "--systems",
+        nargs="+",
+        choices=SYSTEMS,
+        default=list(SYSTEMS),
         help="rota is `rota worker`, and is compared with celery. celery-on-rota is Celery's worker in the tests' "
         "process, and is compared with celery-embedded. Results are in Redis, or with the suffix -results in "
         "PostgreSQL (default: all)",
-    )  # fmt: skip
+    )
     parser.add_argument("-k", default="", metavar="EXPRESSION", help="select tests, as in pytest")
     parser.add_argument("--logs", type=Path, metavar="FOLDER", help="keep logs here, and reuse Celery's outcomes")
     args = parser.parse_args()

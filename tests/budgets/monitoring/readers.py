@@ -23,9 +23,15 @@ SEARCHES = (
 PAGES = (
     *(path for path in GET_PATHS if "{" not in path and not path.startswith("/api")),
     *(f"/jobs?{search}" for search in SEARCHES),
-    "/?period=week", "/errors/{fingerprint}", "/jobs/{queued}", "/jobs/{running}", "/jobs/{failed}",
-    "/jobs/find?id=ffffffffffff", "/jobs/{failed}/retry", "/bulk-actions/new?action=retry&kind=rare",
-)  # fmt: skip
+    "/?period=week",
+    "/errors/{fingerprint}",
+    "/jobs/{queued}",
+    "/jobs/{running}",
+    "/jobs/{failed}",
+    "/jobs/find?id=ffffffffffff",
+    "/jobs/{failed}/retry",
+    "/bulk-actions/new?action=retry&kind=rare",
+)
 TENANTS_PAGES = ("/", "/jobs", "/errors", "/queues", "/workflows")
 FILTERS = {
     "": JobFilter(),

@@ -154,8 +154,10 @@ class History:
             "WITH every_key AS (INSERT INTO rota.key_holds (until, type, key, reason, due_at, server_start) "
             "VALUES ('9998-01-01', 'cursor', '', 'all', '-infinity', pg_postmaster_start_time())) "
             "SELECT rota.save_key_cursors($1, $2, $3)",
-            ORDER_KEYS, [limit.key for limit in KEY_LIMITS], self.queue.now,
-        )  # fmt: skip
+            ORDER_KEYS,
+            [limit.key for limit in KEY_LIMITS],
+            self.queue.now,
+        )
 
     async def start(self, kinds):
         """Starts a job of the first of these kinds that has one, and returns whether there was any."""

@@ -87,11 +87,14 @@ def test_a_pool_reports_outcomes_and_a_warm_shutdown_returns_prefetched_tasks(sh
 
 @pytest.mark.parametrize(
     ("killed", "pool"),
-    [("worker", "prefork"), pytest.param("machine", "threads", marks=pytest.mark.ci),
-     pytest.param("worker", "gevent", marks=pytest.mark.soak),
-     pytest.param("sidecar", "prefork", marks=pytest.mark.soak),
-     pytest.param("sidecar", "threads", marks=pytest.mark.soak)],
-)  # fmt: skip
+    [
+        ("worker", "prefork"),
+        pytest.param("machine", "threads", marks=pytest.mark.ci),
+        pytest.param("worker", "gevent", marks=pytest.mark.soak),
+        pytest.param("sidecar", "prefork", marks=pytest.mark.soak),
+        pytest.param("sidecar", "threads", marks=pytest.mark.soak),
+    ],
+)
 def test_a_killed_worker_loses_only_started_tasks_without_acks_late(shop, killed, pool):
     with shop.celery_worker("-P", pool, "-c", "2") as worker:
         early, late = start(shop, "early", "wait", "ok"), start(shop, "late", "wait", "ok")
@@ -143,9 +146,11 @@ def test_operators_see_pause_and_cancel_running_and_prefetched_tasks(shop, pool)
         rota(shop, "resume", "--queue", "celery")
         assert ends(shop, paused) == [("done", 1, 1)]
         for result, state, events in [
-            (running, "cancelled", ["run", "terminated"]), (cancelled, "cancelled", ["revoked"]),
-            (revoked, "cancelled", ["revoked"]), (expired, "expired", ["expired"]),
-        ]:  # fmt: skip
+            (running, "cancelled", ["run", "terminated"]),
+            (cancelled, "cancelled", ["revoked"]),
+            (revoked, "cancelled", ["revoked"]),
+            (expired, "expired", ["expired"]),
+        ]:
             shop.saw(result, events[-1])
             assert (shop.ended(result).state, outcome(result), shop.events(result)) == (
                 state,

@@ -134,9 +134,15 @@ def test_a_task_survives_the_sigterm_of_a_service_manager(shop):
 
 def test_a_warning_names_celerys_worker_if_that_would_help(shop):
     helps = {
-        "--optimization": False, "--without-gossip": False, "--prefetch-multiplier": True, "--task-events": True,
-        "--autoscale": True, "176Mi": True, "broker_heartbeat": False, "worker_pool": True,
-    }  # fmt: skip
+        "--optimization": False,
+        "--without-gossip": False,
+        "--prefetch-multiplier": True,
+        "--task-events": True,
+        "--autoscale": True,
+        "176Mi": True,
+        "broker_heartbeat": False,
+        "worker_pool": True,
+    }
     assert {name: "celery worker" in lines(shop.process, name)[0] for name in helps} == helps
     assert len(lines(shop.process, "not honoured")) == len(helps)
 

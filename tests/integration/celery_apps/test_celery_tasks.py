@@ -110,9 +110,13 @@ def test_a_retry_has_its_delay_and_its_queue(shop):
 
 @pytest.mark.parametrize(
     ("task", "action", "state", "runs"),
-    [("late", "requeue", "done", 2), ("early", "requeue", "failed", 1), ("late", "reject", "failed", 1),
-     ("early", "ignore", "cancelled", 1)],
-)  # fmt: skip
+    [
+        ("late", "requeue", "done", 2),
+        ("early", "requeue", "failed", 1),
+        ("late", "reject", "failed", 1),
+        ("early", "ignore", "cancelled", 1),
+    ],
+)
 def test_reject_and_ignore(shop, task, action, state, runs):
     result = shop.s(task, action, "ok").delay()
     assert (shop.ended(result).state, shop.events(result).count("run")) == (state, runs)
@@ -199,9 +203,12 @@ def test_revoking_cancels_a_queued_task_and_one_that_is_sent_later(shop):
 
 @pytest.mark.parametrize(
     ("action", "terminate", "expected", "event"),
-    [("wait", False, 0, "on_success"), ("wait and retry", False, "TaskRevokedError", "revoked"),
-     ("stubborn", True, "TaskRevokedError", "terminated")],
-)  # fmt: skip
+    [
+        ("wait", False, 0, "on_success"),
+        ("wait and retry", False, "TaskRevokedError", "revoked"),
+        ("stubborn", True, "TaskRevokedError", "terminated"),
+    ],
+)
 def test_revoking_stops_a_running_task_only_with_terminate(shop, action, terminate, expected, event):
     result = shop.s("late", action).delay()
     shop.saw(result, "run")
@@ -311,8 +318,16 @@ def test_a_large_chord_needs_no_stored_results(shop):
 @with_each_backend
 def test_random_workflows_end_with_the_right_value_or_fail(shop):
     random, workflows = Random(50), []
-    options = {"priority": 6, "countdown": 0.1, "expires": 600, "time_limit": 200, "soft_time_limit": 100,
-               "compression": "gzip", "queue": "celery", "headers": {"shop": 1}}  # fmt: skip
+    options = {
+        "priority": 6,
+        "countdown": 0.1,
+        "expires": 600,
+        "time_limit": 200,
+        "soft_time_limit": 100,
+        "compression": "gzip",
+        "queue": "celery",
+        "headers": {"shop": 1},
+    }
 
     def part(number):
         task = random.choice(["early", "late"])

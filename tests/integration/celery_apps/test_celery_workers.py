@@ -109,9 +109,13 @@ def test_a_killed_worker_loses_no_task(tmp_path, migrated_dsn):
 @pytest.mark.matrix
 @pytest.mark.parametrize(
     ("conf", "order"),
-    [({}, "0369"), ({"broker_url": "amqp://127.0.0.1:1"}, "9630"), ({"broker_url": None}, "3906"),
-     ({"broker_url": None, "broker_transport_options": {"priority_order": "lowest_first"}}, "0369")],
-)  # fmt: skip
+    [
+        ({}, "0369"),
+        ({"broker_url": "amqp://127.0.0.1:1"}, "9630"),
+        ({"broker_url": None}, "3906"),
+        ({"broker_url": None, "broker_transport_options": {"priority_order": "lowest_first"}}, "0369"),
+    ],
+)
 def test_priorities_keep_the_order_of_the_old_broker(tmp_path, migrated_dsn, conf, order):
     with Shop(tmp_path, migrated_dsn, worker_concurrency=1, task_routes={"echo": {"queue": "Mail"}}, **conf) as shop:
         sent = shop.python("for n in (3, 9, 0, 6): echo.apply_async([n], priority=n)")
@@ -187,10 +191,14 @@ def test_bootsteps_the_root_logger_and_the_index_of_a_child(tmp_path, migrated_d
 
 def test_settings_apply_or_are_named(tmp_path, migrated_dsn):
     conf = {
-        "worker_max_tasks_per_child": 1, "task_annotations": {"echo": {"rate_limit": "60/m"}}, "task_time_limit": 3,
-        "worker_pool": "gevent", "task_send_sent_event": True, "broker_password": "s3cret",
+        "worker_max_tasks_per_child": 1,
+        "task_annotations": {"echo": {"rate_limit": "60/m"}},
+        "task_time_limit": 3,
+        "worker_pool": "gevent",
+        "task_send_sent_event": True,
+        "broker_password": "s3cret",
         "broker_transport_options": {"visibility_timeout": 1},
-    }  # fmt: skip
+    }
     with Shop(tmp_path, migrated_dsn, RECEIVERS, **conf) as shop, shop.worker() as worker:
         slow, results = shop.s("late", "stubborn").delay(), [shop.s("echo", number).delay() for number in range(3)]
         starts = sorted(shop.ended(result).started_at.timestamp() for result in results)

@@ -123,9 +123,11 @@ def test_a_missing_foreign_or_newer_schema_is_reported(folder: Path, dsn: str, p
     psql(dsn, "CREATE SCHEMA theirs; CREATE TABLE theirs.migrations (version text)")
     rota = Rota(folder, dsn)
     jobs, worker, theirs, both = rota.each(
-        ("jobs", "list"), ("worker", "shop:app", "--alone"), ("jobs", "list", "--schema", "theirs"),
+        ("jobs", "list"),
+        ("worker", "shop:app", "--alone"),
+        ("jobs", "list", "--schema", "theirs"),
         ("migrate", "up", "--schema", "theirs"),
-    )  # fmt: skip
+    )
     for done in (jobs, worker):
         refused(done, "The schema 'rota' in postgresql://", "does not exist yet. Run: rota migrate up", status=1)
     for done in (theirs, both):
@@ -205,9 +207,14 @@ def test_every_command_rejects_invalid_settings(rota: Rota) -> None:
 def test_a_full_disk_is_reported_in_one_line(rota: Rota) -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
-            [*ROTA, "jobs", "list"], cwd=rota.folder, env=clean_environment({"ROTA_DSN": rota.dsn}), stdout=full,
-            stderr=subprocess.PIPE, text=True, check=False,
-        )  # fmt: skip
+            [*ROTA, "jobs", "list"],
+            cwd=rota.folder,
+            env=clean_environment({"ROTA_DSN": rota.dsn}),
+            stdout=full,
+            stderr=subprocess.PIPE,
+            text=True,
+            check=False,
+        )
     assert (done.returncode, done.stderr) == (1, "rota: [Errno 28] No space left on device.\n")
 
 
@@ -217,9 +224,12 @@ def test_a_closed_pipe_is_not_an_error(rota: Rota, psql: Psql, args: tuple[str, 
     psql(rota.dsn, "SELECT count(rota.enqueue('page', '{}')) FROM generate_series(1, 3000)")
     limit = ("--limit", "3000") if args[0] == "jobs" else ()
     program = subprocess.Popen(
-        [*ROTA, *args, *limit], cwd=rota.folder, env=clean_environment({"ROTA_DSN": rota.dsn}), stdout=subprocess.PIPE,
+        [*ROTA, *args, *limit],
+        cwd=rota.folder,
+        env=clean_environment({"ROTA_DSN": rota.dsn}),
+        stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
-    )  # fmt: skip
+    )
     assert program.stdout is not None and program.stderr is not None
     with program:
         first = program.stdout.read(1)

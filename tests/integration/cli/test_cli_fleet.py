@@ -72,8 +72,10 @@ def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
     with builder(rota, psql):
         nightly, sweep = rota.json("passes", "list")
         assert (nightly["name"], nightly["schedule"], nightly["taken"]) == (
-            "nightly", "cron 0 3 * * * Europe/Berlin", False,
-        )  # fmt: skip
+            "nightly",
+            "cron 0 3 * * * Europe/Berlin",
+            False,
+        )
         assert (sweep["name"], sweep["priority"], sweep["taken"], sweep["paused"]) == ("sweep", 10, True, False)
         assert sweep["open"]["state"] == "queued" and sweep["open"]["run_after"] == sweep["due_at"]
 
@@ -92,8 +94,11 @@ def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
         assert "paused, no live worker runs it" in listed[1] and listed[2].endswith("paused")
         (pause,) = rota.json("passes", "pause", "sweep", "--note", "Moving house again")
         assert (pause["scope"], pause["name"], pause["note"], pause["until"]) == (
-            "kind", "sweep", "Moving house again", None,
-        )  # fmt: skip
+            "kind",
+            "sweep",
+            "Moving house again",
+            None,
+        )
         assert rota.json("passes", "resume", "sweep") == [{"pass": "sweep", "was_paused": True}]
         again = rota("passes", "resume", "sweep", "nightly")
         assert (again.status, again.out) == (1, "sweep was not paused.\nnightly is resumed.\n")
@@ -145,8 +150,10 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
     rota("pause", "--tenant", "acme")
     everything = rota.json("pause", "--all")
     assert [(pause["scope"], pause["name"]) for pause in everything] == [
-        ("all", ""), ("kind", "mail"), ("tenant", "acme"),
-    ]  # fmt: skip
+        ("all", ""),
+        ("kind", "mail"),
+        ("tenant", "acme"),
+    ]
     assert everything[1]["until"] is not None and everything[2]["until"] is None and "@" in everything[1]["paused_by"]
     assert rota("resume", "--all").out.startswith("Resumed all work, which ")
     assert rota("resume", "--tenant", "acme").status == 0

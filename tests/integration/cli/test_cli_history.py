@@ -61,8 +61,11 @@ def test_a_job_is_shown_with_its_tries(rota: Rota) -> None:
     assert len(table) == 4 and "\x1b" not in shown and "began" not in shown
     (whole,) = rota.json("jobs", "show", str(job_id))
     assert [(one["epoch"], one["ended"]) for one in whole["tries_kept"]] == [
-        (1, "given_back"), (2, "snoozed"), (3, "lost"), (4, "killed")
-    ]  # fmt: skip
+        (1, "given_back"),
+        (2, "snoozed"),
+        (3, "lost"),
+        (4, "killed"),
+    ]
     assert whole["tries_kept"][2]["overlap_s"] > 0
     assert whole["id"] == str(job_id), "an id is a string, which every JSON client can represent"
     assert "logs" not in whole
@@ -73,13 +76,17 @@ def test_a_job_is_shown_with_its_log(rota: Rota) -> None:
     shown = rota("jobs", "show", str(job_id), "--logs").out
     lines = shown.splitlines()[-5:]
     assert [line[13:] for line in lines[:3]] == [
-        "4 info     began  file=a.mp4  size=7", r"5 warning  odd \x1b[31mname", "5 error    it failed"
-    ]  # fmt: skip
+        "4 info     began  file=a.mp4  size=7",
+        r"5 warning  odd \x1b[31mname",
+        "5 error    it failed",
+    ]
     assert lines[3:] == ["    Traceback …", "    ValueError: no frame"]
     (whole,) = rota.json("jobs", "show", str(job_id), "--logs")
     assert [(line["epoch"], line["number"], line["event"]) for line in whole["logs"]] == [
-        (4, 1, "began"), (5, 1, "odd \x1b[31mname"), (5, 2, "it failed")
-    ]  # fmt: skip
+        (4, 1, "began"),
+        (5, 1, "odd \x1b[31mname"),
+        (5, 2, "it failed"),
+    ]
     assert whole["logs"][0]["fields"] == {"file": "a.mp4", "size": 7}
 
 
@@ -142,8 +149,10 @@ def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     assert done.out.splitlines()[2].startswith(f"{ids[3]} was not retried: job ")
     assert at(rota.dsn, states) == [*[State.QUEUED] * 3, State.FAILED, State.FAILED, State.QUEUED]
     assert rota.json("jobs", "retry", "--failed", "--kind", "other", "--yes") == {
-        "failed": {"other": 1}, "queued": 1, "held": []
-    }  # fmt: skip
+        "failed": {"other": 1},
+        "queued": 1,
+        "held": [],
+    }
     nothing = rota("jobs", "retry", "--failed", "--kind", "other")
     assert (nothing.status, nothing.out) == (0, "No matching failed jobs.\n")
 

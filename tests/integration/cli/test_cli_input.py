@@ -80,9 +80,11 @@ def test_a_listed_id_identifies_its_job_among_jobs_of_the_same_microsecond(rota:
     psql(rota.dsn, f"SELECT rota.enqueue('{kind}') FROM generate_series(1, 4)")
     # Concurrent batches make ids that differ only in their random half. The twins are of a kind that is not listed.
     ids = [
-        "01900000-0000-7000-8000-000000000001", "01900000-0000-7000-8000-000000000002",
-        "01900000-0000-7001-8000-000000000001", "01900000-0000-7001-9000-000000000001",
-    ]  # fmt: skip
+        "01900000-0000-7000-8000-000000000001",
+        "01900000-0000-7000-8000-000000000002",
+        "01900000-0000-7001-8000-000000000001",
+        "01900000-0000-7001-9000-000000000001",
+    ]
     for new, old in zip(ids, psql(rota.dsn, "SELECT id FROM rota.jobs").split(), strict=True):
         psql(rota.dsn, f"UPDATE rota.open_jobs SET id = '{new}' WHERE id = '{old}'")
     psql(rota.dsn, f"UPDATE rota.open_jobs SET kind = 'twin' WHERE id IN ('{ids[1]}', '{ids[2]}')")

@@ -150,9 +150,18 @@ def test_list_and_show_print_json(rota: Rota) -> None:
         "key_concurrency", "key_rate_count", "key_rate_s", "key_stage",
     }  # fmt: skip
     assert set(whole) - set(short) == {
-        "payload", "metadata", "result", "trace", "execution_id", "tries_kept", "steps", "signals", "related",
-        "messages", "stream",
-    }  # fmt: skip
+        "payload",
+        "metadata",
+        "result",
+        "trace",
+        "execution_id",
+        "tries_kept",
+        "steps",
+        "signals",
+        "related",
+        "messages",
+        "stream",
+    }
     assert {**short, "now": 0} == {**{name: whole[name] for name in short}, "now": 0}
     assert (whole["id"], whole["kind"], whole["state"], whole["tries"]) == (str(ids.done), "mail", "done", 1)
     assert (whole["payload"], whole["result"]) == ({}, {"sent": [1, 2.5, None]})
@@ -263,9 +272,13 @@ def test_an_ambiguous_unknown_or_invalid_id_is_rejected(rota: Rota, psql: Psql) 
     prefix = one["id"][:13]
     assert other["id"].startswith(prefix), "added in one millisecond"
     ambiguous, none, whole, short, long, letters = rota.each(
-        ("jobs", "show", prefix), ("jobs", "show", "00000000"), ("jobs", "show", one["id"][:-8] + "0" * 8),
-        ("jobs", "show", "0123456"), ("jobs", "retry", "0" * 33), ("jobs", "cancel", "not-an-id"),
-    )  # fmt: skip
+        ("jobs", "show", prefix),
+        ("jobs", "show", "00000000"),
+        ("jobs", "show", one["id"][:-8] + "0" * 8),
+        ("jobs", "show", "0123456"),
+        ("jobs", "retry", "0" * 33),
+        ("jobs", "cancel", "not-an-id"),
+    )
     both = f"{one['id']} and {other['id']}"
     refused(ambiguous, f"More than one job begins with {prefix}, such as {both}: give more digits.", status=2)
     refused(none, "There is no job 00000000.", status=1)
@@ -309,9 +322,10 @@ def test_a_job_whose_key_another_job_holds_is_not_retried(rota: Rota) -> None:
 def test_cancel_handles_queued_running_and_ended_jobs(rota: Rota) -> None:
     ids = at(rota.dsn, add_sample_jobs)
     queued, leased, ended = rota.each(
-        ("jobs", "cancel", str(ids.queued), "--reason", "no longer"), ("jobs", "cancel", str(ids.leased)),
+        ("jobs", "cancel", str(ids.queued), "--reason", "no longer"),
+        ("jobs", "cancel", str(ids.leased)),
         ("jobs", "cancel", str(ids.done)),
-    )  # fmt: skip
+    )
     assert (queued.status, queued.out) == (0, f"{ids.queued} is cancelled\n")
     assert (leased.status, leased.out) == (0, f"{ids.leased} is running on {HOLDER}, which was asked to stop it\n")
     assert (ended.status, ended.out) == (1, f"{ids.done} has already ended: done\n")
@@ -320,8 +334,9 @@ def test_cancel_handles_queued_running_and_ended_jobs(rota: Rota) -> None:
     assert asked["state"] == "leased" and asked["cancel_asked_at"] is not None
     mixed = rota("jobs", "cancel", str(ids.waiting), str(ids.queued), "--json")
     assert (mixed.status, json.loads(mixed.out)) == (
-        1, [{"id": str(ids.waiting), "state": "cancelled"}, {"id": str(ids.queued), "state": "cancelled"}],
-    )  # fmt: skip
+        1,
+        [{"id": str(ids.waiting), "state": "cancelled"}, {"id": str(ids.queued), "state": "cancelled"}],
+    )
 
 
 def test_cancel_with_children_counts_them(rota: Rota) -> None:
@@ -343,10 +358,13 @@ def test_cancel_with_children_counts_them(rota: Rota) -> None:
 def test_move_changes_queued_jobs_and_exits_with_1_for_others(rota: Rota) -> None:
     ids = at(rota.dsn, add_sample_jobs)
     moved, later, leased, ended, nothing, no_age = rota.each(
-        ("jobs", "move", str(ids.queued), "--priority", "50"), ("jobs", "move", str(ids.waiting), "--delay", "0s"),
-        ("jobs", "move", str(ids.leased), "--priority", "1"), ("jobs", "move", str(ids.done), "--priority", "1"),
-        ("jobs", "move", str(ids.queued)), ("jobs", "move", str(ids.queued), "--after", "soon"),
-    )  # fmt: skip
+        ("jobs", "move", str(ids.queued), "--priority", "50"),
+        ("jobs", "move", str(ids.waiting), "--delay", "0s"),
+        ("jobs", "move", str(ids.leased), "--priority", "1"),
+        ("jobs", "move", str(ids.done), "--priority", "1"),
+        ("jobs", "move", str(ids.queued)),
+        ("jobs", "move", str(ids.queued), "--after", "soon"),
+    )
     assert (moved.status, moved.out) == (0, f"{ids.queued} was moved\n")
     assert (later.status, later.out) == (0, f"{ids.waiting} was moved\n")
     assert (leased.status, leased.out) == (1, f"{ids.leased} is running on {HOLDER} and was not changed\n")

@@ -42,9 +42,16 @@ def test_piped_lines_have_no_trailing_spaces_and_no_colour(rota: Rota):
     ids = at(rota.dsn, add_sample_jobs)
     rota("pause", "resize")
     for done in rota.each(
-        ("jobs", "list"), ("jobs", "show", str(ids.failed), str(ids.done), "--logs"), ("jobs", "why", str(ids.queued)),
-        ("doctor",), ("top",), ("admin", "jobs"), ("pause",), ("migrate", "status"), ("runner", "--help"),
-    ):  # fmt: skip
+        ("jobs", "list"),
+        ("jobs", "show", str(ids.failed), str(ids.done), "--logs"),
+        ("jobs", "why", str(ids.queued)),
+        ("doctor",),
+        ("top",),
+        ("admin", "jobs"),
+        ("pause",),
+        ("migrate", "status"),
+        ("runner", "--help"),
+    ):
         assert done.out and "\x1b" not in done.out
         assert [line for line in done.out.splitlines() if line != line.rstrip()] == []
 

@@ -42,9 +42,14 @@ def test_commands_options_and_values_are_completed(shell, tmp_path):
     lines = ["compdef() { }"] if shell == "zsh" else []
     lines += [f"source {shlex.quote(str(script))}", *(PROGRAMS[shell].format(line=line) for line in CASES)]
     done = subprocess.run(
-        [shutil.which(shell), "-c", "\n".join(lines)], cwd=tmp_path, env={"HOME": str(tmp_path), "LANG": "C.UTF-8"},
-        capture_output=True, text=True, timeout=120, check=True,
-    )  # fmt: skip
+        [shutil.which(shell), "-c", "\n".join(lines)],
+        cwd=tmp_path,
+        env={"HOME": str(tmp_path), "LANG": "C.UTF-8"},
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=True,
+    )
     assert [sorted(line.split()) for line in done.stdout.splitlines()] == list(CASES.values()), done.stderr
 
 

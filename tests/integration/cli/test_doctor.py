@@ -96,8 +96,10 @@ def test_the_command_prints_a_line_for_each_check(tmp_path: Path, migrated_dsn: 
     assert {"fsync is off", "synchronous_commit is off"} <= found
     assert (done.status, report["ok"]) == (1, False)
     assert [line.split()[1] for line in done.out.splitlines() if line.startswith("ok ")][:3] == [
-        "database", "schema", "pooler"
-    ]  # fmt: skip
+        "database",
+        "schema",
+        "pooler",
+    ]
 
 
 @pytest.mark.ci

@@ -62,12 +62,15 @@ def test_a_reader_learns_that_it_cannot_check_every_sequence(granted):  # noqa: 
 @pytest.mark.parametrize(("jobs", "key_parts"), [(100_000, 0), (8_000, 25)], ids=["plain", "long keys"])
 def test_bloat_is_reported_after_a_spike_but_not_during_it(any_migrated_dsn, psql, jobs, key_parts):
     dsn, size = any_migrated_dsn, "SELECT pg_indexes_size('rota.open_jobs')"
-    psql(dsn, f"""
+    psql(
+        dsn,
+        f"""
         INSERT INTO rota.open_jobs (id, kind, payload, dedupe_key, dedupe_scope)
         SELECT gen_random_uuid(), 'mail', to_jsonb(n), key, CASE WHEN key IS NOT NULL THEN 'open' END
         FROM generate_series(1, {jobs}) AS n,
              LATERAL (SELECT string_agg(md5(n || '/' || p), '') AS key
-                      FROM generate_series(1, {key_parts}) AS p) AS k""")  # fmt: skip
+                      FROM generate_series(1, {key_parts}) AS p) AS k""",
+    )
     until(lambda: psql(dsn, "SELECT pg_stat_get_live_tuples('rota.open_jobs'::regclass)") != "0", "the statistics")
     assert notes(dsn) == []
     psql(dsn, "ANALYZE rota.open_jobs; SELECT pg_stat_reset()")

@@ -69,7 +69,11 @@ def test_a_runner_stops_at_its_announcement(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as gateway:
         url = f"ws://127.0.0.1:{gateway.getsockname()[1]}"
         assert_stops_cleanly(
-            f"runner run --pool --gateway {url}", "slots", tmp_path, ROTA_RUNNER_CREDENTIAL="c" * 64,
-            ROTA_RUNNER_STATE=str(tmp_path / "state"), ROTA_RUNNER_SCRATCH=str(tmp_path / "scratch"),
+            f"runner run --pool --gateway {url}",
+            "slots",
+            tmp_path,
+            ROTA_RUNNER_CREDENTIAL="c" * 64,
+            ROTA_RUNNER_STATE=str(tmp_path / "state"),
+            ROTA_RUNNER_SCRATCH=str(tmp_path / "scratch"),
             ROTA_RUNNER_CONTAINER="none",
-        )  # fmt: skip
+        )

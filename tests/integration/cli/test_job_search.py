@@ -26,8 +26,11 @@ def test_a_payload_search_says_how_far_it_looked_and_can_be_continued(rota, migr
     said = rota(*search).out
     assert said.startswith("No match in 60 jobs, back to 20")
     assert json.loads(rota(*search, "--json").out) == {
-        "jobs": [], "next": said.split()[-1], "examined": 60, "partial": True
-    }  # fmt: skip
+        "jobs": [],
+        "next": said.split()[-1],
+        "examined": 60,
+        "partial": True,
+    }
     rest = json.loads(rota(*search, "--json", "--after", said.split()[-1]).out)
     (found,) = rest["jobs"]
     assert found["id"] == psql(migrated_dsn, "SELECT id FROM rota.jobs WHERE payload->>'order' = '30'")

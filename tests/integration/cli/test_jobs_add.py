@@ -98,10 +98,14 @@ def test_an_indented_file_is_one_payload(rota, psql):
 
 def test_bad_input_is_refused_with_its_cause(rota, psql):
     files = {
-        "indented": '{\n "a": 1,\n "b": oops\n}', "array": '[{"a": 1}, {"a": 2}]', "two": "{}\n{}",
-        "typo": '{"kind": "a", "priorty": 1}', "nan": '{"a": "NaN"}\n{"a": "NaN", "b": NaN}',
-        "date": '{"task": "a", "run_after": "31/12/2026"}', "bare": '{"on": 31/12/2026}',
-    }  # fmt: skip
+        "indented": '{\n "a": 1,\n "b": oops\n}',
+        "array": '[{"a": 1}, {"a": 2}]',
+        "two": "{}\n{}",
+        "typo": '{"kind": "a", "priorty": 1}',
+        "nan": '{"a": "NaN"}\n{"a": "NaN", "b": NaN}',
+        "date": '{"task": "a", "run_after": "31/12/2026"}',
+        "bare": '{"on": 31/12/2026}',
+    }
     for name, text in files.items():
         (rota.folder / name).write_text(text)
     cases = {

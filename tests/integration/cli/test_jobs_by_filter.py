@@ -30,9 +30,12 @@ def test_only_the_matching_jobs_are_cancelled_and_deleted(rota, psql, counts):
     assert psql(rota.dsn, "SELECT DISTINCT last_error, payload->'n' FROM rota.ended_jobs") == "odd|1"
     assert rota("jobs", "delete", "--older", "1h", "--yes").out == "No matching jobs.\n"
     assert rota.json("jobs", "delete", "--kind", "a", "--yes") == {
-        "matched": 1200, "states": {"queued": 600, "cancelled": 600}, "outcomes": {"deleted": 1200}, "dry_run": False,
+        "matched": 1200,
+        "states": {"queued": 600, "cancelled": 600},
+        "outcomes": {"deleted": 1200},
+        "dry_run": False,
         "interrupted": False,
-    }  # fmt: skip
+    }
     job_id = psql(rota.dsn, "SELECT id FROM rota.jobs LIMIT 1")
     assert rota("jobs", "delete", job_id).out == f"{job_id} was deleted\n"
     assert counts() == ["b|queued|2"]

@@ -60,9 +60,13 @@ def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_ds
 def test_on_a_terminal_it_refreshes_until_ctrl_c(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     ours, theirs = pty.openpty()
     program = subprocess.Popen(
-        [*ROTA, "top", "--every", "0.5"], cwd=tmp_path, stdin=theirs, stdout=theirs, stderr=theirs,
+        [*ROTA, "top", "--every", "0.5"],
+        cwd=tmp_path,
+        stdin=theirs,
+        stdout=theirs,
+        stderr=theirs,
         env=clean_environment({"ROTA_DSN": migrated_dsn, "COLUMNS": "80", "LINES": "24", "TERM": "xterm"}),
-    )  # fmt: skip
+    )
     os.close(theirs)
     try:
         shown_until(ours, "0 due")

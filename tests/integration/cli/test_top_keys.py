@@ -30,9 +30,13 @@ def top(dsn, folder, *, every):
     ours, theirs = os.openpty()
     before = termios.tcgetattr(theirs)
     program = subprocess.Popen(
-        [*ROTA, "top", "--every", every], cwd=folder, stdin=theirs, stdout=theirs, stderr=theirs,
+        [*ROTA, "top", "--every", every],
+        cwd=folder,
+        stdin=theirs,
+        stdout=theirs,
+        stderr=theirs,
         env=clean_environment({"ROTA_DSN": dsn, "COLUMNS": "200", "LINES": "24", "TERM": "xterm"}),
-    )  # fmt: skip
+    )
     try:
         read_until(ours, b"0 due")
         yield program, ours

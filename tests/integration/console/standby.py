@@ -38,9 +38,14 @@ def primary_and_standby(place: Path):
             create = launch_command(user, binaries / program, "-D", folder / "data", "-U", "owner", "-N", *arguments)
             subprocess.run(create, check=True, capture_output=True, env=ENVIRONMENT, cwd=folder)
             settings = {
-                "listen_addresses": "", "port": PORT, "unix_socket_directories": folder, "fsync": "off",
-                "shared_buffers": "32MB", "wal_keep_size": "128MB", "max_standby_streaming_delay": 0,
-            }  # fmt: skip
+                "listen_addresses": "",
+                "port": PORT,
+                "unix_socket_directories": folder,
+                "fsync": "off",
+                "shared_buffers": "32MB",
+                "wal_keep_size": "128MB",
+                "max_standby_streaming_delay": 0,
+            }
             options = [f"--{name}={value}" for name, value in settings.items()]
             argv = launch_command(user, binaries / "postgres", "-D", folder / "data", *options)
             with (folder / "log").open("wb") as log:

@@ -47,9 +47,14 @@ async def test_the_form_adds_and_copies_a_job_with_options(app, site):
     await check_page(page, "enqueue")
     await page.get_by_text("More options").click()
     for name, text in {
-        "payload": '{"number": 21}', "queue": "bulk", "order_key": "a", "limit_key": "b", "metadata": '{"by": "ann"}',
-        "after": f"{first.id}, {second.id}", "run_after": "2200-01-01T10:00",
-    }.items():  # fmt: skip
+        "payload": '{"number": 21}',
+        "queue": "bulk",
+        "order_key": "a",
+        "limit_key": "b",
+        "metadata": '{"by": "ann"}',
+        "after": f"{first.id}, {second.id}",
+        "run_after": "2200-01-01T10:00",
+    }.items():
         await page.locator(f"[name={name}]").fill(text)
     await page.get_by_text("More options").click()
     await page.get_by_role("button", name="Enqueue", exact=True).click()
@@ -62,10 +67,13 @@ async def test_the_form_adds_and_copies_a_job_with_options(app, site):
     await check_page(page, "enqueue-copy")
     await page.get_by_role("button", name="Enqueue", exact=True).click()
     await expect(page.locator("#details")).to_contain_text("fast")
-    rows = await query(app, """
+    rows = await query(
+        app,
+        """
         SELECT payload->>'number', queue, order_key, key_concurrency,
                (SELECT count(*) FROM rota.dependencies WHERE job_id = id)
-        FROM rota.jobs WHERE kind = 'double' ORDER BY id""")  # fmt: skip
+        FROM rota.jobs WHERE kind = 'double' ORDER BY id""",
+    )
     assert list(map(tuple, rows)) == [("21", "bulk", "a", 2, 2), ("21", "fast", "a", 2, 0)]
 
 

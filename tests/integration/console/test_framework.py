@@ -143,8 +143,13 @@ async def test_bad_requests_name_their_field(site, notes):
         await client.get("/api/notes?sort=up"),
     ]
     assert [(response.status_code, response.json()["field"]) for response in responses] == [
-        (400, "copies"), (400, "copy"), (400, "copies"), (400, "body"), (413, "body"), (400, "sort"),
-    ]  # fmt: skip
+        (400, "copies"),
+        (400, "copy"),
+        (400, "copies"),
+        (400, "body"),
+        (413, "body"),
+        (400, "sort"),
+    ]
     assert notes == []
 
 

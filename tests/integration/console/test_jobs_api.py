@@ -270,9 +270,16 @@ async def test_a_tenant_learns_nothing_about_other_tenants(site):
     assert (await client.get(f"/api/jobs/{own}/why")).json()["line"] is None
     assert await listed(client, tenant="globex") == []
     for method, suffix in [
-        ("GET", ""), ("GET", "/why"), ("GET", "/log"), ("GET", "/payload"), ("GET", "/result"), ("DELETE", ""),
-        ("POST", "/retry"), ("POST", "/cancel"), ("POST", "/run-now"),
-    ]:  # fmt: skip
+        ("GET", ""),
+        ("GET", "/why"),
+        ("GET", "/log"),
+        ("GET", "/payload"),
+        ("GET", "/result"),
+        ("DELETE", ""),
+        ("POST", "/retry"),
+        ("POST", "/cancel"),
+        ("POST", "/run-now"),
+    ]:
         foreign, missing = [await client.request(method, f"/api/jobs/{job_id}{suffix}") for job_id in (parent, uuid4())]
         assert (foreign.status_code, foreign.text) == (404, missing.text)
     assert (await client.post(f"/api/jobs/{shared}/cancel")).status_code == 403
@@ -365,9 +372,13 @@ async def test_the_spaces_around_a_tenant_count(site, app):
 async def test_a_job_is_enqueued_from_a_form_as_people_paste_it(site):
     client = await site.client("operator")
     response = await client.submit(
-        "enqueue_job", kind=" send_email ", payload='\ufeff {\r\n "to": "zoë@example.com"\r\n}\r\n', tenant="acme",
-        priority=" 5 ", delay_s="2 Min",
-    )  # fmt: skip
+        "enqueue_job",
+        kind=" send_email ",
+        payload='\ufeff {\r\n "to": "zoë@example.com"\r\n}\r\n',
+        tenant="acme",
+        priority=" 5 ",
+        delay_s="2 Min",
+    )
     job = (await client.get("/api" + response.headers["location"].removeprefix(PREFIX))).json()
     assert (job["kind"], job["payload"], job["tenant"]) == ("send_email", {"to": "zoë@example.com"}, "acme")
     assert (job["priority"], job["max_tries"]) == (5, 7)

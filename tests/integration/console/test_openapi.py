@@ -14,9 +14,12 @@ from tests.integration.console.sites import serving
 pytestmark = pytest.mark.soak
 
 CHECKS = (
-    "not_a_server_error", "status_code_conformance", "content_type_conformance", "response_schema_conformance",
+    "not_a_server_error",
+    "status_code_conformance",
+    "content_type_conformance",
+    "response_schema_conformance",
     "unsupported_method",
-)  # fmt: skip
+)
 """Which requests are accepted is not checked: that also depends on the jobs, and text parameters are lenient."""
 
 HOOKS = """
@@ -82,11 +85,29 @@ async def test_the_api_conforms_to_its_openapi_document(site, tmp_path):
         )
     )
     checking = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "schemathesis.cli", "--config-file", str(config), "run", f"{site.url}/api/openapi.json",
-        "--header", f"Authorization: Bearer {token}", "--checks", ",".join(CHECKS), "--phases", "coverage,fuzzing",
-        "--max-examples", "5", "--generation-deterministic", "--suppress-health-check", "all", "--no-color",
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, cwd=tmp_path,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "schemathesis.cli",
+        "--config-file",
+        str(config),
+        "run",
+        f"{site.url}/api/openapi.json",
+        "--header",
+        f"Authorization: Bearer {token}",
+        "--checks",
+        ",".join(CHECKS),
+        "--phases",
+        "coverage,fuzzing",
+        "--max-examples",
+        "5",
+        "--generation-deterministic",
+        "--suppress-health-check",
+        "all",
+        "--no-color",
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+        cwd=tmp_path,
+    )
     try:
         report = (await checking.communicate())[0].decode()
     finally:

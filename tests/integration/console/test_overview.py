@@ -38,9 +38,13 @@ async def busy(app, site):
     async with working(app) as worker:
         await app.enqueue("globex_export", tenant="globex")
         await run_jobs(
-            app, app.new("mail", None), app.new("mail", None, tenant="acme"), app.new("mail", None, tenant="globex"),
-            app.new("mail", MARKUP + "x" * 600, tenant="acme"), app.new("mail", "globex is broke", tenant="globex"),
-        )  # fmt: skip
+            app,
+            app.new("mail", None),
+            app.new("mail", None, tenant="acme"),
+            app.new("mail", None, tenant="globex"),
+            app.new("mail", MARKUP + "x" * 600, tenant="acme"),
+            app.new("mail", "globex is broke", tenant="globex"),
+        )
         await app.enqueue("mail", None, tenant="acme", delay_s=3600)
         await app.enqueue("unhandled", tenant="acme")
         await app.enqueue("globex_import", tenant="globex")

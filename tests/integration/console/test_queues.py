@@ -68,8 +68,11 @@ async def test_figures_and_lists_by_queue(app, site, monkeypatch, is_long):
     found = (await operator.get("/api/queues")).json()
     assert (found["as_of"] is not None) == is_long
     assert [(q["queue"], q["due"], q["waiting_for_key"], q["later"], q["paused"]) for q in found["queues"]] == [
-        ("default", 1, 0, 1, False), ("globex", 1, 0, 0, True), ("urgent", 1, 4, 0, False), ("video", 3, 0, 0, True),
-    ]  # fmt: skip
+        ("default", 1, 0, 1, False),
+        ("globex", 1, 0, 0, True),
+        ("urgent", 1, 4, 0, False),
+        ("video", 3, 0, 0, True),
+    ]
     for name, count in (await depths(app)).items():
         assert len((await operator.get(f"/api/jobs?queue={name}")).json()["jobs"]) == count
     for path in ("/api/queues", "/queues", "/api/pauses", "/"):
@@ -98,8 +101,10 @@ async def test_the_first_worker_of_a_paused_role_runs_only_other_queues(app, sit
         assert "rota resume --queue video" in (await command(f"jobs why {held.id}")).out
         queues = json.loads((await command("top --json")).out)["queues"]
         assert [(q["queue"], q["due"], q["done"], q["workers"]) for q in queues] == [
-            ("default", 0, 0, 1), ("urgent", 0, 1, 1), ("video", 1, 0, 1),
-        ]  # fmt: skip
+            ("default", 0, 0, 1),
+            ("urgent", 0, 1, 1),
+            ("video", 1, 0, 1),
+        ]
         await app.resume(queue="video")
         await app.result(held, timeout_s=60)
 

@@ -162,9 +162,11 @@ async def test_a_real_runner_is_paired_renamed_disabled_and_revoked(site, tmp_pa
     assert command[2] not in (await (await site.client()).get("/api/audit")).raise_for_status().text
 
     environ = {
-        "ROTA_RUNNER_STATE": str(tmp_path / "state"), "ROTA_RUNNER_NAME": "studio", "ROTA_RUNNER_TLS": "development",
+        "ROTA_RUNNER_STATE": str(tmp_path / "state"),
+        "ROTA_RUNNER_NAME": "studio",
+        "ROTA_RUNNER_TLS": "development",
         "ROTA_RUNNER_FLOOR_MIB": "1",
-    }  # fmt: skip
+    }
     paired = await asyncio.to_thread(run_rota, command, folder=tmp_path, environ=environ)
     assert paired.status == 0, paired.err
     await page.goto(site.url + "/runners")

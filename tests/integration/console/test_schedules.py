@@ -23,9 +23,13 @@ async def test_a_tenant_manages_only_its_own_schedules(app, site, psql, migrated
     others = [await app.schedules.set("daily", "private", every_s=60, tenant=tenant) for tenant in (None, "globex")]
     client, fields = await site.client("operator", tenant="acme"), FIELDS | {"payload": {"user_id": 7}}
     for changed, status in (
-        ({"tenant": "globex"}, 403), ({"payload": {}}, 400), ({"tz": "Berlin"}, 400), ({"kind": "rota.webhook"}, 400),
-        ({}, 200), ({}, 409),
-    ):  # fmt: skip
+        ({"tenant": "globex"}, 403),
+        ({"payload": {}}, 400),
+        ({"tz": "Berlin"}, 400),
+        ({"kind": "rota.webhook"}, 400),
+        ({}, 200),
+        ({}, 409),
+    ):
         assert (await client.post("/api/schedules", json=fields | changed)).status_code == status, changed
     assert [one["tenant"] for one in (await client.get("/api/schedules")).json()["schedules"]] == ["acme"]
     for path in ("/api/schedules/run", "/api/schedules/pause", "/api/schedules/resume", "/api/schedules/delete"):

@@ -155,8 +155,10 @@ async def test_a_job_is_found_in_its_database_and_other_actions_need_a_name(site
     assert [len(await site.app.on(name).pauses()) for name in ("eu", "us")] == [1, 0]
     entries = (await client.get("/api/audit")).json()["entries"]
     assert [(one["action"], one["outcome"], one["details"]["database"]) for one in entries] == [
-        ("pause", "ok", "eu"), ("cancel_job", "ok", "us"), ("cancel_job", "denied", "us"),
-    ]  # fmt: skip
+        ("pause", "ok", "eu"),
+        ("cancel_job", "ok", "us"),
+        ("cancel_job", "denied", "us"),
+    ]
 
 
 async def test_a_job_that_two_databases_have_is_not_guessed(site, dsns, psql):

@@ -86,8 +86,9 @@ async def test_pages_and_lists_say_what_a_job_waits_for(site):
     later = await app.enqueue("review", {}, after=[job])
     listed = {one["id"]: one["waiting_for"] for one in (await get(client, "/api/jobs"))["jobs"]}
     assert [(wait["type"], wait["name"]) for one in (job, later) for wait in listed[str(one.id)]] == [
-        ("signal", "approval"), ("after", None),
-    ]  # fmt: skip
+        ("signal", "approval"),
+        ("after", None),
+    ]
     whole = await get(client, f"/api/jobs/{job.id}")
     assert "run_now" not in whole["actions"] and whole["run_after"] is None
     paths = ["/", "/jobs", f"/jobs/{job.id}", f"/jobs/{later.id}", f"/jobs/{job.id}/related", f"/jobs/{job.id}/steps"]

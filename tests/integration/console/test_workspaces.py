@@ -16,9 +16,11 @@ pytestmark = pytest.mark.ci
 WORKSPACE = "remotion.workspace-session"
 IMAGE = "sha256:" + "5e" * 32
 PODMAN = {
-    "container": "podman", "containerMode": "rootless", "runtimeImageDigest": IMAGE,
+    "container": "podman",
+    "containerMode": "rootless",
+    "runtimeImageDigest": IMAGE,
     "jobTypes": ["video.compile", "video.analyze.extract", WORKSPACE],
-}  # fmt: skip
+}
 BUBBLEWRAP = PODMAN | {"container": "bubblewrap", "containerMode": MARKUP, "runtimeImageDigest": MARKUP}
 
 
@@ -38,8 +40,10 @@ async def test_runners_show_their_containers(site, replica, migrated_dsn):  # no
             runners = (await (await site.client("viewer")).get("/api/runners")).json()
             fields = ("container", "container_mode", "image_digest", "workspaces")
             expected = [
-                ("none", None, None, False), ("bubblewrap", MARKUP, MARKUP, False), ("podman", "rootless", IMAGE, True),
-            ]  # fmt: skip
+                ("none", None, None, False),
+                ("bubblewrap", MARKUP, MARKUP, False),
+                ("podman", "rootless", IMAGE, True),
+            ]
             shown = [one["capabilities"] for one in runners["devices"] + runners["pool"]]
             assert [tuple(one[name] for name in fields) for one in shown] == expected
             listed = await run_json(migrated_dsn, "runner", "list")

@@ -68,6 +68,7 @@ async def suspended_at(app, job, name):
             app,
             "SELECT FROM rota.open_jobs AS j JOIN rota.steps AS s ON s.job_id = j.id AND s.name = $2 "
             "WHERE j.id = $1 AND j.state = 'queued' AND j.run_after > now() AND s.state = 'waiting'",
-            job.id, name,
+            job.id,
+            name,
         )
-    )  # fmt: skip
+    )

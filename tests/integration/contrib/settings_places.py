@@ -24,9 +24,14 @@ CANDIDATES = (
     *("sha256:" + "0" * 64, "other"),
 )
 OWN_NAMES = {
-    "atomic_enqueue": True, "autodiscover": False, "task_modules": ["json"], "use_test_database": False,
-    "atomic_enqueues": True, "keep_day": 90, "no_such_thing": 1,
-}  # fmt: skip
+    "atomic_enqueue": True,
+    "autodiscover": False,
+    "task_modules": ["json"],
+    "use_test_database": False,
+    "atomic_enqueues": True,
+    "keep_day": 90,
+    "no_such_thing": 1,
+}
 
 
 def sample(name):

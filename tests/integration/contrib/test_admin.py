@@ -61,8 +61,9 @@ async def test_a_tenants_administrator_sees_no_jobs_of_other_tenants(client: htt
 async def test_a_viewer_of_everything_sees_all_jobs(client: httpx.AsyncClient) -> None:
     seen = await seen_by(client, "root")
     assert {(one["kind"], one["state"], one["count"]) for one in seen["jobs"]} == {
-        ("film", "failed", 3), ("only of b", "queued", 1)
-    }  # fmt: skip
+        ("film", "failed", 3),
+        ("only of b", "queued", 1),
+    }
     assert [failure["tenant"] for failure in seen["failed"]] == [None, "b", "a"]
 
 

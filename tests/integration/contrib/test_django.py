@@ -110,10 +110,21 @@ def test_the_worker_connects_as_django_does(host: str) -> None:
     from rota.contrib.django.program import dsn_of
 
     given = {
-        "host": host, "port": "6543", "user": "a@b", "password": "p/?@ +", "dbname": "shop", "sslmode": "verify-full",
-        "sslrootcert": "/etc/our ca.pem", "sslcert": "me.pem", "sslkey": "me.key", "passfile": ".pass",
-        "target_session_attrs": "read-write", "channel_binding": "require", "options": "-c a=b+c", "keepalives": "0",
-    }  # fmt: skip
+        "host": host,
+        "port": "6543",
+        "user": "a@b",
+        "password": "p/?@ +",
+        "dbname": "shop",
+        "sslmode": "verify-full",
+        "sslrootcert": "/etc/our ca.pem",
+        "sslcert": "me.pem",
+        "sslkey": "me.key",
+        "passfile": ".pass",
+        "target_session_attrs": "read-write",
+        "channel_binding": "require",
+        "options": "-c a=b+c",
+        "keepalives": "0",
+    }
     assert (
         conninfo_to_dict(dsn_of({**given, "keepalives": 0, "cursor_factory": object(), "client_encoding": "UTF8"}))
         == given

@@ -25,14 +25,28 @@ JOBS = (
     " date_trunc('second', run_after), date_trunc('second', finished_at) FROM rota.jobs ORDER BY id"
 )
 WRITTEN_BY_0_1_0 = {
-    "model": "rota.job", "pk": "019b57c0-0000-7000-8000-000000000001",
+    "model": "rota.job",
+    "pk": "019b57c0-0000-7000-8000-000000000001",
     "fields": {
-        "kind": "count", "tenant": None, "state": "done", "priority": 0, "tries": 1, "max_tries": 1,
-        "run_after": "2026-01-01T10:00:00.123Z", "created_at": "2026-01-01T10:00:00.123Z",
-        "started_at": "2026-01-01T10:00:01Z", "finished_at": "2026-01-01T10:00:02Z", "leased_by": "web-1:17",
-        "lease_until": None, "last_error": None, "dedupe_key": "k", "payload": {}, "progress": None, "result": 7,
+        "kind": "count",
+        "tenant": None,
+        "state": "done",
+        "priority": 0,
+        "tries": 1,
+        "max_tries": 1,
+        "run_after": "2026-01-01T10:00:00.123Z",
+        "created_at": "2026-01-01T10:00:00.123Z",
+        "started_at": "2026-01-01T10:00:01Z",
+        "finished_at": "2026-01-01T10:00:02Z",
+        "leased_by": "web-1:17",
+        "lease_until": None,
+        "last_error": None,
+        "dedupe_key": "k",
+        "payload": {},
+        "progress": None,
+        "result": 7,
     },
-}  # fmt: skip
+}
 
 
 def manage(dsn: str, *args: str | Path, **variables: str) -> str:

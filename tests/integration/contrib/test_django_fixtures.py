@@ -98,10 +98,13 @@ async def test_workflows_dependents_batches_and_keys_continue(app, shop, psql, t
     await broken.using(dedupe=rota.throttle_key("t", window_s=3600)).aenqueue()
     await testing.drain(app)
     await app.send(workflow, "news", 1)
-    psql(shop, """
+    psql(
+        shop,
+        """
         DELETE FROM rota.ended_jobs WHERE result = '"pruned"';
         SELECT rota.enqueue('exact', '[0.12345678901234567890, 1.10]'), rota.enqueue('exact', 'null');
-        ALTER TABLE rota.open_jobs ADD COLUMN novel integer[]; UPDATE rota.open_jobs SET novel = '{7}'""")  # fmt: skip
+        ALTER TABLE rota.open_jobs ADD COLUMN novel integer[]; UPDATE rota.open_jobs SET novel = '{7}'""",
+    )
     tables = ["open_jobs WHERE order_key IS NULL", "ended_jobs", *RELATED.keys() - {"key_holds"}]
     rows = " UNION ALL ".join(f"SELECT to_jsonb(r) - 'key_xact' FROM (SELECT * FROM rota.{one}) r" for one in tables)
     before, file = psql(shop, f"{rows} ORDER BY 1"), tmp_path / f"jobs.{form}"
@@ -135,10 +138,13 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
     file.write_text(json.dumps(list(jobs.values())))
     output = await manage(shop, f"loaddata {file}")
     for kind, reason in {
-        "taken": "another job holds its key", "dependent": f"it needs the missing job {taken.id}",
-        "sibling": "a job of its batch", "rest": "a job of its batch", "old": "it may be waiting",
+        "taken": "another job holds its key",
+        "dependent": f"it needs the missing job {taken.id}",
+        "sibling": "a job of its batch",
+        "rest": "a job of its batch",
+        "old": "it may be waiting",
         "newer": "this database has no place for its open_jobs.novel",
-    }.items():  # fmt: skip
+    }.items():
         assert f"Left out the job {kind} {jobs[kind]['pk']}: {reason}" in output
     assert psql(shop, "SELECT kind, payload FROM rota.jobs ORDER BY kind").split() == ["edited|2", "holder|{}"]
     assert psql(shop, "SELECT bool_and(run_after <= now()) FROM rota.open_jobs") == "t", "no job stays set aside"

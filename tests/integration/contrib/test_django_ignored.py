@@ -62,8 +62,11 @@ def logged(done, event, field):
 
 def test_each_setting_in_each_place_takes_effect_or_is_named(tmp_path):
     folder = project(tmp_path, files={"shop/tasks.py": ""})
-    done = run([sys.executable, str(Path(__file__).with_name("settings_places.py"))], folder=folder,
-               environ=IN_DJANGO | {"PYTHONPATH": str(folder)})  # fmt: skip
+    done = run(
+        [sys.executable, str(Path(__file__).with_name("settings_places.py"))],
+        folder=folder,
+        environ=IN_DJANGO | {"PYTHONPATH": str(folder)},
+    )
     *lost, count = done.out.splitlines() or [done.err]
     assert lost == []
     assert int(count.removeprefix("tried ")) > 1500

@@ -22,9 +22,13 @@ WITHOUT_BACKEND = {"INSTALLED_APPS": ["rota.contrib.django", "extra"], "TASKS": 
 def environ(dsn, **settings):
     """Returns the variables of a process of the project, with these Django settings changed."""
     return {
-        "SHOP_DATABASE": environment(dsn)["SHOP_DATABASE"], "STORE_SETTINGS": json.dumps(settings),
-        "DJANGO_SETTINGS_MODULE": "store.settings", "PYTHONPATH": str(SITE), "ROTA_POLL_S": "0.1", "DATABASE_URL": "",
-    }  # fmt: skip
+        "SHOP_DATABASE": environment(dsn)["SHOP_DATABASE"],
+        "STORE_SETTINGS": json.dumps(settings),
+        "DJANGO_SETTINGS_MODULE": "store.settings",
+        "PYTHONPATH": str(SITE),
+        "ROTA_POLL_S": "0.1",
+        "DATABASE_URL": "",
+    }
 
 
 def succeed(argv, folder, environ):

@@ -122,10 +122,17 @@ def test_outside_of_tests_only_rota_dsn_comes_before_djangos_database(shop: str,
 
 def test_djangos_options_reach_the_connection_unless_they_are_for_its_driver(shop: str) -> None:
     options = {
-        "sslmode": "disable", "connect_timeout": 30, "keepalives": 0, "application_name": "shop",
-        "options": "-c work_mem=7MB -c statement_timeout=1s", "client_encoding": "UTF8",
-        "pool": {"min_size": 1}, "isolation_level": 4, "server_side_binding": True, "prepare_threshold": 3,
-    }  # fmt: skip
+        "sslmode": "disable",
+        "connect_timeout": 30,
+        "keepalives": 0,
+        "application_name": "shop",
+        "options": "-c work_mem=7MB -c statement_timeout=1s",
+        "client_encoding": "UTF8",
+        "pool": {"min_size": 1},
+        "isolation_level": 4,
+        "server_side_binding": True,
+        "prepare_threshold": 3,
+    }
     show_settings = (
         "import asyncio; from shop.jobs import app\n"
         "names = ['work_mem', 'statement_timeout', 'transaction_isolation']\n"

@@ -33,9 +33,13 @@ def gunicorn(dsn: str, site: str, options: list[str], log: Path) -> Iterator[Cal
         port = listener.getsockname()[1]
         argv = ["-k", "gevent", "--timeout", "0", "--bind", f"fd://{listener.fileno()}", *options, site]
         server = subprocess.Popen(
-            [sys.executable, "-m", "gunicorn", *argv], cwd=SITE, pass_fds=[listener.fileno()], stdout=file, stderr=file,
+            [sys.executable, "-m", "gunicorn", *argv],
+            cwd=SITE,
+            pass_fds=[listener.fileno()],
+            stdout=file,
+            stderr=file,
             env=environment(dsn, CONN_MAX_AGE=0) | {"ROTA_DSN": dsn, "HOME": str(log.parent)},
-        )  # fmt: skip
+        )
 
     def get(page: str) -> str:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))

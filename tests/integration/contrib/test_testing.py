@@ -120,8 +120,17 @@ def declare_handlers(app: rota.App) -> None:
 
 
 WAYS = (
-    "value", "retry", "snooze", "again", "yield", "give back", "fail", "cancelled", "unfit result", "raises",
-)  # fmt: skip
+    "value",
+    "retry",
+    "snooze",
+    "again",
+    "yield",
+    "give back",
+    "fail",
+    "cancelled",
+    "unfit result",
+    "raises",
+)
 
 
 async def add_all(app: rota.App) -> None:
@@ -136,11 +145,15 @@ def outcomes(rows: Sequence[JobRow]) -> list[tuple[str | None, ...]]:
     """Returns the outcome of each job, without the values that differ between runs."""
     return sorted(
         (
-            row.kind, row.payload if row.kind != "whole" else None, row.state.value, str(row.tries),
-            str(row.result and json.loads(row.result)), re.sub(r" at 0x\w+", "", row.last_error or ""),
+            row.kind,
+            row.payload if row.kind != "whole" else None,
+            row.state.value,
+            str(row.tries),
+            str(row.result and json.loads(row.result)),
+            re.sub(r" at 0x\w+", "", row.last_error or ""),
         )
         for row in rows
-    )  # fmt: skip
+    )
 
 
 async def test_jobs_in_memory_end_as_they_do_on_a_worker(app: rota.App) -> None:

@@ -110,10 +110,11 @@ def test_a_supervisor_serves_every_database_that_is_up(folder, dsns, down_dsn, *
         until(lambda: stored("coalesce(payload->>'origin', kind)") == expected, "the handlers have enqueued")
         until(lambda: get(port, "/readyz"), "the supervisor is ready")
         wanted = {
-            'rota_database_up{database="asia"} 0', 'rota_database_up{database="eu"} 1',
+            'rota_database_up{database="asia"} 0',
+            'rota_database_up{database="eu"} 1',
             'rota_job_run_seconds_count{database="us",kind="in_child"} 1',
             'rota_job_run_seconds_count{database="eu",kind="in_child"} 0',
-        }  # fmt: skip
+        }
         until(lambda: wanted <= {line.removesuffix(".0") for line in get(port, "/metrics").splitlines()}, "metrics")
         worker.popen.send_signal(signal.SIGTERM)
         worker.popen.wait(120)

@@ -67,11 +67,15 @@ class Demo:
 
         return [
             Row(
-                cell(line, "job", "task"), cell(line, "task", "file"), cell(line, "file", "state"),
-                cell(line, "state", "tries"), int(cell(line, "tries", "time").split()[0]), cell(line, "result", None),
+                cell(line, "job", "task"),
+                cell(line, "task", "file"),
+                cell(line, "file", "state"),
+                cell(line, "state", "tries"),
+                int(cell(line, "tries", "time").split()[0]),
+                cell(line, "result", None),
             )
             for line in table
-        ]  # fmt: skip
+        ]
 
     @property
     def kinds_by_file(self) -> dict[str, list[str]]:

@@ -28,14 +28,20 @@ def test_a_killed_and_a_suspended_runner_each_cost_one_try_and_all_videos_are_cu
     assert (done.status, done.err) == (0, ""), done.out + done.err
     output = " ".join(done.out.split())
     for text in (
-        "desk-1, a desktop paired with a one-time code", "verified and stored both", "desk-1 was killed",
-        "pool-1 was suspended", "pool-1 has resumed. It learns that its lease is lost", "Leftover staged objects: 0",
-    ):  # fmt: skip
+        "desk-1, a desktop paired with a one-time code",
+        "verified and stored both",
+        "desk-1 was killed",
+        "pool-1 was suspended",
+        "pool-1 has resumed. It learns that its lease is lost",
+        "Leftover staged objects: 0",
+    ):
         assert text in output, done.out
     rows = re.findall(r"^(CloudPool|OrgRunner) +(\w+) +(\d+) +(films/\d\.mp4) +(\d+)", done.out, re.MULTILINE)
     assert [(row[0], row[1], int(row[2]), row[3]) for row in rows] == [
-        ("CloudPool", "done", 1, "films/1.mp4"), ("OrgRunner", "done", 1, "films/2.mp4"),
-        ("CloudPool", "done", 2, "films/3.mp4"), ("OrgRunner", "done", 2, "films/4.mp4"),
-    ]  # fmt: skip
+        ("CloudPool", "done", 1, "films/1.mp4"),
+        ("OrgRunner", "done", 1, "films/2.mp4"),
+        ("CloudPool", "done", 2, "films/3.mp4"),
+        ("OrgRunner", "done", 2, "films/4.mp4"),
+    ]
     assert "SessionLost" in (tmp_path / "rota-demo/runners/worker.log").read_text()
     nothing_runs(tmp_path)

@@ -64,12 +64,15 @@ def test_the_live_view_shows_slots_waiting_calls_and_grants() -> None:
     made = Planned(PREVIEW, Work("a", "b", "thumbnail", {}), "a [b].mp4")
     fleet = Fleet({"exec 1": 1, "exec 2": 2, "exec 3": 3}, {"j1": made, "j2": made})
     fleet.seen["exec 1"] = Overview(
-        "one", 2, {"media": WaitgroupView(1, 1, 0, 1)}, {"thumbnail": ServiceView("media", 7)},
+        "one",
+        2,
+        {"media": WaitgroupView(1, 1, 0, 1)},
+        {"thumbnail": ServiceView("media", 7)},
         [
             JobView("j1.a", "c1", "thumbnail", "running", 100, for_s=1.5),
             JobView("j2.b", "c2", "thumbnail", "waiting", 100, ahead=0, for_s=2.5),
         ],
-    )  # fmt: skip
+    )
     fleet.seen["exec 2"] = fleet.seen["exec 1"]
     fleet.dead.add("exec 2")
     fleet._record_grants("exec 1", fleet.seen["exec 1"], {"j1": "worker 2"})

@@ -236,5 +236,7 @@ async def test_each_worker_runs_only_its_own_queue(db, migrated_dsn, tmp_path):
             await until(db, "SELECT count(*) FROM rota.jobs WHERE state = 'done'", 4)
     rows = await db.fetch("SELECT kind, leased_by FROM rota.jobs WHERE state = 'done'")
     assert {(kind, int(holder.split(":")[1])) for kind, holder in rows} == {
-        ("export_orders", heavy.pid), ("send_email", light.pid), ("check_database_size", light.pid),
-    }  # fmt: skip
+        ("export_orders", heavy.pid),
+        ("send_email", light.pid),
+        ("check_database_size", light.pid),
+    }

@@ -62,9 +62,12 @@ def test_each_failed_try_is_one_event_with_its_tags(tmp_path, migrated_dsn, sent
     app = rota.App(dsn=migrated_dsn)
     jobs = {kind: app.sync.enqueue(kind).id for kind in ERRORS}
     environ = {
-        "ROTA_DSN": migrated_dsn, "SENTRY_DSN": sentry_dsn, "PYTHONPATH": str(EXAMPLE.parent), "no_proxy": "127.0.0.1",
+        "ROTA_DSN": migrated_dsn,
+        "SENTRY_DSN": sentry_dsn,
+        "PYTHONPATH": str(EXAMPLE.parent),
+        "no_proxy": "127.0.0.1",
         "PYTHONWARNINGS": "ignore",
-    }  # fmt: skip
+    }
     with running([*ROTA, "worker", "--alone", program], folder=tmp_path, environ=environ) as worker:
         for job in jobs.values():
             with pytest.raises(rota.JobFailed):

@@ -88,9 +88,11 @@ def test_uploads_become_playable_renditions_and_signed_events(tools, uploads, mi
         make_upload(tools, folder / name, options)
     output_of(tools.ffmpeg, *SOUND.split(), folder / "sound.wav")
     environ = {
-        "ROTA_DSN": migrated_dsn, "ROTA_WEBHOOK_ALLOW_PRIVATE": "127.0.0.1", "ROTA_FFMPEG": str(tools.ffmpeg),
+        "ROTA_DSN": migrated_dsn,
+        "ROTA_WEBHOOK_ALLOW_PRIVATE": "127.0.0.1",
+        "ROTA_FFMPEG": str(tools.ffmpeg),
         "ROTA_RUNNER_CONTAINER": "none",
-    }  # fmt: skip
+    }
 
     def transcode(name):
         assert rota("objects", "put", name, "uploads/", environ=environ).status == 0

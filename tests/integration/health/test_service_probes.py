@@ -100,9 +100,11 @@ def test_a_runner_is_ready_while_it_is_connected(folder, migrated_dsn):
     credential = next(word.rpartition("=")[2] for word in made.out.split() if "rpool_" in word)
     with service(folder, *GATEWAY, name="gateway", ROTA_DSN=migrated_dsn, **KEYS) as gateway:
         environ = {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.own_port()}", "ROTA_RUNNER_TLS": "development",
-            "ROTA_RUNNER_STATE": str(folder / "state"), "ROTA_RUNNER_CREDENTIAL": credential,
-        }  # fmt: skip
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.own_port()}",
+            "ROTA_RUNNER_TLS": "development",
+            "ROTA_RUNNER_STATE": str(folder / "state"),
+            "ROTA_RUNNER_CREDENTIAL": credential,
+        }
         with service(folder, "runner", "run", "--pool", **environ) as runner:
             runner.becomes(READY)
             gateway.stop()
@@ -115,9 +117,12 @@ async def test_a_runner_is_unready_while_its_sessions_finish(folder):
     job = "0197c0de-0000-7000-8000-000000000001"
     async with stand_in() as gateway:
         environ = {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.port}", "ROTA_RUNNER_STATE": str(folder / "state"),
-            "ROTA_RUNNER_CREDENTIAL": "rpool_secret", "ROTA_RUNNER_FLOOR_MIB": "0", "ROTA_RUNNER_STOP_GRACE_S": "1h",
-        }  # fmt: skip
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.port}",
+            "ROTA_RUNNER_STATE": str(folder / "state"),
+            "ROTA_RUNNER_CREDENTIAL": "rpool_secret",
+            "ROTA_RUNNER_FLOOR_MIB": "0",
+            "ROTA_RUNNER_STOP_GRACE_S": "1h",
+        }
         with service(folder, "runner", "run", "--pool", **environ) as runner:
             connection = await gateway.connected()
             assert runner.ready == NOT_CONNECTED

@@ -61,8 +61,12 @@ def test_media_is_made_and_verified(folder):
     assert (exit_code, right, layers) == (0, None, [])
     assert wrong.startswith("it lasts 1.5")
     assert missing == [
-        "file isolation", "network isolation", "system call filter", "no_new_privs", "address-space limit",
-    ]  # fmt: skip
+        "file isolation",
+        "network isolation",
+        "system call filter",
+        "no_new_privs",
+        "address-space limit",
+    ]
     assert "system call filter" in done.out + done.err and "prctl" in done.err
 
 

@@ -41,7 +41,9 @@ def test_every_table_has_a_replica_identity(any_migrated_dsn, psql):
 
 
 def test_the_rule_finds_the_usual_mistakes(migrated_dsn, psql):
-    psql(migrated_dsn, """
+    psql(
+        migrated_dsn,
+        """
         CREATE TABLE rota.bare (a integer UNIQUE);
         CREATE TABLE rota.deferred (a integer PRIMARY KEY DEFERRABLE);
         CREATE TABLE rota.generated (a integer, b integer GENERATED ALWAYS AS (a) STORED);
@@ -50,7 +52,8 @@ def test_the_rule_finds_the_usual_mistakes(migrated_dsn, psql):
         ALTER TABLE rota.parent REPLICA IDENTITY FULL;
         CREATE TABLE rota.part PARTITION OF rota.parent DEFAULT;
         CREATE UNLOGGED TABLE rota.unlogged (a integer);
-        DROP INDEX rota.queued_counts_key""")  # fmt: skip
+        DROP INDEX rota.queued_counts_key""",
+    )
     assert psql(migrated_dsn, WITHOUT_IDENTITY).split() == ["bare", "deferred", "generated", "part", "queued_counts"]
 
 

@@ -321,9 +321,13 @@ def test_commands_fall_back_to_database_url_and_warn_once_about_what_is_not_enfo
 
 def test_commands_fall_back_to_the_pg_variables(tls, home):
     environ = {
-        "PGHOST": "127.0.0.1", "PGPORT": str(tls.port), "PGUSER": "app", "PGPASSWORD": PASSWORD + "\n",
-        "PGDATABASE": "postgres", "DATABASE_URL": "sqlite:///shop.db",
-    }  # fmt: skip
+        "PGHOST": "127.0.0.1",
+        "PGPORT": str(tls.port),
+        "PGUSER": "app",
+        "PGPASSWORD": PASSWORD + "\n",
+        "PGDATABASE": "postgres",
+        "DATABASE_URL": "sqlite:///shop.db",
+    }
     done = run([*ROTA, "migrate", "up", "--schema", "by_variables"], folder=home, environ=environ)
     assert done.status == 0, done.err
     assert asyncio.run(query_value(tls.url(), "SELECT count(*) FROM by_variables.jobs")) == 0

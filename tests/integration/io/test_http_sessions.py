@@ -39,9 +39,13 @@ async def gateway_and_store():
 
     async with serving(respond) as address:
         yield Settings(
-            gateway_url=address, gateway_token="the token of the tests", objects="s3://media",
-            objects_endpoint=address, objects_key_id="key", objects_secret="secret",
-        )  # fmt: skip
+            gateway_url=address,
+            gateway_token="the token of the tests",
+            objects="s3://media",
+            objects_endpoint=address,
+            objects_key_id="key",
+            objects_secret="secret",
+        )
 
 
 @pytest.mark.parametrize(("make", "method"), [(client_of, "cancel"), (store_of, "delete")])

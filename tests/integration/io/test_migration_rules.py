@@ -32,15 +32,28 @@ SCANS = """
 EXCEPTIONS = {
     "0076_previous_release": {
         # It reads these before it takes a lock that a worker waits for.
-        "reads open_jobs", "reads key_holds",
+        "reads open_jobs",
+        "reads key_holds",
         # Only the workers of 0.3.0 and earlier use these.
         "removes column refused_claims",
-        *(f"removes function {name}" for name in (
-            "admit_in_order", "admit_jobs", "admit_within_limits", "claim_turns", "complete_follow_up",
-            "complete_scheduled_run", "may_start", "put_back", "set_aside", "set_child_conditions", "write_spawn",
-        )),
+        *(
+            f"removes function {name}"
+            for name in (
+                "admit_in_order",
+                "admit_jobs",
+                "admit_within_limits",
+                "claim_turns",
+                "complete_follow_up",
+                "complete_scheduled_run",
+                "may_start",
+                "put_back",
+                "set_aside",
+                "set_child_conditions",
+                "write_spawn",
+            )
+        ),
     },
-}  # fmt: skip
+}
 
 
 def last_released():

@@ -24,9 +24,11 @@ pytestmark = pytest.mark.ci
 
 LOUD = (sys.executable, "-P", loud_program.__file__)
 VERBOSE = {
-    "ROTA_LOG_LEVEL": "debug", "PYTHONASYNCIODEBUG": "1", "PYTHONPATH": ":".join(sys.path),
+    "ROTA_LOG_LEVEL": "debug",
+    "PYTHONASYNCIODEBUG": "1",
+    "PYTHONPATH": ":".join(sys.path),
     "WEBSOCKETS_MAX_LOG_SIZE": "100000",
-}  # fmt: skip
+}
 KEY = "gateway-key-canary-that-is-long-enough"
 FAILURE_MODES = ("good", "refused", "silent", "tls", "break", "crash")
 JWT = re.compile(r"eyJ[\w-]{8,}\.[\w-]*")
@@ -44,11 +46,15 @@ class VerboseDeployment:
         self.programs: list[Program] = []
         settings = self.fabric.settings
         self.environ = VERBOSE | {
-            "ROTA_DSN": dsn, "ROTA_GATEWAY_TOKEN": TOKEN, "ROTA_GATEWAY_KEY": KEY,
-            "ROTA_GATEWAY_URL": str(settings.gateway_url), "ROTA_OBJECTS": str(settings.objects),
-            "ROTA_OBJECTS_URL": str(settings.objects_url), "SILENT_PORT": str(silent_port),
+            "ROTA_DSN": dsn,
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_GATEWAY_KEY": KEY,
+            "ROTA_GATEWAY_URL": str(settings.gateway_url),
+            "ROTA_OBJECTS": str(settings.objects),
+            "ROTA_OBJECTS_URL": str(settings.objects_url),
+            "SILENT_PORT": str(silent_port),
             "SIGNATURES": str(folder / "signatures"),
-        }  # fmt: skip
+        }
 
     def start(self, name: str, *words: str, environ: dict[str, str]) -> Program:
         program = self._stack.enter_context(running([*LOUD, *words], folder=self.folder, environ=environ, name=name))
@@ -57,9 +63,11 @@ class VerboseDeployment:
 
     def runner(self, name: str, *words: str, **more: str) -> dict[str, str]:
         settings = {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.fabric.port}", "ROTA_RUNNER_NAME": name,
-            "ROTA_RUNNER_STATE": str(self.folder / name), "ROTA_RUNNER_FLOOR_MIB": "1",
-        }  # fmt: skip
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.fabric.port}",
+            "ROTA_RUNNER_NAME": name,
+            "ROTA_RUNNER_STATE": str(self.folder / name),
+            "ROTA_RUNNER_FLOOR_MIB": "1",
+        }
         return VERBOSE | settings | more
 
     def outputs(self) -> dict[str, str]:
@@ -103,9 +111,13 @@ async def test_no_secret_appears_in_any_output_log_or_table(migrated_dsn: str, t
             identity = json.loads((deployment.folder / "desk-1" / "device.json").read_text())
             desktop = deployment.start("desk", "cli", "runner", "run", environ=deployment.runner("desk-1"))
             pool = deployment.start(
-                "pool", "cli", "runner", "run", "--pool",
+                "pool",
+                "cli",
+                "runner",
+                "run",
+                "--pool",
                 environ=deployment.runner("pool-1", ROTA_RUNNER_CREDENTIAL=credential),
-            )  # fmt: skip
+            )
             engine = deployment.start("engine", "engine", environ=deployment.environ)
             errors: dict[str, str] = {}
             for mode, target in [*((mode, "CloudPool") for mode in FAILURE_MODES), ("good", "OrgRunner")]:
@@ -133,10 +145,14 @@ async def test_no_secret_appears_in_any_output_log_or_table(migrated_dsn: str, t
     for logger in ("asyncio", "rota.runner", "Fatal Python error", "op ended", "RuntimeError: cannot get"):
         assert logger in everything, logger
     secrets = {
-        "a URL's query": loud_program.CANARY, "the gateway's token": TOKEN, "its key": KEY, "the pool's": credential,
-        "the code": code, "the code without its dashes": code.replace("-", ""),
+        "a URL's query": loud_program.CANARY,
+        "the gateway's token": TOKEN,
+        "its key": KEY,
+        "the pool's": credential,
+        "the code": code,
+        "the code without its dashes": code.replace("-", ""),
         "the device's key": next(value for name, value in identity.items() if "key" in name.lower()),
-    }  # fmt: skip
+    }
     signatures = (tmp_path / "fabric" / "signatures").read_text().split()
     assert len(set(signatures)) > 4
     secrets |= {f"a URL's signature {number}": signature for number, signature in enumerate(signatures)}

@@ -114,10 +114,14 @@ def expected(default_server):
 @pytest.mark.parametrize(
     ("installed", "user"),
     [
-        (0, "superuser"), (14, "superuser"), (26, "owner"), (50, "one connection"), (74, "superuser"),
+        (0, "superuser"),
+        (14, "superuser"),
+        (26, "owner"),
+        (50, "one connection"),
+        (74, "superuser"),
         *(pytest.param(number, "one connection", marks=pytest.mark.soak) for number in (0, 14, 18, 22, 74)),
     ],
-)  # fmt: skip
+)
 async def test_a_new_and_an_upgraded_schema_have_the_same_objects_owners_and_grants(site, expected, installed, user):
     site.sql(f'CREATE SCHEMA "{SCHEMA}"')
     if installed:

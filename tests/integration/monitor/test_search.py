@@ -226,8 +226,19 @@ async def test_payload_fields_are_compared_as_people_write_them(empty: Database)
     payload = {"n": 42, "s": "42", "a.b": {'q"\\{,}': "x=y"}, "l": [{"sku": "É 1"}], "no": None, "ok": True, "e": ""}
     for stored in (payload, [1], "text"):
         await empty.fetch("SELECT rota.enqueue('mail', $1::text::jsonb)", json.dumps(stored))
-    hits = ["n=42", "n=42.0", "s=42", 's="42"', r'"a.b"."q\"\\{,}"=x=y', "l.0.sku=É 1", "l[-1].sku='É 1'", "no=null",
-            "ok=True", "e=", "0=1"]  # fmt: skip
+    hits = [
+        "n=42",
+        "n=42.0",
+        "s=42",
+        's="42"',
+        r'"a.b"."q\"\\{,}"=x=y',
+        "l.0.sku=É 1",
+        "l[-1].sku='É 1'",
+        "no=null",
+        "ok=True",
+        "e=",
+        "0=1",
+    ]
     misses = ['n="42"', "n=4", "missing=null", "n.deeper=42", "l.9999999999999.sku=1", "n=1e999", "s=42.0", "NULL=1"]
     for text in hits + misses:
         matches = await JobSearch(empty, EVERYTHING).count(SearchFilter(payload=(PayloadMatch.parse(text),)))

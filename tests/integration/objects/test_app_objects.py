@@ -29,10 +29,12 @@ def app(request, tmp_path):
     s3 = request.getfixturevalue("s3_server").settings
     return rota.App(
         settings=rota.Settings(
-            objects="s3://media", objects_endpoint=s3.endpoint, objects_key_id=s3.credentials.key_id,
+            objects="s3://media",
+            objects_endpoint=s3.endpoint,
+            objects_key_id=s3.credentials.key_id,
             objects_secret=s3.credentials.secret,
         )
-    )  # fmt: skip
+    )
 
 
 @pytest.fixture
@@ -167,9 +169,13 @@ def test_standard_input_is_stored_only_if_it_ends_and_a_terminal_shows_progress(
     ours, theirs = pty.openpty()
     variables = clean_environment(environ | {"TERM": "xterm", "NO_COLOR": "1", "COLUMNS": "100"})
     with subprocess.Popen(
-        [*ROTA, "objects", "put", "-", "x"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=theirs,
-        env=variables, cwd=tmp_path,
-    ) as process:  # fmt: skip
+        [*ROTA, "objects", "put", "-", "x"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=theirs,
+        env=variables,
+        cwd=tmp_path,
+    ) as process:
         os.close(theirs)
         process.stdin.write(bytes(1500))
         process.stdin.flush()

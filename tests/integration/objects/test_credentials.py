@@ -94,10 +94,13 @@ async def test_all_requests_follow_the_settings_and_ignore_aws_variables(monkeyp
         monkeypatch.setenv("no_proxy", "*")
         store = store_of(
             settings(
-                f"http://{host}", objects_key_id="ours", objects_secret="s", objects_session_token=token,
+                f"http://{host}",
+                objects_key_id="ours",
+                objects_secret="s",
+                objects_session_token=token,
                 objects_addressing=addressing,
             )
-        )  # fmt: skip
+        )
         await store.delete("x")
         assert [chunk async for chunk in store.read("x")] == [b"x"]
         for work in (store.write("x", b"x"), store.copy("x", "x")):
@@ -153,9 +156,13 @@ async def test_each_provider_delivers_credentials(tmp_path, monkeypatch):
     for name in ("AWS_PROFILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"):
         monkeypatch.delenv(name, raising=False)
     for setting in (
-        "environment", "aws", f"file:{path}", f"command:cat {shlex.quote(str(path))}", "python:keys_of_test:plain",
+        "environment",
+        "aws",
+        f"file:{path}",
+        f"command:cat {shlex.quote(str(path))}",
+        "python:keys_of_test:plain",
         "python:keys_of_test:sts",
-    ):  # fmt: skip
+    ):
         assert await CredentialCache(provider_of(setting)).get() == Credentials("key1", "secret", "token1", 4e9)
     del sys.modules["keys_of_test"]
 

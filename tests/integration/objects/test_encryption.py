@@ -31,9 +31,12 @@ async def strict_bucket(s3_server, keys="*"):
     """Yields a bucket that requires the header for `keys`, and a function for an object's encryption."""
     name = str(uuid4())
     rule = {
-        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{name}/{keys}",
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:PutObject",
+        "Resource": f"arn:aws:s3:::{name}/{keys}",
         "Condition": {"Null": {f"s3:{HEADER}": "true"}},
-    }  # fmt: skip
+    }
     client = S3Client(replace(s3_server.settings, bucket=name))
 
     async def encryption_of(key):

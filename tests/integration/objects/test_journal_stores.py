@@ -76,8 +76,9 @@ async def test_a_journal_is_restored_continued_and_deleted(s3, journal, listed):
     folded = await opened(writer)
     assert folded.deleted == ("a",)
     assert [(entry.path, entry.sha256) for entry in folded.files] == [
-        ("ab", measure(b"").sha256), ("y", measure(b"44").sha256),
-    ]  # fmt: skip
+        ("ab", measure(b"").sha256),
+        ("y", measure(b"44").sha256),
+    ]
     await writer.record_write("z", measure(b"5"), b"5")
     assert s3.objects.items() >= (before | {f"{PREFIX}00000005.bin": b"5"}).items()
     last = journal()

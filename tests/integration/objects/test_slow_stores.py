@@ -25,10 +25,13 @@ SIZE = STEPS * 65_536
 def store_at(address, stall_s):
     return store_of(
         Settings(
-            objects="s3://media", objects_endpoint=address, objects_key_id="k", objects_secret="s",
+            objects="s3://media",
+            objects_endpoint=address,
+            objects_key_id="k",
+            objects_secret="s",
             objects_stall_s=stall_s,
         )
-    )  # fmt: skip
+    )
 
 
 async def read(store):

@@ -26,8 +26,12 @@ def run(*args: str) -> subprocess.CompletedProcess[str]:
     # Linux may divide the CPU by session. In that of the test processes, a benchmark takes several times as long.
     return subprocess.run(
         [sys.executable, "-m", "bench", *args],
-        cwd=REPOSITORY, capture_output=True, text=True, check=False, start_new_session=True,
-    )  # fmt: skip
+        cwd=REPOSITORY,
+        capture_output=True,
+        text=True,
+        check=False,
+        start_new_session=True,
+    )
 
 
 def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> None:

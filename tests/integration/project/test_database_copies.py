@@ -113,8 +113,11 @@ def test_the_cutover_moves_every_row_and_sequence(two_servers, server, tmp_path,
     psql(old, "SELECT rota.roll_up(); SELECT rota.enqueue_with('mail', order_key => 'ada') FROM generate_series(1, 3)")
     for end in ("COMMIT", "ROLLBACK"):
         xact = psql(old, f"BEGIN; SELECT pg_current_xact_id(); {end}")
-        psql(old, f"""INSERT INTO rota.steps (job_id, epoch, started_at, name, type, state, xact_id)
-                      VALUES (gen_random_uuid(), 1, now(), '{end}', 'step', 'done', '{xact}')""")  # fmt: skip
+        psql(
+            old,
+            f"""INSERT INTO rota.steps (job_id, epoch, started_at, name, type, state, xact_id)
+                      VALUES (gen_random_uuid(), 1, now(), '{end}', 'step', 'done', '{xact}')""",
+        )
     assert "rota.runner_audit_id_seq" in notes(new)[0].words
 
     shell(finish, server, tmp_path, OLD=old, NEW=new)
@@ -158,13 +161,16 @@ def test_a_sanitized_dump_runs_nothing_of_production(
         wait_for(production, done("bill"))
         wait_for(production, done("remind"))
     command(production, sys.executable, "shop.py", f"{url}/customer")
-    psql(production, """
+    psql(
+        production,
+        """
         SELECT rota.enqueue('mail');
         UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone', lease_until = now() WHERE kind = 'mail';
         SELECT rota.enqueue('mail', dedupe_key => 'welcome', dedupe_scope => 'forever');
         UPDATE rota.celery_schedules SET held_until = now();
         INSERT INTO rota.pool_credentials VALUES ('secret', now(), 'infinity');
-        CREATE TABLE rota.orders AS SELECT 42 AS id""")  # fmt: skip
+        CREATE TABLE rota.orders AS SELECT 42 AS id""",
+    )
     shell('pg_dump -Fc -f production.dump "$URL"', server, tmp_path, URL=production)
     (recipe,) = blocks_of(PAGE, heading="## Copying production to staging")
 

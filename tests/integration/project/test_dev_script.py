@@ -27,9 +27,14 @@ def dev(clone: Path, *words: str, **environ: str) -> subprocess.CompletedProcess
     """Runs `./dev` from another folder, without a reachable package index."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("ROTA_", "PIP_"))}
     return subprocess.run(
-        [clone / "dev", *words], cwd=clone.parent, capture_output=True, text=True, timeout=120, check=False,
+        [clone / "dev", *words],
+        cwd=clone.parent,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
         env={**kept, "PIP_INDEX_URL": "http://127.0.0.1:9", "PIP_RETRIES": "0", **environ},
-    )  # fmt: skip
+    )
 
 
 def test_no_command_prints_the_usage_and_an_unknown_one_is_an_error(clone: Path) -> None:

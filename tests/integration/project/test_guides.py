@@ -21,10 +21,19 @@ GETTING_STARTED: Final = ROOT / "docs/guide/first-job.md"
 
 NOT_STANDALONE: Final = frozenset(
     {
-        "admin-api", "argv-gate", "command-line", "concepts", "django", "exec-calls", "exec-servers", "managing-jobs",
-        "object-stores", "runner-machines", "workspaces",
+        "admin-api",
+        "argv-gate",
+        "command-line",
+        "concepts",
+        "django",
+        "exec-calls",
+        "exec-servers",
+        "managing-jobs",
+        "object-stores",
+        "runner-machines",
+        "workspaces",
     }
-)  # fmt: skip
+)
 """Pages that only show commands, or whose examples need a Django project, an exec server or a gateway. The tests of
 those components cover them."""
 

@@ -86,11 +86,17 @@ def test_the_wheel_contains_exactly_the_source_files(built: Built) -> None:
     assert program == source_files(*PACKAGED)
     assert "rota/py.typed" in program
     assert {name for name in program if name.endswith(".sql")} > {
-        "rota/schema/archive/0001_jobs.sql", "rota/schema/jobs.sql", "rota/queue/io/sql/claims/claim.sql",
-    }  # fmt: skip
+        "rota/schema/archive/0001_jobs.sql",
+        "rota/schema/jobs.sql",
+        "rota/queue/io/sql/claims/claim.sql",
+    }
     assert {name.removeprefix(info) for name in built.in_wheel - program} == {
-        "METADATA", "RECORD", "WHEEL", "entry_points.txt", "licenses/LICENSE",
-    }  # fmt: skip
+        "METADATA",
+        "RECORD",
+        "WHEEL",
+        "entry_points.txt",
+        "licenses/LICENSE",
+    }
     assert built.wheel.name == f"rota-{rota.__version__}-py3-none-any.whl"
 
 
@@ -116,9 +122,17 @@ def test_the_sdist_contains_the_source_tests_and_docs(built: Built) -> None:
     names = built.in_sdist
     assert {f"src/{name}" for name in source_files(*PACKAGED)} <= set(names)
     for name in (
-        "pyproject.toml", "README.md", "CHANGELOG.md", "LICENSE", "dev", "docs/ARCHITECTURE.md", "bench/__main__.py",
-        "tests/conftest.py", "tests/integration/project/test_package.py", "constraints.txt",
-    ):  # fmt: skip
+        "pyproject.toml",
+        "README.md",
+        "CHANGELOG.md",
+        "LICENSE",
+        "dev",
+        "docs/ARCHITECTURE.md",
+        "bench/__main__.py",
+        "tests/conftest.py",
+        "tests/integration/project/test_package.py",
+        "constraints.txt",
+    ):
         assert name in names, name
     assert names["dev"].mode & stat.S_IXUSR
     top = {name.partition("/")[0] for name in names}

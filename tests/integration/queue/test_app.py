@@ -227,8 +227,10 @@ async def test_enqueue_by_handler_uses_its_kind_and_max_tries(app: rota.App) -> 
     await app.enqueue("thumbnail", max_tries=1)
     await app.enqueue("of-another-program")
     assert [(row.kind, row.max_tries) for row in await jobs(app)][::-1] == [
-        ("thumbnail", 5), ("thumbnail", 1), ("of-another-program", None),
-    ]  # fmt: skip
+        ("thumbnail", 5),
+        ("thumbnail", 1),
+        ("of-another-program", None),
+    ]
 
 
 def test_handler_of_another_app_is_rejected() -> None:
@@ -336,9 +338,11 @@ async def test_invalid_arguments_are_rejected(app: rota.App, arguments: dict[str
 async def test_invalid_id_is_rejected(app: rota.App, given: Any) -> None:
     message = re.escape(f"{given!r} is not a job id: pass the result of enqueue, its id, or the id as a string.")
     for call in (
-        lambda: app.result(given), lambda: app.cancel(given), lambda: app.move(given, priority=1),
+        lambda: app.result(given),
+        lambda: app.cancel(given),
+        lambda: app.move(given, priority=1),
         lambda: asyncio.to_thread(app.sync.result, given),
-    ):  # fmt: skip
+    ):
         with pytest.raises(rota.JobNotFound, match=message):
             await call()
     with pytest.raises(rota.BatchNotFound, match="is not a batch id: pass the id that enqueue_batch returned"):
@@ -544,9 +548,12 @@ async def test_app_recovers_after_a_database_restart(tmp_path: Path) -> None:
             first = await app.enqueue("mail")
             server.stop()
             uses: list[Callable[[], Any]] = [
-                lambda: app.enqueue("mail"), lambda: app.enqueue_many([app.new("mail")] * 2),
-                lambda: app.enqueue_many([app.new("mail")] * 100), lambda: app.cancel(first.id), app.start,
-            ]  # fmt: skip
+                lambda: app.enqueue("mail"),
+                lambda: app.enqueue_many([app.new("mail")] * 2),
+                lambda: app.enqueue_many([app.new("mail")] * 100),
+                lambda: app.cancel(first.id),
+                app.start,
+            ]
             for use in uses:
                 with pytest.raises(rota.DatabaseAway, match=r"does not answer"):
                     await use()

@@ -77,10 +77,11 @@ async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: st
     @app.job(exec=["say"], max_tries=1)
     def plain(ctx: rota.Context) -> list[object]:
         return [
-            asyncio.run(app.enqueue("mail")).created, app.sync.enqueue("mail").created,
+            asyncio.run(app.enqueue("mail")).created,
+            app.sync.enqueue("mail").created,
             asyncio.run(ctx.run("say", {"text": "own"}, wait_s=10)).output.decode(),
             ctx.run_sync("say", {"text": "worker's"}).output.decode(),
-        ]  # fmt: skip
+        ]
 
     async with app:
         # Create the worker outside any event loop, like a program that then calls asyncio.run(worker.run()).

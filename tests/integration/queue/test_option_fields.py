@@ -19,10 +19,11 @@ START, END = datetime(2200, 1, 1, tzinfo=UTC), datetime(2201, 1, 1, tzinfo=UTC)
 COMPARED = [
     f"CASE WHEN {name} > '2100-01-01' THEN {name}::text "
     f"ELSE round(extract(epoch FROM {name} - created_at) / 600)::text END"
-    if of_type == "timestamptz" else name
+    if of_type == "timestamptz"
+    else name
     for name, of_type, _ in (*COLUMNS, ("own_run_after", "timestamptz", None))
     if name not in ("trace", "dedupe_key", "dedupe_scope")
-]  # fmt: skip
+]
 TAKE_JOB = f"""
     DELETE FROM rota.open_jobs WHERE kind = 'work'
     RETURNING {", ".join(COMPARED)}, substr(trace, 2)::jsonb - 'schedule',

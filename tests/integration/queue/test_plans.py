@@ -140,8 +140,11 @@ async def fill(conn: Connection, count: int, *, first: int = 1, priority: int = 
         "SELECT ('00000000-0000-7000-8000-' || lpad(n::text, 12, '0'))::uuid, 'k', '{}', $3, "
         "       now() + $4::text::interval "
         "FROM generate_series($1::integer, $2::integer) AS n",
-        first, first + count - 1, priority, due,
-    )  # fmt: skip
+        first,
+        first + count - 1,
+        priority,
+        due,
+    )
 
 
 async def prepare(conn: Connection, mode: str) -> None:
@@ -156,9 +159,13 @@ def call(name: str, mode: str, count: int, *, marks: str = NO_MARKS) -> str:
 
     ids = ", ".join(ID % number for number in range(1, count + 1))
     arguments = ARGUMENTS[name].format(
-        n=count, ids=f"ARRAY[{ids}]::uuid[]", ones=all_of("1::bigint"), floats=all_of("1.0::float8"),
-        nulls=all_of("NULL::text"), marks=marks,
-    )  # fmt: skip
+        n=count,
+        ids=f"ARRAY[{ids}]::uuid[]",
+        ones=all_of("1::bigint"),
+        floats=all_of("1.0::float8"),
+        nulls=all_of("NULL::text"),
+        marks=marks,
+    )
     return f"EXECUTE {name}_{mode} ({arguments})"
 
 

@@ -95,14 +95,25 @@ def test_sql_and_python_accept_the_same_cron_lines(sql):
 
 def test_sql_refuses_invalid_schedules(sql):
     options = (
-        "cron => '@daily'", "tz => 'UTC'", "max_tries => 0", "timeout_s => 0", "queue => 'A b'", "expires_s => 0",
-        "metadata => '[]'", "payload => NULL", "tenant => repeat('x', 201)",
-    )  # fmt: skip
+        "cron => '@daily'",
+        "tz => 'UTC'",
+        "max_tries => 0",
+        "timeout_s => 0",
+        "queue => 'A b'",
+        "expires_s => 0",
+        "metadata => '[]'",
+        "payload => NULL",
+        "tenant => repeat('x', 201)",
+    )
     for arguments in (
-        "'', 'k', every_s => 1", "'s', 'rota.webhook', every_s => 1", "'s', 'k'", "'s', 'k', every_s => 'NaN'",
-        "'s', 'k', cron => '61 * * * *'", *(f"'s', 'k', every_s => 1, {option}" for option in options),
+        "'', 'k', every_s => 1",
+        "'s', 'rota.webhook', every_s => 1",
+        "'s', 'k'",
+        "'s', 'k', every_s => 'NaN'",
+        "'s', 'k', cron => '61 * * * *'",
+        *(f"'s', 'k', every_s => 1, {option}" for option in options),
         *(f"'s', 'k', cron => '@daily', tz => '{tz}'" for tz in ("europe/berlin", "UTC+3")),
-    ):  # fmt: skip
+    ):
         with pytest.raises(psycopg.errors.InvalidParameterValue, match="rota: the schedule"):
             sql.execute(f"SELECT rota.set_schedule({arguments})")
 

@@ -78,9 +78,11 @@ async def test_jobs_start_by_polling(bench, migrated_dsn, two_phase):
 async def test_the_sql_functions_notify_unless_it_is_turned_off(bench, migrated_dsn):
     await bench.conn.execute(f"{EVER_IDLE}; SELECT rota.add_webhook_target('https://localhost/', '{{paid}}')")
     for call in (
-        "enqueue('work')", "enqueue_many('{work}', '{1}')", "enqueue_with('muted', '1', queue => 'other')",
+        "enqueue('work')",
+        "enqueue_many('{work}', '{1}')",
+        "enqueue_with('muted', '1', queue => 'other')",
         "emit_event('paid', '1')",
-    ):  # fmt: skip
+    ):
         with by_psycopg(migrated_dsn) as conn:
             conn.execute(f"SELECT rota.{call}")
         with (

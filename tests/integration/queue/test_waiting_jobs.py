@@ -223,8 +223,10 @@ async def test_an_app_reports_steps_and_waits(jobs):
         await app.signal(job_id, "note", {"a": 1})
         steps = await asyncio.to_thread(app.sync.steps, str(job_id))
         assert [(step.number, step.name, step.state, step.result) for step in steps] == [
-            (1, "charge", "done", {"amount": 7}), (2, "approval", "waiting", None), (None, "note", "done", {"a": 1}),
-        ]  # fmt: skip
+            (1, "charge", "done", {"amount": 7}),
+            (2, "approval", "waiting", None),
+            (None, "note", "done", {"a": 1}),
+        ]
         status = await app.status(job_id)
         assert (status.state, status.waiting_for, status.run_after) == ("queued", "signal approval", None)
         assert await app.position(job_id) is None

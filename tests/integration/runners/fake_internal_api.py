@@ -167,9 +167,12 @@ class FakeGateway:
     def _job_json(self, job_id: str) -> dict[str, Any]:
         job = self.jobs[job_id]
         return {
-            "jobId": job_id, "state": job["state"], "sessionId": job.get("sessionId"), "progress": job.get("progress"),
+            "jobId": job_id,
+            "state": job["state"],
+            "sessionId": job.get("sessionId"),
+            "progress": job.get("progress"),
             "somethingNew": 1,
-        }  # fmt: skip
+        }
 
 
 def _error_response(status: int, **body: Any) -> web.Response:

@@ -37,10 +37,15 @@ async def encode(session, command):
 async def ladder(session, folder="hls", lengths=(SECONDS, SECONDS), options=""):
     """Encodes a large and a small HLS rendition with a master playlist."""
     inputs = " ".join(picture(length, size) for length, size in zip(lengths, ("128x72", "64x36"), strict=True))
-    await session.ffmpeg([
-        "-y", *f"{inputs} -map 0 -map 1 {FAST} -b:v 50k {HLS} {options} -master_pl_name master.m3u8".split(),
-        "-var_stream_map", "v:0 v:1", f"{folder}/%v/index.m3u8",
-    ])  # fmt: skip
+    await session.ffmpeg(
+        [
+            "-y",
+            *f"{inputs} -map 0 -map 1 {FAST} -b:v 50k {HLS} {options} -master_pl_name master.m3u8".split(),
+            "-var_stream_map",
+            "v:0 v:1",
+            f"{folder}/%v/index.m3u8",
+        ]
+    )
 
 
 async def files_in(session, folder):

@@ -66,15 +66,22 @@ class LateReplica(Replica):
 
 @asynccontextmanager
 async def gateway(
-    dsn: str, *, pace: Pace | None = None, clock: Callable[[], float] | None = None, of: type[Replica] = Replica,
+    dsn: str,
+    *,
+    pace: Pace | None = None,
+    clock: Callable[[], float] | None = None,
+    of: type[Replica] = Replica,
     **settings: Any,
-) -> AsyncIterator[Replica]:  # fmt: skip
+) -> AsyncIterator[Replica]:
     """Runs a replica on a free port."""
     values: dict[str, Any] = {"gateway_port": 0, "gateway_token": TOKEN, "gateway_key": KEY}
     replica = of(
-        Settings(**(values | settings)), Target(dsn), instance=f"gateway-{next(_instances)}",
-        pace=pace or Pace(poll_s=0.2, reap_s=0.2, tidy_s=60, revocation_check_s=60), clock=clock,
-    )  # fmt: skip
+        Settings(**(values | settings)),
+        Target(dsn),
+        instance=f"gateway-{next(_instances)}",
+        pace=pace or Pace(poll_s=0.2, reap_s=0.2, tidy_s=60, revocation_check_s=60),
+        clock=clock,
+    )
     await replica.start()
     try:
         yield replica
@@ -111,9 +118,15 @@ class Engine:
     async def create(self, execution: str | None = None, **body: Any) -> dict[str, Any]:
         """Creates a job and returns it."""
         defaults = {
-            "target": "OrgRunner", "orgId": ACME, "jobType": "video.compile", "executionId": execution or str(uuid4()),
-            "stepId": "s", "iteration": 0, "purpose": "compile", "spec": {"mode": "Reencode"},
-        }  # fmt: skip
+            "target": "OrgRunner",
+            "orgId": ACME,
+            "jobType": "video.compile",
+            "executionId": execution or str(uuid4()),
+            "stepId": "s",
+            "iteration": 0,
+            "purpose": "compile",
+            "spec": {"mode": "Reencode"},
+        }
         status, job = await self.request("POST", "/internal/v1/jobs", json=defaults | body)
         assert status == 201, job
         return dict(job)
@@ -139,10 +152,18 @@ class Engine:
 
 
 CAPABILITIES = {
-    "protocolVersion": "1.0", "agentVersion": "1.0.0", "os": "linux", "arch": "amd64", "slots": 2, "container": "none",
-    "runtimeImageDigest": None, "ffmpegVersion": "8.0", "fontsetVersion": "2025.1",
-    "jobTypes": ["video.compile", "video.analyze.extract"], "maxOutputBytes": 8 * 2**30,
-}  # fmt: skip
+    "protocolVersion": "1.0",
+    "agentVersion": "1.0.0",
+    "os": "linux",
+    "arch": "amd64",
+    "slots": 2,
+    "container": "none",
+    "runtimeImageDigest": None,
+    "ffmpegVersion": "8.0",
+    "fontsetVersion": "2025.1",
+    "jobTypes": ["video.compile", "video.analyze.extract"],
+    "maxOutputBytes": 8 * 2**30,
+}
 
 
 @dataclass
@@ -239,8 +260,12 @@ async def dialled(replica: Replica, **options: Any) -> AsyncIterator[Runner]:
     port = options.pop("port", None) or replica.server.serving.port
     url = f"{'wss' if options.get('ssl') else 'ws'}://{options.pop('name', '127.0.0.1')}:{port}/v1/connect"
     options = {
-        "subprotocols": ["reelbolt.runner.v1"], "max_size": None, "proxy": None, "host": "127.0.0.1", "port": port,
-    } | options  # fmt: skip
+        "subprotocols": ["reelbolt.runner.v1"],
+        "max_size": None,
+        "proxy": None,
+        "host": "127.0.0.1",
+        "port": port,
+    } | options
     async with connect(url, **options) as socket:
         yield Runner(socket)
 

@@ -19,18 +19,26 @@ WAIT_S = 60.0
 def local_settings(folder, **more):
     """Returns settings with a folder store and no container runtime, whose files are all below `folder`."""
     defaults = {
-        "compute_mode": "local", "objects": f"folder:{folder / 'objects'}", "runner_scratch": str(folder / "scratch"),
-        "runner_container": "none", "runner_floor_mib": 1, "gateway_wait_s": WAIT_S,
-    }  # fmt: skip
+        "compute_mode": "local",
+        "objects": f"folder:{folder / 'objects'}",
+        "runner_scratch": str(folder / "scratch"),
+        "runner_container": "none",
+        "runner_floor_mib": 1,
+        "gateway_wait_s": WAIT_S,
+    }
     return Settings(**defaults | more)
 
 
 def local_environ(folder, **more):
     """Returns the same settings as variables."""
     return {
-        "ROTA_COMPUTE_MODE": "local", "ROTA_OBJECTS": f"folder:{folder / 'objects'}", "ROTA_RUNNER_FLOOR_MIB": "1",
-        "ROTA_RUNNER_SCRATCH": str(folder / "scratch"), "ROTA_RUNNER_CONTAINER": "none", **more,
-    }  # fmt: skip
+        "ROTA_COMPUTE_MODE": "local",
+        "ROTA_OBJECTS": f"folder:{folder / 'objects'}",
+        "ROTA_RUNNER_FLOOR_MIB": "1",
+        "ROTA_RUNNER_SCRATCH": str(folder / "scratch"),
+        "ROTA_RUNNER_CONTAINER": "none",
+        **more,
+    }
 
 
 def runtime_settings(environ, monkeypatch):

@@ -33,9 +33,16 @@ async def minimal_runner(
     With `image`, it claims to have that runtime image, and takes workspaces too.
     """
     process = await asyncio.create_subprocess_exec(
-        node(), "--no-warnings", "--experimental-websocket", SCRIPT, base, code, *([image] if image else []),
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
+        node(),
+        "--no-warnings",
+        "--experimental-websocket",
+        SCRIPT,
+        base,
+        code,
+        *([image] if image else []),
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
     try:
         yield process
     finally:

@@ -29,9 +29,13 @@ class Fabric:
     def settings(self) -> Settings:
         """The settings with which a program uses this deployment."""
         return Settings(
-            dsn=self.dsn, gateway_url=f"http://127.0.0.1:{self.port}", gateway_token=TOKEN, gateway_wait_s=60,
-            objects=f"folder:{self.folder / 'objects'}", objects_url=f"http://127.0.0.1:{self.port}/objects",
-        )  # fmt: skip
+            dsn=self.dsn,
+            gateway_url=f"http://127.0.0.1:{self.port}",
+            gateway_token=TOKEN,
+            gateway_wait_s=60,
+            objects=f"folder:{self.folder / 'objects'}",
+            objects_url=f"http://127.0.0.1:{self.port}/objects",
+        )
 
     async def pool_runner(self, devices: Devices, name: str = "pool-1", **environ: str) -> Program:
         """Starts a pool runner, with additional environment variables."""
@@ -49,10 +53,12 @@ class Fabric:
 
     def _runner_environ(self, name: str) -> dict[str, str]:
         return {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.port}", "ROTA_RUNNER_NAME": name,
-            "ROTA_RUNNER_STATE": str(self.folder / name), "ROTA_RUNNER_FLOOR_MIB": "1",
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.port}",
+            "ROTA_RUNNER_NAME": name,
+            "ROTA_RUNNER_STATE": str(self.folder / name),
+            "ROTA_RUNNER_FLOOR_MIB": "1",
             "ROTA_RUNNER_TLS": "development",
-        }  # fmt: skip
+        }
 
     def _runner(self, name: str, options: tuple[str, ...], more: dict[str, str]) -> Program:
         # A runner has no database.
@@ -73,9 +79,12 @@ def fabric_of(dsn: str, folder: Path, **environ: str) -> Iterator[Fabric]:
         fabric = Fabric(dsn, folder, port, stack)
         settings = fabric.settings
         fabric.environ = {
-            "ROTA_DSN": dsn, "ROTA_GATEWAY_TOKEN": TOKEN, "ROTA_GATEWAY_KEY": "a key of tests that is long enough",
-            "ROTA_OBJECTS": str(settings.objects), "ROTA_OBJECTS_URL": str(settings.objects_url),
-        }  # fmt: skip
+            "ROTA_DSN": dsn,
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_GATEWAY_KEY": "a key of tests that is long enough",
+            "ROTA_OBJECTS": str(settings.objects),
+            "ROTA_OBJECTS_URL": str(settings.objects_url),
+        }
         gateway = stack.enter_context(
             running(
                 [*ROTA, "gateway", "--port", str(port)], folder=folder, environ=fabric.environ | environ, name="gateway"

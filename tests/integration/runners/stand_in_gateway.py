@@ -58,11 +58,17 @@ class Connection:
         auth = self.hello["payload"]["auth"]
         device = auth["kind"] == "device"
         fields = {
-            "runnerId": auth.get("deviceId", auth.get("workerName")), "kind": "Desktop" if device else "CloudPool",
-            "orgId": "org-1" if device else None, "protocolVersion": "1.0", "heartbeatSec": 15, "deadAfterSec": 45,
-            "maxInlineBytes": 4_194_304, "gatewayInstance": "stand-in", "serverTime": "2026-01-02T03:04:05Z",
+            "runnerId": auth.get("deviceId", auth.get("workerName")),
+            "kind": "Desktop" if device else "CloudPool",
+            "orgId": "org-1" if device else None,
+            "protocolVersion": "1.0",
+            "heartbeatSec": 15,
+            "deadAfterSec": 45,
+            "maxInlineBytes": 4_194_304,
+            "gatewayInstance": "stand-in",
+            "serverTime": "2026-01-02T03:04:05Z",
             "resumed": resumed or [],
-        }  # fmt: skip
+        }
         await self.send("welcome", fields | more)
 
     async def assign(self, job: str, *, epoch: int = 1, job_type: str = "video.compile", **more: Any) -> Payload:
@@ -180,10 +186,12 @@ async def stand_in(*, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1"
     app = web.Application(client_max_size=64 << 20)
     app.add_routes(
         [
-            web.post("/v1/pair", gateway.pair), web.get("/v1/connect", gateway.connect),
-            web.get("/objects/{key}", gateway.get), web.put("/objects/{key}", gateway.put),
+            web.post("/v1/pair", gateway.pair),
+            web.get("/v1/connect", gateway.connect),
+            web.get("/objects/{key}", gateway.get),
+            web.put("/objects/{key}", gateway.put),
         ]
-    )  # fmt: skip
+    )
     served = web.AppRunner(app, shutdown_timeout=0.1)
     await served.setup()
     site = web.TCPSite(served, "127.0.0.1", 0, ssl_context=tls)

@@ -14,10 +14,12 @@ WORKSPACE = "remotion.workspace-session"
 @pytest.mark.parametrize(
     ("container", "allowed", "refusal"),
     [
-        ("podman", False, None), ("bubblewrap", True, None), ("bubblewrap", False, "gateway_allow_bubblewrap is off"),
+        ("podman", False, None),
+        ("bubblewrap", True, None),
+        ("bubblewrap", False, "gateway_allow_bubblewrap is off"),
         ("chroot", True, "'chroot' is unknown"),
     ],
-)  # fmt: skip
+)
 async def test_a_refused_runtime_gets_only_media_jobs(migrated_dsn, container, allowed, refusal):
     capabilities = {"container": container, "jobTypes": [WORKSPACE, "video.compile"]}
     async with gateway(migrated_dsn, gateway_allow_bubblewrap=allowed) as replica, Engine(replica) as engine:

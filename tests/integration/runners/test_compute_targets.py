@@ -23,9 +23,10 @@ pytestmark = pytest.mark.ci
 
 IMAGE = "sha256:" + "a" * 64
 WORKSPACES = {
-    "container": "podman", "runtimeImageDigest": IMAGE,
+    "container": "podman",
+    "runtimeImageDigest": IMAGE,
     "jobTypes": ["video.compile", "video.analyze.extract", "remotion.workspace-session"],
-}  # fmt: skip
+}
 
 
 @dataclass
@@ -125,9 +126,13 @@ async def site(migrated_dsn, tmp_path, monkeypatch):
     monkeypatch.setattr(channel, "OUTCOME_WAIT_S", 30)  # a loaded machine may be slow to store an outcome
     async with gateway(migrated_dsn) as replica, Engine(replica) as http:
         settings = rota.Settings(
-            gateway_url=http.base, gateway_token=TOKEN, gateway_wait_s=WAIT_S, objects=f"folder:{tmp_path}",
-            objects_url="https://objects.invalid", workspace_image=IMAGE,
-        )  # fmt: skip
+            gateway_url=http.base,
+            gateway_token=TOKEN,
+            gateway_wait_s=WAIT_S,
+            objects=f"folder:{tmp_path}",
+            objects_url="https://objects.invalid",
+            workspace_image=IMAGE,
+        )
         app = rota.App(settings=settings)
         try:
             yield Site(app, replica, http)

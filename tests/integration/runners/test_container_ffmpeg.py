@@ -54,9 +54,12 @@ class Session:
 
     async def run(self, *argv, op="ffmpeg", timeout_s=60, **args):
         return await self.media.run(
-            op, {"argv": argv, "timeoutSec": timeout_s, **args}, timeout_s=timeout_s, cancelled=asyncio.Event(),
+            op,
+            {"argv": argv, "timeoutSec": timeout_s, **args},
+            timeout_s=timeout_s,
+            cancelled=asyncio.Event(),
             progress=lambda *report: self.progress.append(report),
-        )  # fmt: skip
+        )
 
     @contextlib.asynccontextmanager
     async def running(self, *argv):

@@ -112,19 +112,25 @@ async def test_pool_and_paired_runners_produce_outputs_that_are_verified_and_pro
         assert await app.result(guided, timeout_s=WAIT_S) == f"films/{guided.id}.mp4"
         # Only the outputs of the sessions remain, and all runner jobs have succeeded.
         assert await deployment.keys() == [
-            f"films/{guided.id}.mp4", "films/desk.mp4", "films/pool.mp4", "uploads/film.mp4",
-        ]  # fmt: skip
+            f"films/{guided.id}.mp4",
+            "films/desk.mp4",
+            "films/pool.mp4",
+            "uploads/film.mp4",
+        ]
         await _until(lambda: _count(deployment, 3))
         assert sorted(await deployment.runner_jobs()) == [
-            ("CloudPool", "done", "video.compile", ORG), ("CloudPool", "done", "video.compile", "default"),
+            ("CloudPool", "done", "video.compile", ORG),
+            ("CloudPool", "done", "video.compile", "default"),
             ("OrgRunner", "done", "video.compile", ORG),
-        ]  # fmt: skip
+        ]
         out = tmp_path / "pool.mp4"
         out.write_bytes(b"".join([chunk async for chunk in deployment.store.read("films/pool.mp4")]))
     length_s = subprocess.run(
         [tools.ffprobe, "-v", "error", "-show_entries", "format=duration", "-of", "csv=p=0", out],
-        check=True, capture_output=True, text=True,
-    ).stdout  # fmt: skip
+        check=True,
+        capture_output=True,
+        text=True,
+    ).stdout
     assert 3.9 < float(length_s) < 4.3
 
 

@@ -90,8 +90,11 @@ async def test_a_session_stages_stats_and_closes(tmp_path: Path) -> None:
         (body,) = gateway.bodies
         assert body["idempotencyKey"] == idempotency_key("e1", "session-1", "7", "session")
         assert (body["target"], body["orgId"], body["jobType"], body["priority"]) == (
-            "CloudPool", "acme", "video.compile", 3,
-        )  # fmt: skip
+            "CloudPool",
+            "acme",
+            "video.compile",
+            3,
+        )
         assert body["requires"] == {"fontsetVersion": "2.1"}
         assert body["spec"] == {"executionId": "e1", "stepId": "session-1", "mode": "Reencode"}
         assert [op["op"] for op in gateway.op_requests] == ["stage", "stat", "close"]
@@ -165,9 +168,10 @@ async def test_a_retryable_transfer_failure_is_retried_with_a_new_op_id(tmp_path
 
 async def test_a_permanent_op_failure_raises_with_its_code_and_is_not_retried(tmp_path: Path) -> None:
     gateway = FakeGateway(
-        stage=lambda _args: failed("file_too_large"), ffprobe=lambda _args: failed("argv_not_allowed"),
+        stage=lambda _args: failed("file_too_large"),
+        ffprobe=lambda _args: failed("argv_not_allowed"),
         read=lambda _args: failed("op_expired"),
-    )  # fmt: skip
+    )
     async with engine_of(gateway, tmp_path) as engine, engine.session(session_request()) as session:
         with pytest.raises(rota.OpFailed) as caught:
             await session.stage("in.mp4", source="uploads/in.mp4")
@@ -296,8 +300,9 @@ async def test_a_request_cut_off_by_a_load_balancer_is_retried_until_the_ops_tim
 
 async def test_a_malformed_op_result_raises(tmp_path: Path) -> None:
     gateway = FakeGateway(
-        stat=lambda _args: ok(exists="perhaps"), read=lambda _args: ok(content="abc", encoding="utf8", bytes=7),
-    )  # fmt: skip
+        stat=lambda _args: ok(exists="perhaps"),
+        read=lambda _args: ok(content="abc", encoding="utf8", bytes=7),
+    )
     async with engine_of(gateway, tmp_path) as engine, engine.session(session_request()) as session:
         with pytest.raises(rota.RotaError, match="result of stat"):
             await session.stat("in.mp4")

@@ -60,9 +60,10 @@ async def replica(migrated_dsn):
 
 @pytest.fixture
 async def http(replica):
-    async with Engine(replica) as engine, connected(
-        replica, (await pair(replica, engine)).auth(), capabilities={"slots": 8}
-    ) as runner:  # fmt: skip
+    async with (
+        Engine(replica) as engine,
+        connected(replica, (await pair(replica, engine)).auth(), capabilities={"slots": 8}) as runner,
+    ):
         serving = asyncio.create_task(serve(runner))
         yield engine
         serving.cancel()
@@ -72,9 +73,11 @@ async def http(replica):
 @pytest.fixture
 def environ(http, tmp_path):
     return {
-        "ROTA_GATEWAY_URL": http.base, "ROTA_GATEWAY_TOKEN": TOKEN, "ROTA_OBJECTS": f"folder:{tmp_path}",
+        "ROTA_GATEWAY_URL": http.base,
+        "ROTA_GATEWAY_TOKEN": TOKEN,
+        "ROTA_OBJECTS": f"folder:{tmp_path}",
         "ROTA_OBJECTS_URL": f"{http.base}/objects",
-    }  # fmt: skip
+    }
 
 
 @pytest.fixture

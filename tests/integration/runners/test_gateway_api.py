@@ -55,9 +55,16 @@ async def test_concurrent_creates_at_two_replicas_make_one_job(
     migrated_dsn: str, replica: Replica, engine: Engine
 ) -> None:
     body = {
-        "target": "CloudPool", "orgId": "acme", "jobType": "video.compile", "executionId": "e", "stepId": "s",
-        "iteration": 3, "purpose": "compile", "idempotencyKey": idempotency_key("e", "s", "3", "compile"), "spec": {},
-    }  # fmt: skip
+        "target": "CloudPool",
+        "orgId": "acme",
+        "jobType": "video.compile",
+        "executionId": "e",
+        "stepId": "s",
+        "iteration": 3,
+        "purpose": "compile",
+        "idempotencyKey": idempotency_key("e", "s", "3", "compile"),
+        "spec": {},
+    }
     async with gateway(migrated_dsn) as other, Engine(other) as theirs:
         answers = await asyncio.gather(
             *((engine, theirs)[n % 2].request("POST", "/internal/v1/jobs", json=body) for n in range(20))
@@ -199,10 +206,17 @@ async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) 
                 while (scaling := (await engine.request("GET", "/internal/v1/scaling"))[1])["freeSlotsCloudPool"] != 2:
                     await asyncio.sleep(0.02)
         assert scaling == {
-            "desiredCloudPoolSlots": 4, "queued": 1, "running": 0, "buffer": 3, "connectedCloudPool": 3,
-            "availableCloudPool": 1, "freeSlotsCloudPool": 2, "freeSlotsOrgRunner": 0, "runnersWithoutJobTypes": 1,
+            "desiredCloudPoolSlots": 4,
+            "queued": 1,
+            "running": 0,
+            "buffer": 3,
+            "connectedCloudPool": 3,
+            "availableCloudPool": 1,
+            "freeSlotsCloudPool": 2,
+            "freeSlotsOrgRunner": 0,
+            "runnersWithoutJobTypes": 1,
             "drainingRunners": 1,
-        }  # fmt: skip
+        }
         async with asyncio.timeout(30):
             wanted = 'queue_depth{job_type="remotion.workspace-session",target="CloudPool"} 1.0'
             while wanted not in (await engine.request("GET", "/metrics"))[1]:
@@ -235,9 +249,12 @@ async def test_runners_are_filtered_by_organisation_and_job_type(replica: Replic
     device = await pair(replica, engine)
     async with connected(replica, device.auth()):
         for query, count in (
-            ({}, 1), ({"org": "acme"}, 1), ({"org": "other"}, 0), ({"caps": "video.compile,video.analyze.extract"}, 1),
+            ({}, 1),
+            ({"org": "acme"}, 1),
+            ({"org": "other"}, 0),
+            ({"caps": "video.compile,video.analyze.extract"}, 1),
             ({"caps": "remotion.workspace-session"}, 0),
-        ):  # fmt: skip
+        ):
             status, answer = await engine.request("GET", "/internal/v1/runners", params=query)
             assert status == 200 and len(answer["runners"]) == count and answer["gatewayInstance"], query
 

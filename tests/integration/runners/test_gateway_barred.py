@@ -62,8 +62,9 @@ async def test_a_disabled_organisation_is_disconnected_at_once_and_can_be_enable
         assert (status, organisation["disabled"], organisation["reason"]) == (200, True, "unpaid")
         assert await runner.closed() == (4403, "this organisation may not use runners now")
         assert [(one["type"], one["payload"]["reason"]) for one in runner.seen[-2:]] == [
-            ("cancel", "revoked"), ("bye", "this organisation may not use runners now"),
-        ]  # fmt: skip
+            ("cancel", "revoked"),
+            ("bye", "this organisation may not use runners now"),
+        ]
         status, problem = await asyncio.wait_for(op, WAIT_S)
         assert (status, problem["code"]) == (410, "session_lost")
         assert (await engine.until(job, "Expired"))["error"]["class"] == "platform"
@@ -138,9 +139,7 @@ async def test_a_gateway_checks_for_revocations_when_its_listener_reconnects(rep
 async def test_an_expired_secret_disconnects_its_runners_at_once(replica: Replica) -> None:
     devices = replica.driver.devices
     old, new = await devices.new_credential(), await devices.new_credential()
-    auths = [
-        {"kind": "pool", "credential": one, "workerName": name} for one, name in ((old, "vm-1"), (new, "vm-2"))
-    ]  # fmt: skip
+    auths = [{"kind": "pool", "credential": one, "workerName": name} for one, name in ((old, "vm-1"), (new, "vm-2"))]
     async with connected(replica, auths[0]) as first, connected(replica, auths[1]) as second:
         await devices.new_credential(overlap_s=3600)  # both stay valid for another hour
         newest = await devices.new_credential(overlap_s=0)

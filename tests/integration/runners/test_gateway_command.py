@@ -89,9 +89,13 @@ def test_device_commands_take_effect_and_are_audited(migrated_dsn: str) -> None:
     assert rota(migrated_dsn, ["runner", "credential"]).startswith("rpool_")
     audit = json.loads(rota(migrated_dsn, ["runner", "audit", "--org", "acme", "--json"]))
     assert [row["event"] for row in audit] == [
-        "device revoked", "organisation enabled", "organisation disabled", "device renamed", "device paired",
+        "device revoked",
+        "organisation enabled",
+        "organisation disabled",
+        "device renamed",
+        "device paired",
         "code made",
-    ]  # fmt: skip
+    ]
     assert audit[2]["detail"] == "unpaid"
     assert "pool credential made" in rota(migrated_dsn, ["runner", "audit"])
     for args in (["revoke", "nobody"], ["rename", "nobody", "x"]):

@@ -10,10 +10,15 @@ from rota.settings import Settings, secrets_of
 from tests.integration.runners.gateways import KEY, TOKEN, Engine, connected, gateway, pair
 
 SECRETS = (
-    "postgresql://rota:word@db.example/rota", TOKEN, KEY, "rpool_0123456789abcdef0123456789",
-    "AKIAABCDEFGHIJKLMNOP", "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIA==\n-----END PRIVATE KEY-----",
-    "Bearer 0123456789abcdef0123", "https://s3.example/b/k?X-Amz-Signature=0123456789",
-)  # fmt: skip
+    "postgresql://rota:word@db.example/rota",
+    TOKEN,
+    KEY,
+    "rpool_0123456789abcdef0123456789",
+    "AKIAABCDEFGHIJKLMNOP",
+    "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIA==\n-----END PRIVATE KEY-----",
+    "Bearer 0123456789abcdef0123",
+    "https://s3.example/b/k?X-Amz-Signature=0123456789",
+)
 
 
 async def test_specs_and_ops_with_credentials_are_refused(
@@ -27,9 +32,12 @@ async def test_specs_and_ops_with_credentials_are_refused(
             for number, secret in enumerate(SECRETS):
                 for spec in ({"steps": [{"with": secret}]}, {secret: "as a name"}):
                     body = {
-                        "target": "OrgRunner", "orgId": "acme", "jobType": "video.compile",
-                        "executionId": f"e{number}", "spec": spec,
-                    }  # fmt: skip
+                        "target": "OrgRunner",
+                        "orgId": "acme",
+                        "jobType": "video.compile",
+                        "executionId": f"e{number}",
+                        "spec": spec,
+                    }
                     status, problem = await engine.request("POST", "/internal/v1/jobs", json=body)
                     assert (status, problem["code"]) == (400, "credential_not_allowed"), spec
                     assert secret not in json.dumps(problem["message"].partition(" holds ")[2])

@@ -109,8 +109,10 @@ async def test_the_first_frame_must_be_a_valid_hello(replica: Replica) -> None:
         json.dumps({"v": 2, "type": "hello", "id": "1", "payload": {}}),
         json.dumps({"v": 1, "type": "hello", "id": "1", "payload": {}}),
         json.dumps({"v": 1, "type": "novelty", "id": "1", "payload": {}}),
-        "no JSON", "[]", b"\x00\x01",
-    )  # fmt: skip
+        "no JSON",
+        "[]",
+        b"\x00\x01",
+    )
     for frame in frames:
         async with dialled(replica) as runner:
             await runner.socket.send(frame)

@@ -28,9 +28,13 @@ async def create(engine, members):
 
 async def test_integer_fields_refuse_whatever_is_not_exactly_an_integer(engine):
     fields = (
-        '"iteration": %s', '"priority": %s', '"timeoutSec": %s', '"maxAttempts": %s',
-        '"limits": {"maxOutputBytes": %s}', '"limits": {"idleTimeoutSec": %s}',
-    )  # fmt: skip
+        '"iteration": %s',
+        '"priority": %s',
+        '"timeoutSec": %s',
+        '"maxAttempts": %s',
+        '"limits": {"maxOutputBytes": %s}',
+        '"limits": {"idleTimeoutSec": %s}',
+    )
     for number in NO_INTEGERS:
         for field in fields:
             status, answer = await create(engine, field % number)
@@ -41,9 +45,14 @@ async def test_integer_fields_refuse_whatever_is_not_exactly_an_integer(engine):
 
 async def test_an_exact_iteration_gives_its_own_key(engine):
     written = {
-        "3.0": "3", "30e-1": "3", "1E2": "100", "-0.0": "0", "9.007199254740991e15": "9007199254740991",
-        "9007199254740993": "9007199254740993", "18446744073709551617": "18446744073709551617",
-    }  # fmt: skip
+        "3.0": "3",
+        "30e-1": "3",
+        "1E2": "100",
+        "-0.0": "0",
+        "9.007199254740991e15": "9007199254740991",
+        "9007199254740993": "9007199254740993",
+        "18446744073709551617": "18446744073709551617",
+    }
     for number, text in written.items():
         for other in ("", ', "purpose": null'):
             _, job = await create(engine, f'"iteration": {number}{other}')

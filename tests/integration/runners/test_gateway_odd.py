@@ -33,8 +33,12 @@ async def device(replica: Replica, engine: Engine) -> Device:
 
 def job_body(**changes: Any) -> dict[str, Any]:
     return {
-        "target": "OrgRunner", "orgId": "acme", "jobType": "video.compile", "executionId": str(uuid4()), "spec": {},
-    } | changes  # fmt: skip
+        "target": "OrgRunner",
+        "orgId": "acme",
+        "jobType": "video.compile",
+        "executionId": str(uuid4()),
+        "spec": {},
+    } | changes
 
 
 def deep(frame: Any, levels: int) -> bytes:
@@ -169,7 +173,11 @@ async def test_a_runner_may_write_ids_in_upper_case(engine: Engine, replica: Rep
 
 async def test_the_bearer_scheme_is_required_and_case_insensitive(engine: Engine) -> None:
     for header, status in (
-        (f"bearer {TOKEN}", 200), (f"BEARER  {TOKEN}", 200), (TOKEN, 401), (f"Basic {TOKEN}", 401), ("Bearer", 401),
-    ):  # fmt: skip
+        (f"bearer {TOKEN}", 200),
+        (f"BEARER  {TOKEN}", 200),
+        (TOKEN, 401),
+        (f"Basic {TOKEN}", 401),
+        ("Bearer", 401),
+    ):
         found, _ = await engine.request("GET", "/internal/v1/runners", headers={"Authorization": header})
         assert found == status, header

@@ -81,12 +81,27 @@ async def test_the_gateway_conforms_to_its_openapi_document(
             config.write_text(CONFIG.format(session=running["sessionId"], judged=judged["jobId"]))
             runner_tasks = [asyncio.create_task(work(runner, assigns)) for work in (send_heartbeats, refuse_ops)]
             checking = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "schemathesis.cli", "--config-file", str(config), "run",
-                engine.base + "/openapi.json", "--header", f"Authorization: Bearer {TOKEN}", "--checks", "all",
-                "--exclude-checks", EXCLUDED_CHECK, "--max-examples", str(EXAMPLES),
-                "--generation-deterministic", "--no-color",
-                stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, cwd=tmp_path,
-            )  # fmt: skip
+                sys.executable,
+                "-m",
+                "schemathesis.cli",
+                "--config-file",
+                str(config),
+                "run",
+                engine.base + "/openapi.json",
+                "--header",
+                f"Authorization: Bearer {TOKEN}",
+                "--checks",
+                "all",
+                "--exclude-checks",
+                EXCLUDED_CHECK,
+                "--max-examples",
+                str(EXAMPLES),
+                "--generation-deterministic",
+                "--no-color",
+                stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.STDOUT,
+                cwd=tmp_path,
+            )
             try:
                 output, _ = await asyncio.wait_for(checking.communicate(), 8 * WAIT_S)
             finally:

@@ -24,9 +24,10 @@ async def test_runners_engines_operators_and_replicas_trust_the_configured_autho
     make_authority(tmp_path)
     ca, tls = str(tmp_path / "ca.pem"), trusted(str(tmp_path / "ca.pem"))
     files: dict[str, Any] = {
-        "gateway_cert": str(tmp_path / "server.pem"), "gateway_cert_key": str(tmp_path / "server.key"),
+        "gateway_cert": str(tmp_path / "server.pem"),
+        "gateway_cert_key": str(tmp_path / "server.key"),
         "gateway_ca": ca,
-    }  # fmt: skip
+    }
     async with (
         gateway(migrated_dsn, **files) as here,
         gateway(migrated_dsn, **files) as there,

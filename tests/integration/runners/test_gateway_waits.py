@@ -95,9 +95,11 @@ async def test_a_refused_output_fails_the_job_with_class_runner(replicas: tuple[
             )
             assert (status, failed["state"]) == (200, "Failed")
             assert failed["error"] == {
-                "class": "runner", "code": "verification_failed", "retryable": True,
+                "class": "runner",
+                "code": "verification_failed",
+                "retryable": True,
                 "message": "The output lasts 3 s, and 60 were asked.",
-            }  # fmt: skip
+            }
             assert (await runner.receive("cancel"))["payload"]["reason"] == "execution_ended"
             assert (await asyncio.wait_for(op, WAIT_S))[0] == 410
             assert (await engine.op(running["sessionId"], "close"))[0] == 410  # closing cannot make it succeed

@@ -86,10 +86,13 @@ async def test_a_block_that_continues_the_journal_of_an_ended_job_keeps_it(app, 
 async def test_a_sweep_deletes_nothing_outside_a_journal_whatever_its_marker_says(app, store):
     due = b'{"writer": "w", "iteration": "0", "queue": null, "entries": 99999999, "usedAt": 0, "ended": true}'
     kept = {
-        "projects/p/film.mp4": b"film", "projects/p/agentFiles/sandbox-journal/e2/00000000.json": b"{}",
-        "projects/p/agentFiles/sandbox-journal/damaged/00000000.json": b"{}", "workspace-journals/p/damaged": due[:-1],
-        "workspace-journals/p": due, "workspace-journals/p/e2/x": due,
-    }  # fmt: skip
+        "projects/p/film.mp4": b"film",
+        "projects/p/agentFiles/sandbox-journal/e2/00000000.json": b"{}",
+        "projects/p/agentFiles/sandbox-journal/damaged/00000000.json": b"{}",
+        "workspace-journals/p/damaged": due[:-1],
+        "workspace-journals/p": due,
+        "workspace-journals/p/e2/x": due,
+    }
     forged = {f"workspace-journals/p/{name}": due for name in ("e", "%2E.", "%2E", "..%2F..", "e2%2F")}
     for key, content in (kept | forged).items():
         await store.write(key, content)

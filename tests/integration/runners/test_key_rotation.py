@@ -79,9 +79,12 @@ async def test_the_key_can_be_rotated_while_the_runner_runs(replica: Replica, pa
     at = parse_gateway(paired.gateway)
     proof = authenticate(0.0)
     assert proof == sign_hello(
-        private_key=after.key.private_bytes_raw(), device_id=after.device_id, host=at.host, wall=0.0,
+        private_key=after.key.private_bytes_raw(),
+        device_id=after.device_id,
+        host=at.host,
+        wall=0.0,
         nonce=decoded(proof.nonce),
-    )  # fmt: skip
+    )
     events = [(row.event, row.detail) for row in await replica.driver.devices.audit(ACME)]
     assert ("key rotated", "by the device") in events
 

@@ -47,9 +47,12 @@ class Harness:
         session = MediaSession(self.folder, self.tools, limits, self.transfers)
         async with asyncio.timeout(2 * LIMIT_S):
             return await session.run(
-                op, args, timeout_s=LIMIT_S, progress=lambda *report: self.progress.append(report),
+                op,
+                args,
+                timeout_s=LIMIT_S,
+                progress=lambda *report: self.progress.append(report),
                 cancelled=self.cancelled,
-            )  # fmt: skip
+            )
 
     async def ffmpeg(self, *argv: str, timeout_s: int = int(LIMIT_S)) -> Part | OpError:
         return await self.run_op("ffmpeg", argv=argv, timeoutSec=timeout_s)
@@ -91,15 +94,17 @@ def grey_jpeg(width: int, height: int) -> bytes:
         return struct.pack(">BBH", 0xFF, marker, len(body) + 2) + body
 
     one_code = bytes([1, *[0] * 15, 0])
-    return b"".join([
-        b"\xff\xd8",
-        segment(0xDB, bytes([0, *[1] * 64])),
-        segment(0xC0, struct.pack(">BHHB", 8, height, width, 1) + bytes([1, 0x11, 0])),
-        segment(0xC4, b"\x00" + one_code + b"\x10" + one_code),
-        segment(0xDA, bytes([1, 1, 0, 0, 63, 0])),
-        bytes(width * height // 256),
-        b"\xff\xd9",
-    ])  # fmt: skip
+    return b"".join(
+        [
+            b"\xff\xd8",
+            segment(0xDB, bytes([0, *[1] * 64])),
+            segment(0xC0, struct.pack(">BHHB", 8, height, width, 1) + bytes([1, 0x11, 0])),
+            segment(0xC4, b"\x00" + one_code + b"\x10" + one_code),
+            segment(0xDA, bytes([1, 1, 0, 0, 63, 0])),
+            bytes(width * height // 256),
+            b"\xff\xd9",
+        ]
+    )
 
 
 def picture(width: int, height: int) -> bytes:

@@ -86,9 +86,12 @@ async def test_a_stream_is_not_saved_over_a_file_of_the_op_or_outside_the_sessio
         write_beeps(harness.folder / "in.wav", 1)
         before = (harness.folder / "in.wav").read_bytes()
         for paths in (
-            {"stdoutPath": "./in.wav"}, {"stderrPath": "out.wav"}, {"stdoutPath": "x", "stderrPath": "x"},
-            {"stdoutPath": "../x"}, {"stdoutPath": "a/x", "stderrPath": "a"},
-        ):  # fmt: skip
+            {"stdoutPath": "./in.wav"},
+            {"stderrPath": "out.wav"},
+            {"stdoutPath": "x", "stderrPath": "x"},
+            {"stdoutPath": "../x"},
+            {"stdoutPath": "a/x", "stderrPath": "a"},
+        ):
             result = await harness.run_op("ffmpeg", argv=["-i", "in.wav", "out.wav"], timeoutSec=60, **paths)
             assert isinstance(result, OpError) and result.code == OpCode.INVALID_PATH, (paths, result)
         assert harness.files() == {"in.wav"} and (harness.folder / "in.wav").read_bytes() == before
@@ -98,9 +101,9 @@ async def test_stdout_that_grows_in_json_is_truncated_to_fit_and_saved_exactly(t
     """Each byte of this metadata value takes six in JSON, and 0xff is invalid UTF-8."""
     async with make_harness(TOOLS[0], tmp_path / "session") as harness:
         write_beeps(harness.folder / "in.wav", 1)
-        (harness.folder / "tags.txt").write_bytes(b";FFMETADATA1\n" + b"".join(
-            b"k%d=\xff%s\n" % (number, b"\x01" * 900) for number in range(1000)
-        ))  # fmt: skip
+        (harness.folder / "tags.txt").write_bytes(
+            b";FFMETADATA1\n" + b"".join(b"k%d=\xff%s\n" % (number, b"\x01" * 900) for number in range(1000))
+        )
         argv = ["-v", "error", "-f", "ffmetadata", "-i", "tags.txt", "-f", "ffmetadata", "-"]
         expected = run(TOOLS[0].ffmpeg, argv, harness.folder).stdout
         result = await harness.run_op("ffmpeg", argv=argv, timeoutSec=60, stdoutPath="all")

@@ -102,9 +102,12 @@ async def eventually(condition: Callable[[], bool]) -> None:
 async def test_a_video_is_staged_probed_cut_read_and_published(harness: Harness, video: bytes) -> None:
     await harness.store.write("project/in.mp4", video)
     staged = await harness.run_op(
-        "stage", url=await harness.store.mint_get("project/in.mp4"), path="in/film.mp4", maxBytes=10 * MIB,
+        "stage",
+        url=await harness.store.mint_get("project/in.mp4"),
+        path="in/film.mp4",
+        maxBytes=10 * MIB,
         sha256=hashlib.sha256(video).hexdigest().upper(),
-    )  # fmt: skip
+    )
     assert staged == ops.TransferResult(bytes=len(video), sha256=hashlib.sha256(video).hexdigest())
     probed = await harness.run_op(
         "ffprobe", argv=["-v", "error", "-show_format", "-of", "json", "in/film.mp4"], timeoutSec=30
@@ -456,9 +459,10 @@ async def test_a_store_error_is_reported_with_the_stores_error_code(harness: Har
 
 async def test_clock_skew_is_named_in_the_error(harness: Harness) -> None:
     ahead = FolderStore(
-        harness.folder.parent / "store", base_url=(await harness.store.mint_get("x")).partition("/x?")[0],
+        harness.folder.parent / "store",
+        base_url=(await harness.store.mint_get("x")).partition("/x?")[0],
         clock=lambda: time.time() + 1200,
-    )  # fmt: skip
+    )
     await harness.store.write("skew", b"x")
     error = await harness.fails("stage", "stage_failed", url=await ahead.mint_get("skew"), path="x", maxBytes=9)
     assert error.retryable and "RequestTimeTooSkewed" in error.message and "clocks" in error.message
@@ -483,10 +487,18 @@ async def test_stage_verifies_the_digest(harness: Harness) -> None:
 @pytest.mark.parametrize(
     "url",
     [
-        "http://store.invalid/x", "ftp://store.invalid/x", "file:///etc/passwd", "https://user:pass@store.invalid/", "https://",
-        "https://[::1", "https://store.invalid:99999/x", "//store.invalid/", "x", "http://127.0.0.1:1/x",
+        "http://store.invalid/x",
+        "ftp://store.invalid/x",
+        "file:///etc/passwd",
+        "https://user:pass@store.invalid/",
+        "https://",
+        "https://[::1",
+        "https://store.invalid:99999/x",
+        "//store.invalid/",
+        "x",
+        "http://127.0.0.1:1/x",
     ],
-)  # fmt: skip
+)
 async def test_stage_rejects_invalid_urls(harness: Harness, url: str) -> None:
     await harness.fails(
         "stage", "stage_failed", url=f"{url}?s={SIGNATURE}" if "://" in url else url, path="x", maxBytes=100

@@ -231,9 +231,20 @@ async def test_tls_errors_are_reported_without_the_url(harness: Harness, tmp_pat
 
 @pytest.mark.parametrize(
     "host",
-    ["127.0.0.1", "127.1.2.3", "localhost", "LocalHost", "x.localhost", "[::1]", "[::ffff:127.0.0.1]", "0.0.0.0",
-     "[::]", "169.254.169.254", "[fe80::1%25lo]"],
-)  # fmt: skip
+    [
+        "127.0.0.1",
+        "127.1.2.3",
+        "localhost",
+        "LocalHost",
+        "x.localhost",
+        "[::1]",
+        "[::ffff:127.0.0.1]",
+        "0.0.0.0",
+        "[::]",
+        "169.254.169.254",
+        "[fe80::1%25lo]",
+    ],
+)
 async def test_a_remote_gateway_cannot_direct_a_runner_to_local_addresses(
     tmp_path: Path, host: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -351,9 +362,17 @@ LINES = st.lists(
     max_size=4,
 )  # fmt: skip
 BODIES = st.sampled_from(
-    [b"content", b"con", b"", b"7\r\ncontent\r\n0\r\n\r\n", b"7\r\ncontent\r\n",
-     b"3\r\ncon\r\n4\r\ntent\r\n0\r\nT: x\r\n\r\n", b"\x1f\x8b\x08\x00", b"fffffffffffffffff\r\n"]
-)  # fmt: skip
+    [
+        b"content",
+        b"con",
+        b"",
+        b"7\r\ncontent\r\n0\r\n\r\n",
+        b"7\r\ncontent\r\n",
+        b"3\r\ncon\r\n4\r\ntent\r\n0\r\nT: x\r\n\r\n",
+        b"\x1f\x8b\x08\x00",
+        b"fffffffffffffffff\r\n",
+    ]
+)
 
 
 @pytest.mark.soak
@@ -396,12 +415,22 @@ def test_any_response_yields_a_complete_file_or_an_error_code(
     url=st.one_of(
         st.text(max_size=60),
         st.tuples(
-            st.sampled_from(["http://127.0.0.1:1", "https://127.0.0.1:1", "http://localhost:1", "http://127.0.0.1:1@",
-                             "http://[::1]:1", "https://[", "http://127.0.0.1:70000", "HTTP://127.0.0.1:1"]),
+            st.sampled_from(
+                [
+                    "http://127.0.0.1:1",
+                    "https://127.0.0.1:1",
+                    "http://localhost:1",
+                    "http://127.0.0.1:1@",
+                    "http://[::1]:1",
+                    "https://[",
+                    "http://127.0.0.1:70000",
+                    "HTTP://127.0.0.1:1",
+                ]
+            ),
             st.text(max_size=30),
         ).map("".join),
     )
-)  # fmt: skip
+)
 def test_any_url_yields_an_error_code(tmp_path: Path, url: str) -> None:
     async def once() -> None:
         async with make_harness(tmp_path, stall_s=0.5, connect_s=0.5) as harness:

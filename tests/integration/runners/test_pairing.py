@@ -55,17 +55,27 @@ async def test_a_pairing_whose_response_was_lost_is_completed_with_the_same_code
     async with lossy_proxy(port, cuts=True) as (proxy_port, _):
         with pytest.raises(RunnerError, match="was not reached"):
             await pair(
-                parse_gateway(f"ws://127.0.0.1:{proxy_port}"), code, tmp_path, name="n", os="linux", arch="amd64",
+                parse_gateway(f"ws://127.0.0.1:{proxy_port}"),
+                code,
+                tmp_path,
+                name="n",
+                os="linux",
+                arch="amd64",
                 tls=trusted(None),
-            )  # fmt: skip
+            )
     (registered,) = await devices.devices(ACME)
     assert (tmp_path / PENDING_NAME).stat().st_mode & 0o777 == 0o600 and code not in (
         tmp_path / PENDING_NAME
     ).read_text()
     made = await pair(
-        parse_gateway(f"ws://127.0.0.1:{port}"), code.lower(), tmp_path, name="n", os="linux", arch="amd64",
+        parse_gateway(f"ws://127.0.0.1:{port}"),
+        code.lower(),
+        tmp_path,
+        name="n",
+        os="linux",
+        arch="amd64",
         tls=trusted(None),
-    )  # fmt: skip
+    )
     assert made.device_id == registered.device_id and await devices.devices(ACME) == [registered]
     assert read_identity(tmp_path) == made and not (tmp_path / PENDING_NAME).exists()
     async with connected(replica, Device(made.device_id, made.key).auth()):

@@ -64,8 +64,10 @@ async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(
                 assert (await runner.receive("cancel"))["payload"]["reason"] == "execution_ended"
                 job = await http.job({"jobId": refused}, wait="30s")
                 assert (job["state"], job["error"]["class"], job["error"]["code"]) == (
-                    "Failed", "runner", "verification_failed",
-                )  # fmt: skip
+                    "Failed",
+                    "runner",
+                    "verification_failed",
+                )
                 assert [key async for key in store.keys("")] == []
                 # The next try of the same execution gets its own session, which succeeds.
                 honest = asyncio.create_task(publishes(runner, store, hashlib.sha256(MEDIA).hexdigest()))
@@ -81,5 +83,6 @@ async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(
         await UsageRecorder(database).record()
         rows = await database.fetch("SELECT job_id::text AS id, outcome, failure_class FROM rota.usage_records")
         assert {row["id"]: (row["outcome"], row["failure_class"]) for row in rows} == {
-            refused: ("failed", "runner"), delivered: ("done", None),
-        }  # fmt: skip
+            refused: ("failed", "runner"),
+            delivered: ("done", None),
+        }

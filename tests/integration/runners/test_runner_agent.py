@@ -34,10 +34,18 @@ from tests.runner_media import FakeMediaFactory
 JOB = "0197c0de-0000-7000-8000-000000000001"
 OTHER = "0197c0de-0000-7000-8000-000000000002"
 CAPABILITIES = Capabilities(
-    protocol_version="1.0", agent_version="1.0", os="linux", arch="amd64", slots=2, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),
+    protocol_version="1.0",
+    agent_version="1.0",
+    os="linux",
+    arch="amd64",
+    slots=2,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=("video.compile",),
     max_output_bytes=1 << 40,
-)  # fmt: skip
+)
 
 
 class RecordingDisplay:
@@ -79,11 +87,18 @@ class RunnerUnderTest:
         self.audit_log = RotatingLog(folder / "log")
         scratch = Scratch(folder / "scratch", prefix="runner-")
         self.runner = Runner(
-            agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
-            authenticate=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
-            make_media=self.made, quota=quota, audit_log=self.audit_log, display=self.display,
+            agent=Agent(CAPABILITIES, Random(1)),
+            gateway=address,
+            tls=trusted(None),
+            authenticate=auth.of_device(lambda: identity, address),
+            capabilities=CAPABILITIES,
+            scratch=scratch,
+            make_media=self.made,
+            quota=quota,
+            audit_log=self.audit_log,
+            display=self.display,
             clock=lambda: lease_clock() + self.ahead_s,
-        )  # fmt: skip
+        )
         self.task = asyncio.create_task(self.runner.run())
 
     async def status(self) -> int:

@@ -138,9 +138,14 @@ async def test_a_private_certificate_is_trusted_only_with_runner_ca(tmp_path: Pa
         await client.closed()
         gateway.codes["ABCD-EFGH-JKMN"] = "org-1"
         identity = await pair(
-            address_of(gateway, tls=True, host="localhost"), "ABCD-EFGH-JKMN", tmp_path, name="n", os="linux",
-            arch="amd64", tls=trusted(str(ca)),
-        )  # fmt: skip
+            address_of(gateway, tls=True, host="localhost"),
+            "ABCD-EFGH-JKMN",
+            tmp_path,
+            name="n",
+            os="linux",
+            arch="amd64",
+            tls=trusted(str(ca)),
+        )
         assert identity.device_id == "device-1"
 
 

@@ -26,9 +26,12 @@ async def engine(replica):
 @pytest.fixture
 def environ(engine, tmp_path):
     return {
-        "ROTA_RUNNER_GATEWAY": engine.base.replace("http", "ws"), "ROTA_RUNNER_STATE": str(tmp_path / "state"),
-        "ROTA_RUNNER_FLOOR_MIB": "0", "ROTA_RUNNER_SLOTS": "2", "ROTA_RUNNER_CONTAINER": "none",
-    }  # fmt: skip
+        "ROTA_RUNNER_GATEWAY": engine.base.replace("http", "ws"),
+        "ROTA_RUNNER_STATE": str(tmp_path / "state"),
+        "ROTA_RUNNER_FLOOR_MIB": "0",
+        "ROTA_RUNNER_SLOTS": "2",
+        "ROTA_RUNNER_CONTAINER": "none",
+    }
 
 
 async def until_draining(engine):

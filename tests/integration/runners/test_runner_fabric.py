@@ -29,10 +29,18 @@ from tests.runner_media import FakeMediaFactory
 pytestmark = pytest.mark.ci
 
 CAPABILITIES = Capabilities(
-    protocol_version="1.0", agent_version="1.0", os="linux", arch="amd64", slots=1, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),
+    protocol_version="1.0",
+    agent_version="1.0",
+    os="linux",
+    arch="amd64",
+    slots=1,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=("video.compile",),
     max_output_bytes=1 << 40,
-)  # fmt: skip
+)
 
 
 def address_of(replica: Replica) -> GatewayAddress:
@@ -57,11 +65,18 @@ async def our_runner(
     )
     scratch, made = Scratch(folder, prefix="runner-"), FakeMediaFactory()
     runner = Runner(
-        agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
-        authenticate=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
+        agent=Agent(CAPABILITIES, Random(1)),
+        gateway=address,
+        tls=trusted(None),
+        authenticate=auth.of_device(lambda: identity, address),
+        capabilities=CAPABILITIES,
+        scratch=scratch,
         make_media=made,
-        quota=DiskQuota(0, 1 << 40), audit_log=RotatingLog(None), display=Silent(), clock=clock,
-    )  # fmt: skip
+        quota=DiskQuota(0, 1 << 40),
+        audit_log=RotatingLog(None),
+        display=Silent(),
+        clock=clock,
+    )
     task = asyncio.create_task(runner.run())
     try:
         yield runner, made, task

@@ -109,9 +109,12 @@ async def fetched(port: int, tls: ssl.SSLContext) -> bytes:
     transfers = Transfers(TransferSettings(tls=tls, near=False, gateway=HOST))
     try:
         await transfers.get(
-            f"https://store.test:{port}/a?X-Amz-Signature=canary", got.extend, bytes_max=10,
-            too_large=OpFailure("file_too_large", ""), on_bytes=lambda _count, _total: None,
-        )  # fmt: skip
+            f"https://store.test:{port}/a?X-Amz-Signature=canary",
+            got.extend,
+            bytes_max=10,
+            too_large=OpFailure("file_too_large", ""),
+            on_bytes=lambda _count, _total: None,
+        )
     finally:
         await transfers.close()
     return bytes(got)

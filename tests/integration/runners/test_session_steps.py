@@ -102,9 +102,12 @@ async def test_a_suspension_inside_a_block_ends_the_session_without_a_failure(de
             await ctx.wait("go")
 
     states = {
-        "session": "done", "workspace": "done", "session with gather": "done", "workspace with gather": "done",
+        "session": "done",
+        "workspace": "done",
+        "session with gather": "done",
+        "workspace with gather": "done",
         "session with ffmpeg running": "cancelled",
-    }  # fmt: skip
+    }
     async with working(app):
         for how, state in states.items():
             job = await app.enqueue(pause, how)

@@ -74,8 +74,11 @@ async def test_content_is_decoded_strictly_and_never_read_in_part(workspace):
     binary = bytes(range(256))
     await workspace.ok("writeFile", path="a", content=base64.encodebytes(binary).decode(), encoding="base64")
     assert await workspace.ok("readFile", path="a", maxBytes=256) == {
-        "content": base64.b64encode(binary).decode(), "encoding": "base64", "bytes": 256, "truncated": False
-    }  # fmt: skip
+        "content": base64.b64encode(binary).decode(),
+        "encoding": "base64",
+        "bytes": 256,
+        "truncated": False,
+    }
     for content, encoding in [
         ("a", "latin1"),
         ("YQ", "base64"),

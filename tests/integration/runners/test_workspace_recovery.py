@@ -55,9 +55,11 @@ async def test_a_runner_ends_during_a_command(migrated_dsn, tmp_path, runtime, s
 
         async with app.workspace(project="shop/é %") as ws:
             await asyncio.gather(
-                ws.write("package.json", HANGS_ONCE), ws.write("large", large), ws.delete("src"),
+                ws.write("package.json", HANGS_ONCE),
+                ws.write("large", large),
+                ws.delete("src"),
                 ws.stage("public/logo", source="uploads/logo"),
-            )  # fmt: skip
+            )
             await app.objects.delete("uploads/logo")
             await ws.exec("npm run lint", check=True)
             lost_job = ws.job_id

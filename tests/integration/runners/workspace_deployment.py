@@ -46,9 +46,11 @@ async def store_values(kind, folder):
     server = await asyncio.to_thread(S3Server, folder)
     try:
         yield {
-            "objects": "s3://media", "objects_endpoint": server.settings.endpoint, "objects_key_id": "FIXTUREKEY",
+            "objects": "s3://media",
+            "objects_endpoint": server.settings.endpoint,
+            "objects_key_id": "FIXTUREKEY",
             "objects_secret": "fixture-secret",
-        }  # fmt: skip
+        }
     finally:
         server.stop()
 

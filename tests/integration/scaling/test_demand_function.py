@@ -93,9 +93,12 @@ async def test_it_equals_the_running_jobs_plus_what_claims_can_take(queue):
             for name in KINDS:
                 for _ in range(random.randrange(12)):
                     queue.add(
-                        name, random.randint(1, 5), tenant=random.choice([None, "a", "b", "c", "D"]),
-                        priority=random.choice([0, 0, -(2**31), 2**31 - 1]), delay_s=random.choice([0, 0, 3600]),
-                    )  # fmt: skip
+                        name,
+                        random.randint(1, 5),
+                        tenant=random.choice([None, "a", "b", "c", "D"]),
+                        priority=random.choice([0, 0, -(2**31), 2**31 - 1]),
+                        delay_s=random.choice([0, 0, 3600]),
+                    )
                 running[name] = await claim(bench, name, random.randint(1, 6))
             for tenant in random.sample("abc", seed % 3):
                 queue.pause("tenant", tenant)

@@ -31,7 +31,7 @@ from rota.slots.messages import (
     Want,
     encode,
     from_client,
-)  # fmt: skip
+)
 
 Command = Callable[["Streams", Any], Awaitable[Receipt | None]]
 

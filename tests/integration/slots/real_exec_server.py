@@ -68,9 +68,11 @@ async def real_exec_server(
     legacy = LegacyRoutes()
     kind = OldExecServer if old else ExecServer
     server = kind(
-        Broker(broker_rules, RunTimes(learns=False)), Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
-        lambda ended, moved: Commands(config.services, ended=ended, moved=moved), routes=legacy.routes,
-    )  # fmt: skip
+        Broker(broker_rules, RunTimes(learns=False)),
+        Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
+        lambda ended, moved: Commands(config.services, ended=ended, moved=moved),
+        routes=legacy.routes,
+    )
     await server.start()
     try:
         yield server

@@ -164,7 +164,7 @@ async def test_tls_terminates_at_the_balancer_and_the_token_is_forwarded(name: N
         pods = [
             await stack.enter_async_context(real_exec_server(SLEEPER, name=f"pod-{n}", token="s3cret"))
             for n in range(2)
-        ]  # fmt: skip
+        ]
         balancer = stack.enter_context(
             Balancer(name, tmp_path / "balancer", [f"127.0.0.1:{pod.port}" for pod in pods], tls=files)
         )

@@ -286,9 +286,15 @@ async def test_the_queue_position_includes_unclaimed_jobs_of_higher_priority(
     ):
         ours, theirs = pty.openpty()
         process = await asyncio.create_subprocess_exec(
-            *ROTA, "exec", "say", "x", env={**environment(server), "ROTA_DSN": dsn}, stdin=subprocess.DEVNULL,
-            stdout=PIPE, stderr=theirs,
-        )  # fmt: skip
+            *ROTA,
+            "exec",
+            "say",
+            "x",
+            env={**environment(server), "ROTA_DSN": dsn},
+            stdin=subprocess.DEVNULL,
+            stdout=PIPE,
+            stderr=theirs,
+        )
         os.close(theirs)
         shown = ""
         async with asyncio.timeout(WAIT_S):
@@ -363,9 +369,14 @@ async def test_rota_slots_counts_unclaimed_jobs_if_there_is_a_database(server: S
 async def shell(server: StandIn, script: str) -> tuple[int | None, bytes, str]:
     """Runs a shell script in which `$rota` is the program."""
     process = await asyncio.create_subprocess_exec(
-        "bash", "-c", script, env=environment(server) | {"rota": " ".join(ROTA)}, stdin=subprocess.DEVNULL,
-        stdout=PIPE, stderr=PIPE,
-    )  # fmt: skip
+        "bash",
+        "-c",
+        script,
+        env=environment(server) | {"rota": " ".join(ROTA)},
+        stdin=subprocess.DEVNULL,
+        stdout=PIPE,
+        stderr=PIPE,
+    )
     async with asyncio.timeout(WAIT_S):
         out, err = await process.communicate()
     return process.returncode, out, err.decode()

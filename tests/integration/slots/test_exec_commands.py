@@ -324,10 +324,14 @@ async def test_an_invalid_job_is_refused_with_a_receipt(tmp_path: Path) -> None:
             assert message in receipt.error
         assert (await b.run("show", ["in"])).stdout_prefix == "inside"
         for url in (
-            "file:///etc/passwd", "http://127.0.0.1:1/other", "http://127.0.0.1/pipe/short", "http://[",
+            "file:///etc/passwd",
+            "http://127.0.0.1:1/other",
+            "http://127.0.0.1/pipe/short",
+            "http://[",
             "http://u@127.0.0.1/pipe/" + "x" * 22,
-            "http://10.0.0.1:1/pipe/" + "x" * 22, "http://127.0.0.1:1/pipe/" + "x" * 22 + "?a",
-        ):  # fmt: skip
+            "http://10.0.0.1:1/pipe/" + "x" * 22,
+            "http://127.0.0.1:1/pipe/" + "x" * 22 + "?a",
+        ):
             receipt = await b.run("cat", stdin=url)
             assert receipt.ended_by == "refused", url
 

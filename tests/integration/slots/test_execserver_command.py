@@ -190,8 +190,9 @@ def test_an_exec_server_works_over_tls_with_a_token(folder: Path) -> None:
 
 def test_sighup_reloads_the_configuration_without_interrupting_commands(folder: Path) -> None:
     with exec_server(folder) as (program, address):
-        hold = running([*ROTA, "exec", "hold"], folder=folder, name="client",
-                       environ={**PATHS, "ROTA_EXEC_ADDRESSES": address})  # fmt: skip
+        hold = running(
+            [*ROTA, "exec", "hold"], folder=folder, name="client", environ={**PATHS, "ROTA_EXEC_ADDRESSES": address}
+        )
         with hold as client:
             until(lambda: overview(address)["waitgroups"]["all"].get("running") == 1, "it runs")
             text = CONFIG.format(server="drain_s = 0")

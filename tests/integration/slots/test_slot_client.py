@@ -89,9 +89,14 @@ async def test_stdin_accepts_every_source_of_bytes(kind: str, tmp_path: Path) ->
     stream.feed_data(data.replace(b"\n", b"\r"))
     stream.feed_eof()
     stdin: Any = {
-        "bytes": data, "path": path, "file": io.BytesIO(data), "chunks": [data[:7], data[7:]], "empty": b"",
-        "async chunks": pieces(), "stream": stream,
-    }[kind]  # fmt: skip
+        "bytes": data,
+        "path": path,
+        "file": io.BytesIO(data),
+        "chunks": [data[:7], data[7:]],
+        "empty": b"",
+        "async chunks": pieces(),
+        "stream": stream,
+    }[kind]
     expected = {"empty": b"", "stream": data.replace(b"\n", b"\r")}.get(kind, data)
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         assert await run(client, "cat", stdin=stdin) == expected

@@ -72,10 +72,14 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
             slow.allow(0)
             sending = asyncio.create_task(
                 runner.of_job(
-                    "op.response", assign, request["sessionId"], opId=request["payload"]["opId"], ok=True,
+                    "op.response",
+                    assign,
+                    request["sessionId"],
+                    opId=request["payload"]["opId"],
+                    ok=True,
                     result={"content": content, "encoding": "utf8", "bytes": len(content)},
                 )
-            )  # fmt: skip
+            )
             for piece in range(20):
                 clock.now += 2
                 slow.allow(len(content) // 20 if piece < 19 else None)

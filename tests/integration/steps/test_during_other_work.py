@@ -32,9 +32,11 @@ async def test_waiting_calls_continue_during_the_step_of_another_branch(bench):
         async def others():
             children = [await ctx.spawn("child", child)]
             results = await asyncio.gather(
-                ctx.sleep("short", 0.2), ctx.wait("go"), ctx.wait("late", timeout_s=0.2, default="no"),
+                ctx.sleep("short", 0.2),
+                ctx.wait("go"),
+                ctx.wait("late", timeout_s=0.2, default="no"),
                 ctx.join("children", children),
-            )  # fmt: skip
+            )
             finished.set()
             return results
 

@@ -239,9 +239,11 @@ async def test_an_event_reaches_an_idle_run_without_a_poll(bench, event, monkeyp
     @app.job(lease_s=600)
     async def flow(ctx):
         calls = {
-            "signal": lambda: ctx.wait("go"), "message": lambda: ctx.receive("go", "go"),
-            "wake": lambda: ctx.sleep("go", 3600), "join": lambda: ctx.join("go", [other]),
-        }  # fmt: skip
+            "signal": lambda: ctx.wait("go"),
+            "message": lambda: ctx.receive("go", "go"),
+            "wake": lambda: ctx.sleep("go", 3600),
+            "join": lambda: ctx.join("go", [other]),
+        }
         await behind_a_future(ctx, calls[event]())
         return ctx.job.lease.epoch
 
@@ -250,9 +252,11 @@ async def test_an_event_reaches_an_idle_run_without_a_poll(bench, event, monkeyp
         await count_is(bench, "steps WHERE watched_epoch = 1", 1)
         await count_is(bench, "steps, pg_stat_activity WHERE query ^@ 'LISTEN' AND datname = current_database()", 1)
         await {
-            "signal": lambda: app.signal(job, "go"), "message": lambda: app.send(job, "go", 1),
-            "wake": lambda: app.wake(job), "join": lambda: app.cancel(other),
-        }[event]()  # fmt: skip
+            "signal": lambda: app.signal(job, "go"),
+            "message": lambda: app.send(job, "go", 1),
+            "wake": lambda: app.wake(job),
+            "join": lambda: app.cancel(other),
+        }[event]()
         assert await app.result(job, timeout_s=WAIT_S) == 1
 
 

@@ -70,9 +70,11 @@ async def test_tries_count_per_step_under_one_idempotency_key(bench, place, tmp_
     job = await start(bench, place, "retries", tmp_path / "trail")
     async with working(bench.app):
         assert await result_of(bench, job) == [
-            3, 3, "Step 'c' failed after 2 tries: ConnectionError: try 2",
+            3,
+            3,
+            "Step 'c' failed after 2 tries: ConnectionError: try 2",
             "Step 'd' failed after 1 try: Declined: no funds",
-        ]  # fmt: skip
+        ]
     calls = [line.split() for line in lines(tmp_path / "trail")]
     assert [name + tries for name, tries, _ in calls] == ["a1", "a2", "a3", "b1", "b2", "b3", "c1", "c2"]
     assert len({(name, key) for name, _, key in calls}) == len({key for _, _, key in calls}) == 3

@@ -26,8 +26,12 @@ async def test_a_graph_waits_in_a_node_and_repeats_no_step(tmp_path, migrated_ds
         await app.signal(job, "approval", {"content": "Yes"})
         with running([*ROTA, "worker"], folder=tmp_path, environ=environ, name="second") as second:
             assert await app.result(job, timeout_s=WAIT_S) == [
-                "HumanMessage: Oslo", "AIMessage: flights after 1", "AIMessage: hotels after 1",
-                "HumanMessage: Yes", "AIMessage: weather after 3", "AIMessage: book after 5",
-            ]  # fmt: skip
+                "HumanMessage: Oslo",
+                "AIMessage: flights after 1",
+                "AIMessage: hotels after 1",
+                "HumanMessage: Yes",
+                "AIMessage: weather after 3",
+                "AIMessage: book after 5",
+            ]
     assert sorted(re.findall(r"Running (\w+)", first.out)) == ["flights", "hotels", "weather"]
     assert re.findall(r"Running (\w+)", second.out) == ["book"]

@@ -169,8 +169,9 @@ async def test_the_number_of_unread_messages_and_signals_is_limited(bench, conne
            sent AS (INSERT INTO rota.messages SELECT $1, n, now(), 'chat', NULL, '1' FROM generate_series(1, $2) AS n)
            INSERT INTO rota.steps (job_id, name, type, state, result)
            SELECT $1, n, 'wait', 'done', '1' FROM generate_series(1, $2) AS n""",
-        job.id, UNREAD_MAX - 1,
-    )  # fmt: skip
+        job.id,
+        UNREAD_MAX - 1,
+    )
     async with conn.transaction():
         for call, what in ((app.send, "unread messages"), (app.signal, "unreceived signals")):
             assert await call(job, "last", 1, conn=conn)

@@ -66,8 +66,9 @@ async def test_the_limit_on_steps_ends_a_crashing_handler_whose_steps_are_always
     job = await bench.app.enqueue("flow")
     await bench.conn.execute(
         "INSERT INTO rota.steps (job_id, name, number, type, state) VALUES ($1, 'old', $2, 'step', 'done')",
-        job.id, STEPS_MAX - 3,
-    )  # fmt: skip
+        job.id,
+        STEPS_MAX - 3,
+    )
     await bench.conn.execute("UPDATE rota.open_jobs SET lease_epoch = 1")
     async with working(bench.app):
         row = await bench.ends(job.id)

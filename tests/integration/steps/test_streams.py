@@ -56,9 +56,15 @@ async def test_replays_repeat_nothing_and_tries_can_be_told_apart(bench, place, 
         items = await read(bench.app, job)
     assert (await bench.row(job.id)).state == "done"
     assert [(item.step, item.value if isinstance(item.value, str) else "time") for item in items] == [
-        (None, "start"), ("talk", "Hel"), ("talk", "Hel"), ("talk", "lo"), (None, "time"), (None, "awake"),
-        ("write", "written"), (None, "end"),
-    ]  # fmt: skip
+        (None, "start"),
+        ("talk", "Hel"),
+        ("talk", "Hel"),
+        ("talk", "lo"),
+        (None, "time"),
+        (None, "awake"),
+        ("write", "written"),
+        (None, "end"),
+    ]
     assert [(item.offset, item.tries) for item in items[:4]] == [(0, 1), (1, 1), (2, 2), (3, 2)]
     assert await read(bench.app, str(job.id), 5) == items[5:]
     assert await asyncio.to_thread(lambda: list(bench.app.sync.stream(job, offset=1))) == items[1:]

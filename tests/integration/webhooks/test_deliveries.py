@@ -34,9 +34,12 @@ async def test_a_target_added_by_sql_to_a_running_worker_gets_a_signed_request(a
         assert request.is_signed_with(secret)
         assert (request.headers["webhook-id"], request.headers["Content-Type"]) == (str(emitted.id), "application/json")
         assert request.event == {
-            "id": str(emitted.id), "type": "order.paid", "tenant": "acme", "data": {"name": "Zoë 🙂", "total": 1.5},
+            "id": str(emitted.id),
+            "type": "order.paid",
+            "tenant": "acme",
+            "data": {"name": "Zoë 🙂", "total": 1.5},
             "timestamp": delivery.created_at.strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
-        }  # fmt: skip
+        }
         assert (await app.webhooks.body(delivery)).encode() == request.body
         assert [(one.number, one.status, one.error) for one in await app.webhooks.tries(target)] == [(1, 204, None)]
         [(state, row)] = await sql(app, "SELECT state, j::text FROM rota.jobs AS j")
@@ -59,8 +62,10 @@ async def test_old_secrets_sign_until_their_overlap_ends(app, receiver):
             await app.webhooks.emit("ping")
             await reach(app, target, "delivered", number)
     assert [[request.is_signed_with(secret) for secret in secrets] for request in receiver.requests["a"]] == [
-        [True, True, False, False], [True, True, True, False], [False, False, False, True],
-    ]  # fmt: skip
+        [True, True, False, False],
+        [True, True, True, False],
+        [False, False, False, True],
+    ]
     assert await app.webhooks.secret(target) == secrets[-1]
 
 
@@ -249,8 +254,13 @@ async def test_jobs_of_a_removed_target_and_jobs_made_by_hand_send_nothing(app, 
     await app.webhooks.emit("ping")
     await app.webhooks.remove(removed)
     (delivery,) = await app.webhooks.deliveries(kept)
-    for payload in ({}, [1], {"target": "é" * 5000}, {"target": str(kept.id), "delivery": "x"},
-                    {"target": str(kept.id), "delivery": str(delivery.id)}):  # fmt: skip
+    for payload in (
+        {},
+        [1],
+        {"target": "é" * 5000},
+        {"target": str(kept.id), "delivery": "x"},
+        {"target": str(kept.id), "delivery": str(delivery.id)},
+    ):
         await app.enqueue("rota.webhook", payload)
     async with working(app):
         await drained(app)

@@ -25,9 +25,11 @@ BY_TARGET = (
 
 async def test_patterns_and_tenants_select_the_targets(app):
     for name, event_types, tenant in [
-        ("all", "*", None), ("orders", " Order.* ,\r\nuser.created", None), ("acme", "*", "acme"),
+        ("all", "*", None),
+        ("orders", " Order.* ,\r\nuser.created", None),
+        ("acme", "*", "acme"),
         ("paid", ["order.paid", "order.*"], "other"),
-    ]:  # fmt: skip
+    ]:
         await app.webhooks.add(f" {URL}\n", event_types=event_types, tenant=tenant, description=name)
 
     async def receivers(type, tenant):
@@ -72,9 +74,10 @@ async def test_an_event_commits_or_rolls_back_with_each_kind_of_connection(app, 
         await engine.dispose()
         engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=lambda: psycopg.connect(migrated_dsn))
         for name, conn in [
-            ("psycopg", psycopg.connect(migrated_dsn)), ("psycopg2", psycopg2.connect(migrated_dsn)),
+            ("psycopg", psycopg.connect(migrated_dsn)),
+            ("psycopg2", psycopg2.connect(migrated_dsn)),
             ("sqlalchemy", engine.connect()),
-        ]:  # fmt: skip
+        ]:
             assert emit_sync(f"{end}.{name}", conn=conn).id.version == 7
             getattr(conn, end)()
             conn.close()

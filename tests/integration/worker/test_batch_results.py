@@ -15,9 +15,12 @@ from tests.integration.worker.test_worker import bench
 __all__ = ["bench"]  # a fixture
 
 EXPECTED = [
-    ["square", "done", 16, None], ["square", "cancelled", None, "unwanted"],
-    ["square", "failed", None, "two is refused"], ["square", "done", 1, None], ["square", "done", 0, None],
-]  # fmt: skip
+    ["square", "done", 16, None],
+    ["square", "cancelled", None, "unwanted"],
+    ["square", "failed", None, "two is refused"],
+    ["square", "done", 1, None],
+    ["square", "done", 0, None],
+]
 
 
 @pytest.fixture(autouse=True)

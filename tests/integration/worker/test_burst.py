@@ -92,9 +92,16 @@ def test_a_burst_runs_what_is_due_and_logs_what_it_leaves(shop, migrated_dsn, ps
     assert done.status == 0, done.err
     notes = "SELECT result #>> '{}' FROM rota.jobs WHERE kind = 'note' AND state = 'done' ORDER BY 1"
     assert psql(migrated_dsn, notes).splitlines() == [
-        "follow-up", "from a child", "long window", "ordered", "ordered", "scheduled", "short window", "short window",
+        "follow-up",
+        "from a child",
+        "long window",
+        "ordered",
+        "ordered",
+        "scheduled",
+        "short window",
+        "short window",
         "spawned",
-    ]  # fmt: skip
+    ]
     left = "SELECT kind FROM rota.jobs WHERE state <> 'done' ORDER BY 1"
     assert psql(migrated_dsn, left).split() == ["hourly", "note", "note", "paused", "scheduled"]
     warnings = [line for line in (done.out + done.err).splitlines() if "burst leaves due jobs" in line]

@@ -35,8 +35,10 @@ async def test_work_belongs_to_the_tenant_of_the_job_that_starts_it(program):
     ways = ["middleware", "ctx.enqueue", "app.enqueue", "batch", "then", "task", "step", "spawn"]
     ways += ["built earlier"] * 2
     assert {tenant: sorted(each) for tenant, each in found.items()} == {
-        **{f"{kind} default": sorted(ways) for kind in kinds}, "acme": sorted(ways * 3), None: sorted(ways * 3),
-    }  # fmt: skip
+        **{f"{kind} default": sorted(ways) for kind in kinds},
+        "acme": sorted(ways * 3),
+        None: sorted(ways * 3),
+    }
 
 
 @pytest.mark.ci

@@ -76,11 +76,16 @@ async def test_a_worker_is_registered_while_it_runs(bench: Bench, monkeypatch: p
 
         (row,) = await until(mine, what="its row")
         assert (row.holder, row.version, row.role, row.live, row.draining) == (
-            worker.holder, __version__, "all", True, False,
-        )  # fmt: skip
+            worker.holder,
+            __version__,
+            "all",
+            True,
+            False,
+        )
         assert (row.kinds, row.passes) == (
-            {"work": 3, "hourly": 1}, {"hourly": Declared("every 3600 s")},
-        )  # fmt: skip
+            {"work": 3, "hourly": 1},
+            {"hourly": Declared("every 3600 s")},
+        )
         await bench.app.enqueue(work)
 
         async def runs() -> bool:

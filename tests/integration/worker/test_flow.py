@@ -121,9 +121,11 @@ async def test_ctx_enqueue_rejects_invalid_arguments(bench: Bench) -> None:
     @bench.app.job
     async def work(ctx: rota.Context) -> None:
         for kind, payload, options in (
-            (stranger, None, {}), ("x" * 201, None, {}), ("next", {"a": float("nan")}, {}),
+            (stranger, None, {}),
+            ("x" * 201, None, {}),
+            ("next", {"a": float("nan")}, {}),
             ("next", None, {"priority": 1.5}),
-        ):  # fmt: skip
+        ):
             with pytest.raises((rota.EnqueueError, rota.PayloadError)) as refused:
                 ctx.enqueue(kind, payload, **options)
             messages.append(str(refused.value))

@@ -108,9 +108,11 @@ async def test_a_worker_records_how_each_try_ended(bench: Bench) -> None:
         simple = await bench.app.enqueue(moody)
         await bench.ends(simple)
         assert [(one.epoch, one.ended, one.holder) for one in await bench.tries(job)] == [
-            (1, "snoozed", worker.holder), (2, "yielded", worker.holder), (3, "retry", worker.holder),
+            (1, "snoozed", worker.holder),
+            (2, "yielded", worker.holder),
+            (3, "retry", worker.holder),
             (4, "done", worker.holder),
-        ]  # fmt: skip
+        ]
         assert ((await bench.tries(job))[2].error or "").startswith("ValueError: no luck (test_history.py:")
         assert dict(worker.ends) == {"snoozed": 1, "yielded": 1}
     assert await bench.tries(simple) == []
@@ -279,16 +281,19 @@ async def test_log_records_are_stored_with_the_job(bench: Bench) -> None:
         await bench.ends(jobs[2])
     records = await bench.records(jobs[0])
     assert [(record.number, record.level, record.event) for record in records] == [
-        (1, "info", "began"), (2, "warning", "at https://host/path?…"), (3, "error", "it failed")
-    ]  # fmt: skip
+        (1, "info", "began"),
+        (2, "warning", "at https://host/path?…"),
+        (3, "error", "it failed"),
+    ]
     assert json.loads(records[0].fields or "") == {"file": "a.mp4", "size": 7}
     failed = json.loads(records[2].fields or "")
     assert failed["odd"] == "<class 'object'>" and failed["traceback"].endswith("ValueError: no frame\n")
     (record,) = await bench.records(jobs[1])
     assert "rota-job" in json.loads(record.fields or "")["thread"]
     assert [(record.event, record.fields) for record in await bench.records(jobs[2])] == [
-        ("from a child", '{"n": 1}'), ("from its thread", None)
-    ]  # fmt: skip
+        ("from a child", '{"n": 1}'),
+        ("from its thread", None),
+    ]
 
 
 @pytest.mark.matrix

@@ -98,9 +98,13 @@ def test_all_spans_and_metrics_are_exported(tmp_path, migrated_dsn, psql, collec
     drain(argv, environ)
     names = {span.span_id: span.name for span in collector.spans}
     assert Counter((span.name, names.get(span.parent_span_id)) for span in collector.spans) == {
-        ("coroutine run", None): 1, ("thread run", None): 1, ("child run", None): 2,
-        ("work", "coroutine run"): 1, ("work", "thread run"): 1, ("work", "child run"): 2,
-    }  # fmt: skip
+        ("coroutine run", None): 1,
+        ("thread run", None): 1,
+        ("child run", None): 2,
+        ("work", "coroutine run"): 1,
+        ("work", "thread run"): 1,
+        ("work", "child run"): 2,
+    }
     assert sum(collector.counters["orders"].values()) == 4
 
 

@@ -158,9 +158,11 @@ def test_django_is_patched_only_once_a_job_runs(site):
 def test_the_page_names_each_patch_in_the_source():
     names = {
         call.args[1].value
-        for path in SOURCE.rglob("*.py") if "patches.install" in (text := path.read_text())
+        for path in SOURCE.rglob("*.py")
+        if "patches.install" in (text := path.read_text())
         for call in ast.walk(ast.parse(text))
-        if isinstance(call, ast.Call) and ast.unparse(call.func) in ("patches.install", "install")
+        if isinstance(call, ast.Call)
+        and ast.unparse(call.func) in ("patches.install", "install")
         and isinstance(call.args[1], ast.Constant)
-    }  # fmt: skip
+    }
     assert names and {name for name in names if not re.search(rf"[`.]{name}`", PAGE)} == set()

@@ -82,7 +82,12 @@ async def test_in_memory(handler):
 @pytest.mark.parametrize("arguments", [[program.__file__], ["-m", program.__name__]], ids=["script", "module"])
 def test_classes_of_the_main_module_match_in_a_child_process(migrated_dsn, arguments):
     ran = subprocess.run(
-        [sys.executable, *arguments], env={**os.environ, "ROTA_DSN": migrated_dsn}, cwd=Path(__file__).parents[3],
-        capture_output=True, text=True, timeout=180, check=False,
-    )  # fmt: skip
+        [sys.executable, *arguments],
+        env={**os.environ, "ROTA_DSN": migrated_dsn},
+        cwd=Path(__file__).parents[3],
+        capture_output=True,
+        text=True,
+        timeout=180,
+        check=False,
+    )
     assert ran.stdout.splitlines()[-1:] == ["queued failed"], ran.stderr

@@ -104,9 +104,13 @@ async def test_competing_workers_keep_order_and_limits_through_retries_and_steps
         limit = rota.KeyLimit(f"bank:{account % 2}", concurrency=2)
         for number in range(8):
             last = await app.enqueue(
-                ["credit", "debit"][number % 2], [account, number], order_key=f"account:{account}", key_limit=limit,
-                priority=number, tenant=f"tenant {account % 3}",
-            )  # fmt: skip
+                ["credit", "debit"][number % 2],
+                [account, number],
+                order_key=f"account:{account}",
+                key_limit=limit,
+                priority=number,
+                tenant=f"tenant {account % 3}",
+            )
         await app.result(last, timeout_s=120)
 
     async with working(app), working(app):
@@ -187,7 +191,15 @@ async def test_sql_has_the_same_options_and_a_drain_skips_the_window_of_a_rate(a
     assert await app.result(jobs[1]) == {"by": "sql"}
     with pytest.raises(rota.JobFailed, match="expired: It did not start by"):
         await app.result(jobs[2])
-    for invalid in ("queue => 'a,b'", "expires_s => 0", "expires_s => 'NaN'", "expires_at => 'infinity'",
-                    "order_key => ''", "limit_key => 'k'", "key_concurrency => 1", "metadata => '[]'"):  # fmt: skip
+    for invalid in (
+        "queue => 'a,b'",
+        "expires_s => 0",
+        "expires_s => 'NaN'",
+        "expires_at => 'infinity'",
+        "order_key => ''",
+        "limit_key => 'k'",
+        "key_concurrency => 1",
+        "metadata => '[]'",
+    ):
         with pytest.raises(asyncpg.InvalidParameterValueError, match=f"^rota: .*{invalid.split()[0]}"):
             await value(app, f"rota.enqueue_with('work', {invalid})")

@@ -93,9 +93,14 @@ def hexed(text: str) -> str:
 def test_each_try_is_a_span_of_its_enqueues_trace(tmp_path: Path, migrated_dsn: str) -> None:
     (tmp_path / "shop.py").write_text(PROGRAM)
     done = subprocess.run(
-        [sys.executable, "shop.py"], cwd=tmp_path, env=clean_environment({"ROTA_DSN": migrated_dsn}),
-        capture_output=True, text=True, timeout=120, check=False,
-    )  # fmt: skip
+        [sys.executable, "shop.py"],
+        cwd=tmp_path,
+        env=clean_environment({"ROTA_DSN": migrated_dsn}),
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     output = json.loads(done.stdout)
     enqueues = {span["context"]["span_id"]: span for span in output["spans"] if span["kind"] == "SpanKind.PRODUCER"}

@@ -33,10 +33,13 @@ async def test_only_the_killed_workers_innocent_jobs_are_given_back(any_migrated
 
 def test_an_unavailable_database_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     config = {
-        "target": asdict(Target("postgresql://127.0.0.1:1/none")), "holder": GONE,
-        "suspects": ["00" * 15 + "01"], "apart": [],
-        "log_format": None, "log_level": "info",
-    }  # fmt: skip
+        "target": asdict(Target("postgresql://127.0.0.1:1/none")),
+        "holder": GONE,
+        "suspects": ["00" * 15 + "01"],
+        "apart": [],
+        "log_format": None,
+        "log_level": "info",
+    }
     watchdog_release.main(json.loads(json.dumps(config)))
     (line,) = caplog.messages
     assert line.startswith("the other jobs of a killed worker could not be given back")

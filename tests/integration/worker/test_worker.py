@@ -187,39 +187,61 @@ class Bare(BaseException):
 
 ENDINGS = {
     "nothing": Ending(lambda: None, State.DONE),
-    "value": Ending(lambda: {"frames": [1, 2.5, None], "name": "日本 🎬"}, State.DONE,
-                    result={"frames": [1, 2.5, None], "name": "日本 🎬"}),
+    "value": Ending(
+        lambda: {"frames": [1, 2.5, None], "name": "日本 🎬"},
+        State.DONE,
+        result={"frames": [1, 2.5, None], "name": "日本 🎬"},
+    ),
     "false": Ending(lambda: False, State.DONE, result=False),
     "retry": Ending(rota.Retry, State.QUEUED, error="The task asked for a retry", waits_s=40),
     "retry later": Ending(lambda: rota.Retry(after_s=90, error="busy"), State.QUEUED, error="busy", waits_s=90),
-    "snooze": Ending(lambda: rota.Snooze(70, "closed on Sundays"), State.QUEUED, tries=0, error="closed on Sundays",
-                     waits_s=70),
-    "give back": Ending(lambda: rota.GiveBack("no GPU here", after_s=50), State.QUEUED, tries=0, error="no GPU here",
-                        waits_s=50),
+    "snooze": Ending(
+        lambda: rota.Snooze(70, "closed on Sundays"), State.QUEUED, tries=0, error="closed on Sundays", waits_s=70
+    ),
+    "give back": Ending(
+        lambda: rota.GiveBack("no GPU here", after_s=50), State.QUEUED, tries=0, error="no GPU here", waits_s=50
+    ),
     "fail": Ending(lambda: rota.Fail("no such file"), State.FAILED, error="no such file"),
     "cancelled": Ending(lambda: rota.Cancelled("nobody wants it"), State.CANCELLED, error="nobody wants it"),
-    "exception": Ending(raises(ValueError("no frame")), State.QUEUED, error="ValueError: no frame (test_worker.py:",
-                        waits_s=40),
+    "exception": Ending(
+        raises(ValueError("no frame")), State.QUEUED, error="ValueError: no frame (test_worker.py:", waits_s=40
+    ),
     "rota's own": Ending(raises(rota.RotaError("odd")), State.QUEUED, error="RotaError: odd", waits_s=40),
     "system exit": Ending(raises(SystemExit(3)), State.QUEUED, error="SystemExit: 3", waits_s=40),
     "stop iteration": Ending(raises(StopIteration()), State.QUEUED, error="RuntimeError: ", waits_s=40),
     "keyboard interrupt": Ending(raises(KeyboardInterrupt()), State.QUEUED, error="KeyboardInterrupt", waits_s=40),
-    "generator exit": Ending(raises(GeneratorExit()), State.QUEUED, error="RuntimeError: The task raised ",
-                             waits_s=40),
+    "generator exit": Ending(raises(GeneratorExit()), State.QUEUED, error="RuntimeError: The task raised ", waits_s=40),
     "bare": Ending(raises(Bare("b")), State.QUEUED, error="Bare: b", waits_s=40),
-    "group": Ending(raises(BaseExceptionGroup("g", [Bare(), KeyboardInterrupt()])), State.QUEUED,
-                    error="BaseExceptionGroup: g", waits_s=40),
-    "unprintable": Ending(raises(Unprintable()), State.QUEUED,
-                        error="Unprintable: its message cannot be read, because that raises KeyError", waits_s=40),
-    "leaves": Ending(raises(Leaves()), State.QUEUED,
-                     error="Leaves: its message cannot be read, because that raises SystemExit", waits_s=40),
-    "huge message": Ending(raises(ValueError("word " * 1_000_000)), State.QUEUED, error="ValueError: word word",
-                           waits_s=40),
-    "error with bad text": Ending(raises(OSError("bad \0 name \udcff")), State.QUEUED,
-                                  error="OSError: bad \N{REPLACEMENT CHARACTER} name ?", waits_s=40),
+    "group": Ending(
+        raises(BaseExceptionGroup("g", [Bare(), KeyboardInterrupt()])),
+        State.QUEUED,
+        error="BaseExceptionGroup: g",
+        waits_s=40,
+    ),
+    "unprintable": Ending(
+        raises(Unprintable()),
+        State.QUEUED,
+        error="Unprintable: its message cannot be read, because that raises KeyError",
+        waits_s=40,
+    ),
+    "leaves": Ending(
+        raises(Leaves()),
+        State.QUEUED,
+        error="Leaves: its message cannot be read, because that raises SystemExit",
+        waits_s=40,
+    ),
+    "huge message": Ending(
+        raises(ValueError("word " * 1_000_000)), State.QUEUED, error="ValueError: word word", waits_s=40
+    ),
+    "error with bad text": Ending(
+        raises(OSError("bad \0 name \udcff")),
+        State.QUEUED,
+        error="OSError: bad \N{REPLACEMENT CHARACTER} name ?",
+        waits_s=40,
+    ),
     "no JSON": Ending(lambda: {"when": object()}, State.FAILED, error="The result cannot be stored: $.when "),
     "not a number": Ending(lambda: [float("nan")], State.FAILED, error="The result cannot be stored: $[0] is nan"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.matrix
@@ -314,9 +336,7 @@ async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(bench: 
     async with working(bench.app):
         row = await bench.ends(bad.id)
         assert (row.state, row.tries, row.max_tries) == (State.FAILED, 1, 5)
-        assert row.last_error == (
-            "The payload does not fit the task's type: $[1].width: Expected `int`, got `str`."
-        )  # fmt: skip
+        assert row.last_error == ("The payload does not fit the task's type: $[1].width: Expected `int`, got `str`.")
         assert (await bench.ends(good.id)).state is State.DONE
     assert bench.ran == ["called"]
 
@@ -473,8 +493,13 @@ async def test_jobs_of_a_kind_run_by_priority_then_due_time_then_age(bench: Benc
     async with working(bench.app):
         await until(lambda: len(bench.ran) == 6, what=f"six jobs run; now {bench.ran}")
     assert [name.partition(",")[0] for name in bench.ran] == [
-        "before all", "first", "second", "third", "fourth", "last"
-    ]  # fmt: skip
+        "before all",
+        "first",
+        "second",
+        "third",
+        "fourth",
+        "last",
+    ]
     assert (await bench.row(last.id)).state is State.QUEUED
 
 

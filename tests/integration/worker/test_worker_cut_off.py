@@ -45,9 +45,14 @@ async def test_the_process_exits_before_the_lease_of_a_running_thread_expires(mi
     database = Database(Target(migrated_dsn), size=1)
     (added,) = await Store(database).enqueue_many([NewJob("deaf", "null")])
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", textwrap.dedent(PROGRAM), migrated_dsn, env=clean_environment(),
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        sys.executable,
+        "-c",
+        textwrap.dedent(PROGRAM),
+        migrated_dsn,
+        env=clean_environment(),
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
     try:
         async with asyncio.timeout(60):
             stdout, stderr = await process.communicate()

@@ -60,11 +60,14 @@ def test_the_best_peer_is_chosen_for_each_quantity() -> None:
         sample.key: sample.value
         for sample in main.with_best(
             [
-                Sample("drain.pgqueuer", 10), Sample("drain.pg_boss", 30), Sample("drain.rota", 60),
-                Sample("wake_p50.oban", 2.5), Sample("wake_p50.awa", 4),
+                Sample("drain.pgqueuer", 10),
+                Sample("drain.pg_boss", 30),
+                Sample("drain.rota", 60),
+                Sample("wake_p50.oban", 2.5),
+                Sample("wake_p50.awa", 4),
             ]
         )
-    }  # fmt: skip
+    }
     assert (results["drain.best"], results["drain.best_python"], results["wake_p50.best"]) == (30, 10, 2.5)
     assert "one.best" not in results
 
@@ -78,11 +81,23 @@ def test_peer_adapters_can_be_imported_without_the_peers_packages() -> None:
 
 def test_the_targets_have_their_documented_thresholds() -> None:
     assert [(line.target.bound, line.target.below) for line in PEER_LINES if line.target is not None] == [
-        (1, False), (2, False), (1.5, False), (3, False), (1.1, False), (1, True), (2, True), (1.5, False),
-    ]  # fmt: skip
+        (1, False),
+        (2, False),
+        (1.5, False),
+        (3, False),
+        (1.1, False),
+        (1, True),
+        (2, True),
+        (1.5, False),
+    ]
     assert [(line.target.bound, line.target.below) for line in LINES if line.target is not None] == [
-        (0.5, False), (0.4, False), (5, True), (0.95, False), (0.9, False), (0.6, False),
-    ]  # fmt: skip
+        (0.5, False),
+        (0.4, False),
+        (5, True),
+        (0.95, False),
+        (0.9, False),
+        (0.6, False),
+    ]
 
 
 def _measurement(others: list[float]) -> tuple[Measurement, Iterator[float]]:

@@ -13,8 +13,13 @@ from rota.formats.textfiles import TextFileError
 def test_quotes_comments_and_references():
     text = "# note\nexport A=1 # one\n\nB = \"x\\n${A}\"\nC='${A}'\nD=${REAL}/${OLD}/${NONE:-z}\nE=\nF=pa$word#1\n"
     assert parse(text, earlier={"OLD": "old", "REAL": "old"}, environ={"REAL": "real"}) == {
-        "A": "1", "B": "x\n1", "C": "${A}", "D": "real/old/z", "E": "", "F": "pa$word#1",
-    }  # fmt: skip
+        "A": "1",
+        "B": "x\n1",
+        "C": "${A}",
+        "D": "real/old/z",
+        "E": "",
+        "F": "pa$word#1",
+    }
 
 
 @pytest.mark.parametrize(

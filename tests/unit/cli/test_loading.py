@@ -8,9 +8,16 @@ import pytest
 from rota.cli.main import COMMANDS
 
 HEAVY = {
-    "aiohttp", "cryptography", "jinja2", "jwt", "prometheus_client", "sqlalchemy", "starlette", "uvicorn",
+    "aiohttp",
+    "cryptography",
+    "jinja2",
+    "jwt",
+    "prometheus_client",
+    "sqlalchemy",
+    "starlette",
+    "uvicorn",
     "websockets",
-}  # fmt: skip
+}
 """Libraries for HTTP, gateways, object stores and signatures. Most programs that enqueue jobs need none of them."""
 LOADED = """
 import sys

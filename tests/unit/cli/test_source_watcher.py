@@ -16,9 +16,17 @@ def write(path, text=""):
 def test_environments_data_folders_and_editor_files_are_left_out(tmp_path):
     watched = {write(tmp_path / name) for name in ("shop.py", "pkg/deep/tasks.py", "rota.toml")}
     for name in (
-        "env/pyvenv.cfg", "env/lib/a.py", "conda/conda-meta/history", "conda/b.py", ".git/c.py", "node_modules/d.py",
-        "objects/e.py", ".#shop.py", "shop.py~", "notes.txt",
-    ):  # fmt: skip
+        "env/pyvenv.cfg",
+        "env/lib/a.py",
+        "conda/conda-meta/history",
+        "conda/b.py",
+        ".git/c.py",
+        "node_modules/d.py",
+        "objects/e.py",
+        ".#shop.py",
+        "shop.py~",
+        "notes.txt",
+    ):
         write(tmp_path / name)
     scan = SourceWatcher([tmp_path], files=[tmp_path / "rota.toml"], ignored=[tmp_path / "objects"]).scan()
     assert set(scan) == watched

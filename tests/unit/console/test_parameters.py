@@ -131,6 +131,11 @@ def test_any_text_is_accepted_or_refused_by_name(name, text):
 def test_the_audit_log_gets_no_secrets_or_payloads():
     details = details_of(Sample(password="hunter2", id=ID, state=[State.DONE] * 101), private=["kind"])
     assert details == {
-        "kind": "(hidden)", "state": [*["done"] * 100, "and 1 more"], "limit": 50, "id": str(ID), "on": False,
-        "password": "(hidden)", "payload": "(hidden)",
-    }  # fmt: skip
+        "kind": "(hidden)",
+        "state": [*["done"] * 100, "and 1 more"],
+        "limit": 50,
+        "id": str(ID),
+        "on": False,
+        "password": "(hidden)",
+        "payload": "(hidden)",
+    }

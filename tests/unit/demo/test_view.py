@@ -24,11 +24,29 @@ def job_id(number: int) -> JobId:
 
 def row(number: int = 1, state: State = State.QUEUED, **values: Any) -> JobRow:
     plain = JobRow(
-        id=job_id(number), kind="transcode", tenant=None, priority=0, state=state, place="", tries=0, max_tries=3,
-        run_after=NOW, created_at=NOW, started_at=None, finished_at=None, heartbeat_at=None, lease_until=None,
-        lease_epoch=0, leased_by=None, dedupe_key=None, dedupe_scope=None, last_error=None, progress=None,
-        cancel_asked_at=None, now=NOW,
-    )  # fmt: skip
+        id=job_id(number),
+        kind="transcode",
+        tenant=None,
+        priority=0,
+        state=state,
+        place="",
+        tries=0,
+        max_tries=3,
+        run_after=NOW,
+        created_at=NOW,
+        started_at=None,
+        finished_at=None,
+        heartbeat_at=None,
+        lease_until=None,
+        lease_epoch=0,
+        leased_by=None,
+        dedupe_key=None,
+        dedupe_scope=None,
+        last_error=None,
+        progress=None,
+        cancel_asked_at=None,
+        now=NOW,
+    )
     return replace(plain, **values)
 
 

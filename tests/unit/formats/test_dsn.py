@@ -78,8 +78,10 @@ def test_the_forms_of_other_python_libraries_are_accepted(text, expected):
 
 def test_hosts_are_paired_with_their_ports_and_addresses():
     assert dsn.hosts_of({"host": "a,/run/pg,::1", "port": "1,,3"}) == [
-        Host("a", 1, "a"), Host("/run/pg", 5432, "/run/pg"), Host("::1", 3, "::1"),
-    ]  # fmt: skip
+        Host("a", 1, "a"),
+        Host("/run/pg", 5432, "/run/pg"),
+        Host("::1", 3, "::1"),
+    ]
     assert dsn.hosts_of({"host": "a:1,b", "port": "2"}) == [Host("a", 1, "a"), Host("b", 2, "b")]
     assert dsn.hosts_of({"host": "a", "hostaddr": "192.0.2.1"}) == [Host("192.0.2.1", 5432, "a")]
     assert dsn.hosts_of({"host": "/run/pg", "hostaddr": "192.0.2.1"}) == [Host("/run/pg", 5432, "/run/pg")]

@@ -8,10 +8,18 @@ from rota.formats.durations import duration, measured, span
 @pytest.mark.parametrize(
     ("seconds", "words"),
     [
-        (0, "0 s"), (0.4, "0 s"), (119, "119 s"), (120, "2 min"), (7199, "120 min"), (7200, "2 h"), (172_799, "48 h"),
-        (172_800, "2 d"), (3650 * 86_400, "3650 d"), (-30, "30 s"),
+        (0, "0 s"),
+        (0.4, "0 s"),
+        (119, "119 s"),
+        (120, "2 min"),
+        (7199, "120 min"),
+        (7200, "2 h"),
+        (172_799, "48 h"),
+        (172_800, "2 d"),
+        (3650 * 86_400, "3650 d"),
+        (-30, "30 s"),
     ],
-)  # fmt: skip
+)
 def test_a_duration_is_rounded_to_a_suitable_unit(seconds: float, words: str) -> None:
     assert duration(seconds) == words
 

@@ -38,10 +38,19 @@ def test_a_capital_m_is_not_taken_for_minutes_where_months_are_likely():
 @pytest.mark.parametrize(
     ("text", "size"),
     [
-        ("1024", 1024), ("10 B", 10), ("64k", 64_000), ("64Ki", 65_536), ("512Mi", 512 * MIB), ("512 MiB", 512 * MIB),
-        ("512mib", 512 * MIB), ("512M", 512_000_000), ("2GB", 2_000_000_000), ("1.5Gi", 1536 * MIB), ("1TiB", 1024**4),
+        ("1024", 1024),
+        ("10 B", 10),
+        ("64k", 64_000),
+        ("64Ki", 65_536),
+        ("512Mi", 512 * MIB),
+        ("512 MiB", 512 * MIB),
+        ("512mib", 512 * MIB),
+        ("512M", 512_000_000),
+        ("2GB", 2_000_000_000),
+        ("1.5Gi", 1536 * MIB),
+        ("1TiB", 1024**4),
     ],
-)  # fmt: skip
+)
 def test_a_size_is_parsed_to_bytes(text, size):
     assert parse_size(text) == size
 

@@ -51,20 +51,31 @@ def v1_limits(path, *, quota=-1, memory=V1_UNLIMITED):
 @pytest.mark.parametrize(
     ("cpu_max", "cpus"),
     [
-        ("100000 100000", 1), ("1000 100000", 1), ("150000 100000", 2), ("200000 50000", 4),
-        ("6400000 100000", CPUS), ("max 100000", CPUS), ("", CPUS), ("100000 0", CPUS),
+        ("100000 100000", 1),
+        ("1000 100000", 1),
+        ("150000 100000", 2),
+        ("200000 50000", 4),
+        ("6400000 100000", CPUS),
+        ("max 100000", CPUS),
+        ("", CPUS),
+        ("100000 0", CPUS),
     ],
-)  # fmt: skip
+)
 def test_a_cpu_quota_is_rounded_up_and_never_exceeds_the_affinity(usable, cpu_max, cpus):
     assert usable("0::/", V2, {"cpu.max": cpu_max, "memory.max": "max"}) == Resources(cpus, MEMORY)
 
 
 def test_the_lowest_limit_of_nested_v2_groups_counts(usable):
     files = {
-        "pods/cpu.max": "300000 100000", "pods/a:b/cpu.max": "max 100000", "pods/a:b/app/cpu.max": "800000 100000",
-        "pods/memory.max": 90 * MIB, "pods/a:b/memory.max": 60 * MIB, "pods/a:b/app/memory.max": "max",
-        "pods/other/cpu.max": "100000 100000", "pods/other/memory.max": MIB,
-    }  # fmt: skip
+        "pods/cpu.max": "300000 100000",
+        "pods/a:b/cpu.max": "max 100000",
+        "pods/a:b/app/cpu.max": "800000 100000",
+        "pods/memory.max": 90 * MIB,
+        "pods/a:b/memory.max": 60 * MIB,
+        "pods/a:b/app/memory.max": "max",
+        "pods/other/cpu.max": "100000 100000",
+        "pods/other/memory.max": MIB,
+    }
     assert usable("0::/pods/a:b/app", V2, files) == Resources(3, 60 * MIB)
 
 

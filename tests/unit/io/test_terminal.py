@@ -168,8 +168,11 @@ def test_pairs_without_a_value_are_skipped_and_long_values_wrap(
 ) -> None:
     lines = printed(print_facts, [("kind", "build"), ("error", None), ("payload", "x" * 100), ("state", Text("done"))])
     assert [line.rstrip() for line in lines] == [
-        "kind     build", "payload  " + "x" * 71, "         " + "x" * 29, "state    done",
-    ]  # fmt: skip
+        "kind     build",
+        "payload  " + "x" * 71,
+        "         " + "x" * 29,
+        "state    done",
+    ]
 
 
 # --- times ---
@@ -185,10 +188,20 @@ def test_times_are_shown_relative_to_now() -> None:
 @pytest.mark.parametrize(
     ("text", "seconds"),
     [
-        ("90", 90), ("90s", 90), ("15m", 900), ("15 min", 900), ("2h", 7200), ("3d", 259_200), (" 1.5h ", 5400),
-        ("0", 0), ("2w", 1_209_600), ("5 hours", 18_000), ("1h30m", 5400), ("36500d", 36_500 * 86_400),
+        ("90", 90),
+        ("90s", 90),
+        ("15m", 900),
+        ("15 min", 900),
+        ("2h", 7200),
+        ("3d", 259_200),
+        (" 1.5h ", 5400),
+        ("0", 0),
+        ("2w", 1_209_600),
+        ("5 hours", 18_000),
+        ("1h30m", 5400),
+        ("36500d", 36_500 * 86_400),
     ],
-)  # fmt: skip
+)
 def test_ages_are_parsed(text: str, seconds: float) -> None:
     assert parse_age(text) == seconds
 

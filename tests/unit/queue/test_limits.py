@@ -100,5 +100,9 @@ def test_invalid_limits_of_a_handler_are_rejected(options: dict[str, Any], messa
 def test_json_form_omits_unset_limits() -> None:
     assert Limits().as_dict() == {}
     assert Limits(fleet=9, tenant=2, fair=True, rate=Rate(5, per_s=60)).as_dict() == {
-        "fleet": 9, "tenant": 2, "fair": True, "rate_count": 5, "rate_s": 60
-    }  # fmt: skip
+        "fleet": 9,
+        "tenant": 2,
+        "fair": True,
+        "rate_count": 5,
+        "rate_s": 60,
+    }

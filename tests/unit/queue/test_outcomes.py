@@ -12,9 +12,14 @@ import rota
 from rota.testing import in_memory
 
 OUTCOMES = [
-    rota.Retry(after_s=5, error="busy"), rota.Snooze(60, reason="later"), rota.Again(), rota.Yield(),
-    rota.GiveBack(after_s=2), rota.Fail(reason="void"), rota.Cancelled(),
-]  # fmt: skip
+    rota.Retry(after_s=5, error="busy"),
+    rota.Snooze(60, reason="later"),
+    rota.Again(),
+    rota.Yield(),
+    rota.GiveBack(after_s=2),
+    rota.Fail(reason="void"),
+    rota.Cancelled(),
+]
 
 
 @pytest.fixture

@@ -19,10 +19,15 @@ def test_pauses_of_a_poll_are_parsed() -> None:
 @pytest.mark.parametrize(
     "bad",
     [
-        {"note": "x" * 501}, {"note": "\0"}, {"paused_by": "x" * 501}, {"for_s": 0.0}, {"for_s": -1.0},
-        {"for_s": float("nan")}, {"for_s": float("inf")},
+        {"note": "x" * 501},
+        {"note": "\0"},
+        {"paused_by": "x" * 501},
+        {"for_s": 0.0},
+        {"for_s": -1.0},
+        {"for_s": float("nan")},
+        {"for_s": float("inf")},
     ],
-)  # fmt: skip
+)
 def test_invalid_argument_is_rejected_by_name(bad: dict[str, Any]) -> None:
     with pytest.raises(RotaError, match=next(iter(bad))):
         check(**{"note": None, "paused_by": None, "for_s": None, **bad})

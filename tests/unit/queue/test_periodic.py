@@ -66,14 +66,18 @@ def test_daily_cron_line_follows_local_time_into_summer() -> None:
     ]
     # 02:30 does not exist on that day, so the run is due as soon as the clocks have passed it.
     assert berlin(due_times(Cron("30 2 * * *", BERLIN), SPRING - DAY, 3)) == [
-        "28 02:30+0100", "29 03:00+0200", "30 02:30+0200",
-    ]  # fmt: skip
+        "28 02:30+0100",
+        "29 03:00+0200",
+        "30 02:30+0200",
+    ]
 
 
 def test_daily_cron_line_runs_once_in_the_repeated_hour() -> None:
     assert berlin(due_times(Cron("30 2 * * *", BERLIN), AUTUMN - DAY, 3)) == [
-        "25 02:30+0200", "26 02:30+0100", "27 02:30+0100",
-    ]  # fmt: skip
+        "25 02:30+0200",
+        "26 02:30+0100",
+        "27 02:30+0100",
+    ]
     between = AUTUMN + timedelta(minutes=15)  # the second 02:15
     assert berlin([next_due(Cron("30 2 * * *", BERLIN), due_at=between, now=between)]) == ["26 02:30+0100"]
 
@@ -142,9 +146,20 @@ def test_unknown_schedule_format_is_rejected() -> None:
 HOURLY, TWO_HOURLY = Declared("every 3600 s", 5), Declared("every 7200 s", 5)
 RUN = JobId(UUID(int=1))
 WAITS = PeriodicRow(
-    "p", HOURLY.schedule, 5, due_at=NOW + HOUR, extra=False, missing_since=None, removed_at=None, open_id=RUN,
-    open_state="queued", open_run_after=NOW + HOUR, open_tries=0, paused=False, now=NOW,
-)  # fmt: skip
+    "p",
+    HOURLY.schedule,
+    5,
+    due_at=NOW + HOUR,
+    extra=False,
+    missing_since=None,
+    removed_at=None,
+    open_id=RUN,
+    open_state="queued",
+    open_run_after=NOW + HOUR,
+    open_tries=0,
+    paused=False,
+    now=NOW,
+)
 NONE_OPEN = replace(WAITS, open_id=None, open_state=None, open_run_after=None, open_tries=None)
 
 

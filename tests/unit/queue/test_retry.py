@@ -17,8 +17,19 @@ def test_fixed_backoff_is_constant() -> None:
 def test_exponential_backoff_doubles_up_to_the_cap() -> None:
     waits = Exponential(jitter=0.0)
     assert [waits.wait_s(tries, random=Random(1)) for tries in range(1, 13)] == [
-        30, 60, 120, 240, 480, 960, 1920, 3840, 7680, 15360, 30720, 43200,
-    ]  # fmt: skip
+        30,
+        60,
+        120,
+        240,
+        480,
+        960,
+        1920,
+        3840,
+        7680,
+        15360,
+        30720,
+        43200,
+    ]
 
 
 @given(

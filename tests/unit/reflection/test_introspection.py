@@ -110,8 +110,14 @@ def test_functions_run_and_their_other_annotations_apply(load, hint):
         program.task.enqueue(program.Model(n=5))
         results = {run.job.kind: run.returned for run in queue.sync.drain(for_s=7200, reraise=True)}
     assert results == {
-        "handler": 2031, "object": 2, "partial": 4, "stepped": 7, "task": 5, "hourly": "cron", "periodic": "every",
-    }  # fmt: skip
+        "handler": 2031,
+        "object": 2,
+        "partial": 4,
+        "stepped": 7,
+        "task": 5,
+        "hourly": "cron",
+        "periodic": "every",
+    }
 
 
 async def test_a_password_function_gets_its_arguments(load):

@@ -13,9 +13,18 @@ KEY = bytes(range(32))
 PUBLIC = Ed25519PrivateKey.from_private_bytes(KEY).public_key().public_bytes_raw()
 NOW = 1_800_000_000.0
 CAPABILITIES = Capabilities(
-    protocol_version="1.0", agent_version="1.2.0", os="linux", arch="amd64", slots=1, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=(), max_output_bytes=1,
-)  # fmt: skip
+    protocol_version="1.0",
+    agent_version="1.2.0",
+    os="linux",
+    arch="amd64",
+    slots=1,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=(),
+    max_output_bytes=1,
+)
 
 
 def signed(*, wall: float = NOW, host: str = "runner.invalid", nonce: bytes = b"0123456789abcdef") -> DeviceAuth:
@@ -34,9 +43,11 @@ def test_the_signed_text_matches_the_protocol_exactly() -> None:
 def test_a_signature_from_another_implementation_verifies() -> None:
     """A test vector for the key 00…1f. Ed25519 is deterministic, so every implementation produces these bytes."""
     auth = DeviceAuth(
-        device_id="device-1", ts="2026-01-02T03:04:05Z", nonce="MDEyMzQ1Njc4OWFiY2RlZg",
+        device_id="device-1",
+        ts="2026-01-02T03:04:05Z",
+        nonce="MDEyMzQ1Njc4OWFiY2RlZg",
         sig="2GzfyqWRHXWkY8TGikjIQRmwVyKk8R7NZrfQ8npU3tWpFmYfPl3iXpH-G3_UCXGGRTqcpne7rblhqPdXm-1yDA",
-    )  # fmt: skip
+    )
     text = b"reelbolt-runner-hello-v1|device-1|2026-01-02T03:04:05Z|MDEyMzQ1Njc4OWFiY2RlZg|runner.invalid"
     made = base64.urlsafe_b64encode(Ed25519PrivateKey.from_private_bytes(KEY).sign(text)).decode().rstrip("=")
     assert made == auth.sig
@@ -131,10 +142,16 @@ def test_the_highest_common_version_is_negotiated(version: str, agreed: str | No
 @pytest.mark.parametrize(
     ("version", "minimum", "older"),
     [
-        ("1.2.0", "1.2", False), ("1.2", "1.2.1", True), ("1.10", "1.9", False), ("v2", "1.9.9", False),
-        ("0.9-beta", "1", True), ("unknown", "1", True), ("", "0", True), ("2026.1", "2025.12", False),
+        ("1.2.0", "1.2", False),
+        ("1.2", "1.2.1", True),
+        ("1.10", "1.9", False),
+        ("v2", "1.9.9", False),
+        ("0.9-beta", "1", True),
+        ("unknown", "1", True),
+        ("", "0", True),
+        ("2026.1", "2025.12", False),
     ],
-)  # fmt: skip
+)
 def test_versions_are_compared_by_their_numbers(version: str, minimum: str, *, older: bool) -> None:
     assert handshake.is_older(version, minimum) is older
 

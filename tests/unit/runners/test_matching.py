@@ -17,10 +17,18 @@ from rota.runners.messages import Capabilities, Requires
 from tests.simulation.runner_choice import Queued, choose
 
 CAPABILITIES = Capabilities(
-    protocol_version="1.0", agent_version="1", os="linux", arch="amd64", slots=2, container="podman",
-    runtime_image_digest="sha256:aa", ffmpeg_version="8.0", fontset_version="2026.2",
-    job_types=("video.compile", "remotion.workspace-session"), max_output_bytes=1000,
-)  # fmt: skip
+    protocol_version="1.0",
+    agent_version="1",
+    os="linux",
+    arch="amd64",
+    slots=2,
+    container="podman",
+    runtime_image_digest="sha256:aa",
+    ffmpeg_version="8.0",
+    fontset_version="2026.2",
+    job_types=("video.compile", "remotion.workspace-session"),
+    max_output_bytes=1000,
+)
 NEEDS = Needs("CloudPool", "org-1", "video.compile", Requires(), 1000)
 
 
@@ -69,9 +77,13 @@ def test_on_the_pool_the_organisation_with_the_fewest_jobs_goes_first() -> None:
     queued = [
         Queued(job_id, Needs("CloudPool", org, "video.compile", Requires(), 1), priority, at)
         for job_id, org, priority, at in (
-            ("a1", "a", 0, 1.0), ("a2", "a", 0, 2.0), ("a3", "a", 0, 3.0), ("b1", "b", 0, 9.0), ("c1", "c", 5, 10.0),
+            ("a1", "a", 0, 1.0),
+            ("a2", "a", 0, 2.0),
+            ("a3", "a", 0, 3.0),
+            ("b1", "b", 0, 9.0),
+            ("c1", "c", 5, 10.0),
         )
-    ]  # fmt: skip
+    ]
     chosen = choose(
         queued, kind="CloudPool", org_id=None, capabilities=CAPABILITIES, slots=9, pool_running={"a": 1}, pool_cap=2
     )

@@ -128,9 +128,11 @@ async def test_bad_input_is_named(app, start):
     queue = start()
     job = await app.enqueue(flow)
     for name, value, key, expected in (
-        ("", 1, None, "Invalid message name ''"), ("a", 1, 7, "Invalid message key 7"), ("a", 1, "\0", "message key"),
+        ("", 1, None, "Invalid message name ''"),
+        ("a", 1, 7, "Invalid message key 7"),
+        ("a", 1, "\0", "message key"),
         ("a", object(), None, "value of message 'a'"),
-    ):  # fmt: skip
+    ):
         with pytest.raises(rota.SignalRefused, match=expected):
             await app.send(job, name, value, key=key)
     with pytest.raises(rota.EnqueueError, match=r"'order-7' is not a key: .* rota.open_key"):

@@ -46,13 +46,19 @@ def fail(error, calls):
 @pytest.mark.parametrize(
     "error",
     [
-        Declined(code=5), Stolen(code=[4, 3]), Offline(code=None), Short(missing=Decimal("1.50"), note=None),
-        KeyError("a"), FileNotFoundError(2, "No such file", "a.txt"), json.JSONDecodeError("bad", "{", 1),
-        subprocess.CalledProcessError(2, ("ls",), b"\xff"), rota.NoSlot("busy", after_s=5),
+        Declined(code=5),
+        Stolen(code=[4, 3]),
+        Offline(code=None),
+        Short(missing=Decimal("1.50"), note=None),
+        KeyError("a"),
+        FileNotFoundError(2, "No such file", "a.txt"),
+        json.JSONDecodeError("bad", "{", 1),
+        subprocess.CalledProcessError(2, ("ls",), b"\xff"),
+        rota.NoSlot("busy", after_s=5),
         UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid"),
     ],
     ids=lambda error: type(error).__name__,
-)  # fmt: skip
+)
 async def test_every_run_gets_an_equal_exception(app, error, replay_steps, caplog):
     calls, seen = [], []
 

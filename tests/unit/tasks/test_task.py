@@ -283,9 +283,13 @@ def test_a_task_is_enqueued_by_name_with_a_dict_of_arguments(app):
 
 @pytest.mark.parametrize(
     ("payload", "reason"),
-    [("7", "must be an object"), ("{}", "'user_id'"), ('{"user_id": "x"}', "user_id: Expected `int`"),
-     ('{"user_id": 1, "other": 2}', "no parameter 'other'")],
-)  # fmt: skip
+    [
+        ("7", "must be an object"),
+        ("{}", "'user_id'"),
+        ('{"user_id": "x"}', "user_id: Expected `int`"),
+        ('{"user_id": 1, "other": 2}', "no parameter 'other'"),
+    ],
+)
 def test_a_stored_payload_that_does_not_fit_fails_without_a_retry(app, payload, reason):
     app.task(send_email)
     with in_memory(app) as queue:
@@ -336,8 +340,11 @@ def test_wrong_options_are_refused_with_advice(app):
         app.new(task.using(priority=3), {"user_id": 7})
     with pytest.raises(AttributeError, match=r"use send_email\.enqueue"):
         task.delay(7)
-    for options, message in [({"max_retries": 3}, "Use max_tries"), ({"limt": 3}, "Did you mean limit"),
-                             ({"max_tries": "3"}, "has max_tries='3'")]:  # fmt: skip
+    for options, message in [
+        ({"max_retries": 3}, "Use max_tries"),
+        ({"limt": 3}, "Did you mean limit"),
+        ({"max_tries": "3"}, "has max_tries='3'"),
+    ]:
         with pytest.raises(rota.SettingsError, match=message):
             app.task("other", **options)(send_email)
 
@@ -386,8 +393,13 @@ def test_a_function_that_cannot_be_a_task_is_refused(app):
 
     def bound(self, user_id): ...
 
-    for function, message in [(generator, "generator"), (handler, "use @app.job"), (bound, r"rota\.current"),
-                              (5, "not 5"), (app.task(send_email), "already a task")]:  # fmt: skip
+    for function, message in [
+        (generator, "generator"),
+        (handler, "use @app.job"),
+        (bound, r"rota\.current"),
+        (5, "not 5"),
+        (app.task(send_email), "already a task"),
+    ]:
         with pytest.raises(rota.SettingsError, match=message):
             app.task(function)
 

@@ -33,11 +33,14 @@ def app(answers: Answers) -> rota.App:
 @pytest.mark.parametrize(
     ("stdin", "read"),
     [
-        (None, b""), (b"bytes", b"bytes"), (io.BytesIO(b"a file"), b"a file"), ([b"a ", b"list"], b"a list"),
+        (None, b""),
+        (b"bytes", b"bytes"),
+        (io.BytesIO(b"a file"), b"a file"),
+        ([b"a ", b"list"], b"a list"),
         (chunks(), b"by chunks"),
     ],
     ids=["none", "bytes", "file", "list", "async"],
-)  # fmt: skip
+)
 async def test_the_input_of_a_call_is_recorded(
     app: rota.App, answers: Answers, stdin: Stdin | None, read: bytes
 ) -> None:

@@ -30,8 +30,11 @@ async def test_failures_and_handler_logs_are_captured_with_the_job_id(caplog):
         caplog.handler.removeFilter(job_filter)
     job_id = str(queue.ran[0].job.id)
     assert [(record.name, record.levelname, record.job_id) for record in caplog.records] == [
-        ("shop", "INFO", job_id), ("rota.job", "INFO", job_id), ("rota.worker", "ERROR", job_id), ("shop", "INFO", "-"),
-    ]  # fmt: skip
+        ("shop", "INFO", job_id),
+        ("rota.job", "INFO", job_id),
+        ("rota.worker", "ERROR", job_id),
+        ("shop", "INFO", "-"),
+    ]
     assert caplog.records[1].funcName == "work"
     assert caplog.records[2].exc_info[1] is error
     assert queue.ran[0].logs == [Logged("info", "stored 7 bytes", {})]

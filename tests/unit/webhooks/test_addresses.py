@@ -36,7 +36,11 @@ def test_the_setting_is_a_switch_or_a_list_of_networks():
     assert (rule_of(" TRUE "), rule_of("0")) == (AddressRule(private=True), AddressRule())
     rule = rule_of("10.1.2.3/16, FE80::/64")
     assert [rule.refusal(one) for one in ("10.1.0.1", "::ffff:10.1.0.1", "fe80::1", "10.2.0.1", "127.0.0.1")] == [
-        None, None, None, "private", "loopback",
-    ]  # fmt: skip
+        None,
+        None,
+        None,
+        "private",
+        "loopback",
+    ]
     with pytest.raises(SettingsError, match="use true, false, or networks"):
         rule_of("localhost")

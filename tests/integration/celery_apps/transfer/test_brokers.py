@@ -13,9 +13,11 @@ from tests.levels import sized
 pytestmark = [pytest.mark.ci, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 QUEUES = ("celery", "Mail")
 CONF = {
-    "task_routes": {"show": {"queue": "Mail"}}, "task_queue_max_priority": 9, "result_backend": None,
+    "task_routes": {"show": {"queue": "Mail"}},
+    "task_queue_max_priority": 9,
+    "result_backend": None,
     "broker_transport_options": {"global_keyprefix": "eu:", "sep": ":", "priority_steps": list(range(10))},
-}  # fmt: skip
+}
 
 
 def transfer(shop, *arguments):

@@ -148,9 +148,14 @@ async def test_only_admins_reach_accounts_and_the_audit_log(site, accounts):
 async def test_bad_input_names_its_field_and_accounts_are_paged(site, accounts):
     admin = await site.client()
     for bad, status in (
-        ({"name": "a/b"}, 400), ({"name": " OPS "}, 409), ({"password": "short"}, 400), ({"password": None}, 400),
-        ({"tenant": " "}, 400), ({"role": "owner"}, 400), ({"sso_subject": "a\nb"}, 400),
-    ):  # fmt: skip
+        ({"name": "a/b"}, 400),
+        ({"name": " OPS "}, 409),
+        ({"password": "short"}, 400),
+        ({"password": None}, 400),
+        ({"tenant": " "}, 400),
+        ({"role": "owner"}, 400),
+        ({"sso_subject": "a\nb"}, 400),
+    ):
         body = {"name": "new", "password": PASSWORD, **bad}
         assert refusal(await admin.post("/api/accounts", json=body)) == (status, *bad)
     first = (await admin.get("/api/accounts?limit=1")).json()
@@ -169,9 +174,14 @@ async def test_the_audit_log_names_the_token_and_holds_no_secret(site, accounts)
     entry = response.json()["entries"][1]
     del entry["id"], entry["at"]
     assert entry == {
-        "actor": "root", "token": "script", "tenant": None, "action": "set_password", "outcome": "ok",
-        "address": "127.0.0.1", "details": {"name": "ops", "password": "(hidden)"},
-    }  # fmt: skip
+        "actor": "root",
+        "token": "script",
+        "tenant": None,
+        "action": "set_password",
+        "outcome": "ok",
+        "address": "127.0.0.1",
+        "details": {"name": "ops", "password": "(hidden)"},
+    }
 
 
 async def test_with_the_hosts_authentication_only_the_audit_log_is_served(app):

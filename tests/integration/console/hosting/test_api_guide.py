@@ -36,8 +36,10 @@ def test_the_examples_run_and_the_error_is_the_documented_one(tmp_path, migrated
     with console_process(tmp_path, ROTA_DSN=migrated_dsn) as (_, url):
         done = run(
             ["sh", "-ec", script.replace("http://127.0.0.1:8770/", url)],
-            folder=tmp_path, environ={"ROTA_DSN": migrated_dsn, "PATH": path, "no_proxy": "*"}, stdin=PASSWORD,
-        )  # fmt: skip
+            folder=tmp_path,
+            environ={"ROTA_DSN": migrated_dsn, "PATH": path, "no_proxy": "*"},
+            stdin=PASSWORD,
+        )
     assert done.status == 0, done.out + done.err
     *_, responses, listed, refusal = done.out.splitlines()
     job_id = psql(migrated_dsn, "SELECT id FROM rota.jobs WHERE kind = 'send_email' AND tenant = 'acme'")

@@ -52,5 +52,6 @@ async def add_log(app, job_id, events):
         "INSERT INTO rota.job_logs (job_id, epoch, number, logged_at, level, event, fields) "
         "SELECT $1, 1, n, now(), 'info', event, jsonb_build_object('about', event) "
         "FROM unnest($2::text[]) WITH ORDINALITY AS line(event, n)",
-        job_id, events,
-    )  # fmt: skip
+        job_id,
+        events,
+    )

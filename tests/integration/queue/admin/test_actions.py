@@ -74,8 +74,9 @@ async def test_a_held_key_refuses_a_retry_and_names_only_a_visible_holder(app):
 async def test_of_two_failed_jobs_with_one_key_the_newer_is_retried(app):
     older, newer = [await one(app, "failed", dedupe=rota.queued_key("k")) for _ in range(2)]
     assert [(result.outcome, result.holder) for result in await results(app, "retry", older, newer)] == [
-        ("key_held", newer), ("retried", None),
-    ]  # fmt: skip
+        ("key_held", newer),
+        ("retried", None),
+    ]
 
 
 async def test_deleting_removes_tries_and_logs_and_frees_only_open_keys(app):

@@ -50,8 +50,10 @@ async def test_a_large_group_is_counted_and_lists_the_jobs_that_need_attention(j
     related = await inspector(jobs).related(row, limit=3)
     assert related.children.counts == {State.QUEUED: 1, State.DONE: 3, State.FAILED: 1}
     assert [(job.id, job.step, job.exists, job.error) for job in related.children.jobs] == [
-        (parts[0], "part-0", False, None), (parts[3], "part-3", True, "bad frame"), (parts[4], "part-4", True, None),
-    ]  # fmt: skip
+        (parts[0], "part-0", False, None),
+        (parts[3], "part-3", True, "bad frame"),
+        (parts[4], "part-4", True, None),
+    ]
     assert [(join.name, join.total) for join in related.joins] == [("parts", 5)]
     assert [(job.id, job.waits[0].type) for job in related.dependents.jobs] == [(follower, "after")]
     assert [job.id for job in (await inspector(jobs).related(await jobs.row(follower))).predecessors.jobs] == [row.id]
@@ -87,9 +89,12 @@ async def test_a_tenant_sees_no_step_name_of_a_job_without_a_tenant(jobs):
     async def seen_by(tenant):
         reader = inspector(jobs, tenant)
         return [
-            await reader.timeline(row), await reader.related(row), await reader.waits([row]),
-            await reader.related(await jobs.row(child)), for_tenant(explain(facts), owned=tenant is None),
-        ]  # fmt: skip
+            await reader.timeline(row),
+            await reader.related(row),
+            await reader.waits([row]),
+            await reader.related(await jobs.row(child)),
+            for_tenant(explain(facts), owned=tenant is None),
+        ]
 
     assert all("globex" in repr(part) for part in await seen_by(None))
     assert "globex" not in repr(await seen_by("acme"))

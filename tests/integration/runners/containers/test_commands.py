@@ -37,8 +37,10 @@ async def test_three_streams_of_binary_output_arrive_whole(sandbox):
     digests = [hashlib.sha256() for _ in range(3)]
     await sandbox.container.run(
         ["sh", "-c", "cat data >&3 & cat data >&2 & cat data; wait"],
-        stdout=digests[0].update, stderr=digests[1].update, fd3=digests[2].update,
-    )  # fmt: skip
+        stdout=digests[0].update,
+        stderr=digests[1].update,
+        fd3=digests[2].update,
+    )
     assert {digest.digest() for digest in digests} == {hashlib.sha256(data).digest()}
 
 

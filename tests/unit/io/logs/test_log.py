@@ -96,9 +96,15 @@ def test_a_line_is_one_object_with_name_fields_level_and_time(capsys: pytest.Cap
     (line,) = lines(capsys)
     assert line.pop("timestamp").endswith("Z")
     assert line == {
-        "event": "job stalled", "logger_name": "rota.test", "level": "warning",
-        "kind": "build", "epoch": 3, "wait_s": 0.5, "last": None, "done": False,
-    }  # fmt: skip
+        "event": "job stalled",
+        "logger_name": "rota.test",
+        "level": "warning",
+        "kind": "build",
+        "epoch": 3,
+        "wait_s": 0.5,
+        "last": None,
+        "done": False,
+    }
 
 
 def test_any_text_stays_on_one_json_line(capsys: pytest.CaptureFixture[str]) -> None:
@@ -154,8 +160,9 @@ def test_bound_fields_appear_on_every_line(capsys: pytest.CaptureFixture[str]) -
     logger.info("one", epoch=4)
     logger.critical("two")
     assert [(line["event"], line["kind"], line["epoch"]) for line in lines(capsys)] == [
-        ("one", "build", 4), ("two", "build", 3),
-    ]  # fmt: skip
+        ("one", "build", 4),
+        ("two", "build", 3),
+    ]
 
 
 def test_the_log_settings_are_available_for_child_processes() -> None:
@@ -230,9 +237,14 @@ def test_a_value_that_cannot_be_converted_is_replaced_by_a_note(capsys: pytest.C
     endless: list[Any] = []
     endless.append(endless)
     log.get_logger("rota.test").info(
-        "odd", one=Unprintable(), many={"a": [1, Unprintable()], Unprintable(): 2}, big=10**5000, none=float("nan"),
-        endless=endless, wide=1 << 70,
-    )  # fmt: skip
+        "odd",
+        one=Unprintable(),
+        many={"a": [1, Unprintable()], Unprintable(): 2},
+        big=10**5000,
+        none=float("nan"),
+        endless=endless,
+        wide=1 << 70,
+    )
     _out, err = capsys.readouterr()
 
     def refuse(word: str) -> None:
@@ -252,9 +264,12 @@ def test_a_line_has_a_bounded_length(capsys: pytest.CaptureFixture[str]) -> None
         raise ValueError("begin " + "word " * 1_000_000 + "end")
     except ValueError as error:
         log.get_logger("rota.test").warning(
-            "failed", error=error, exc_info=error, many=["x" * 1000] * 100_000,
+            "failed",
+            error=error,
+            exc_info=error,
+            many=["x" * 1000] * 100_000,
             deep={"a": [list(range(10_000))] * 1000},
-        )  # fmt: skip
+        )
     (line,) = lines(capsys)
     assert line["error"].startswith("begin word") and line["error"].endswith("word end")
     assert "… of 5,000,009 characters …" in line["error"]

@@ -151,12 +151,17 @@ def test_a_driver_error_is_translated(error: Exception, expected: type[Exception
 @pytest.mark.parametrize(
     "error",
     [
-        asyncpg.UniqueViolationError("twin"), asyncpg.InvalidParameterValueError("rota: no"), asyncpg.DataError("bad"),
+        asyncpg.UniqueViolationError("twin"),
+        asyncpg.InvalidParameterValueError("rota: no"),
+        asyncpg.DataError("bad"),
         asyncpg.InvalidParameterValueError("rota: invalid kind 'parameter'"),
-        KeyError("ours"), ValueError("ours"),
-        DatabaseAway("already translated"), SettingsError("already translated"), SchemaError("already translated"),
+        KeyError("ours"),
+        ValueError("ours"),
+        DatabaseAway("already translated"),
+        SettingsError("already translated"),
+        SchemaError("already translated"),
     ],
-)  # fmt: skip
+)
 def test_other_errors_stay_as_they_are(error: Exception) -> None:
     assert to_rota_error(error, TARGET) is error
 
@@ -164,10 +169,14 @@ def test_other_errors_stay_as_they_are(error: Exception) -> None:
 # --- invalid DSNs are rejected before connecting ---
 
 UNUSABLE = [
-    "host=db password=hun ter2", "mysql://app:hunter2@db/shop", "postgresql://app:hun/ter2@db/shop",
-    "postgresql://db/shop?password=hun&ter2", "postgresql://app:hunter2@[::1/shop", "postgresql://app:hunter2@db/shop?sslmode=x",
+    "host=db password=hun ter2",
+    "mysql://app:hunter2@db/shop",
+    "postgresql://app:hun/ter2@db/shop",
+    "postgresql://db/shop?password=hun&ter2",
+    "postgresql://app:hunter2@[::1/shop",
+    "postgresql://app:hunter2@db/shop?sslmode=x",
     "hunter2",
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize("dsn", UNUSABLE)

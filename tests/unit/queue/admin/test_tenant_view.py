@@ -11,9 +11,12 @@ from tests.unit.queue.monitor.test_explain import FULL, at, explained, job
 
 def test_a_busy_queue_looks_the_same_whatever_other_tenants_have_in_it():
     busy = explained(
-        takers=[replace(FULL, oldest_id="their-job")], ahead=731, ended=50, ended_s=60.0,
+        takers=[replace(FULL, oldest_id="their-job")],
+        ahead=731,
+        ended=50,
+        ended_s=60.0,
         fleet=FleetFacts(limit=4, running=4, tenants_waiting=12),
-    )  # fmt: skip
+    )
     assert "their-job" in repr(busy)
     assert for_tenant(busy) == for_tenant(explained())
     assert [gate.code for gate in for_tenant(busy).gates] == ["waiting"]

@@ -22,12 +22,13 @@ WAITS = QueuedCall("j1", "cut", 5, 10.0, QueuePosition(2, 1, 30.0, 60.0))
 CAPACITY = ExecCapacity(
     1,
     {
-        "film": KindShare(("cut",), VIDEO, 3), "clip": KindShare(("mix",), VIDEO, 3),
+        "film": KindShare(("cut",), VIDEO, 3),
+        "clip": KindShare(("mix",), VIDEO, 3),
         "page": KindShare(("ocr",), ("ocr",), 1),
     },
     (WAITS, QueuedCall("j2", "cut", 0, 1.0, runs=True)),
     (("cut", 5, 1), ("mix", 0, 4), ("ocr", 9, 7)),
-)  # fmt: skip
+)
 ONE = ServerFacts(cpus=4, cpus_kept=1, cpu_kinds={"hash": 10}, exec=CAPACITY)
 OTHER = ServerFacts(exec=ExecCapacity(1, {"film": KindShare(("cut",), VIDEO, 3)}, (), (("cut", 0, 2),)))
 

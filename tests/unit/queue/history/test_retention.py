@@ -10,17 +10,21 @@ DAY_S = 86_400.0
 
 def test_default_retention_gives_two_rules() -> None:
     assert rules([], keep_s=7 * DAY_S, keep_failed_s=30 * DAY_S) == [
-        Rule(None, False, 7 * DAY_S), Rule(None, True, 30 * DAY_S)
-    ]  # fmt: skip
+        Rule(None, False, 7 * DAY_S),
+        Rule(None, True, 30 * DAY_S),
+    ]
 
 
 def test_kind_with_its_own_retention_gets_its_own_rules() -> None:
     found = rules([Keep("b", 60.0), Keep("a", None, 90.0)], keep_s=50.0, keep_failed_s=70.0)
     assert found == [
-        Rule(None, False, 50.0, ("a", "b")), Rule(None, True, 70.0, ("a", "b")),
-        Rule("a", False, 50.0), Rule("a", True, 90.0),
-        Rule("b", False, 60.0), Rule("b", True, 70.0),
-    ]  # fmt: skip
+        Rule(None, False, 50.0, ("a", "b")),
+        Rule(None, True, 70.0, ("a", "b")),
+        Rule("a", False, 50.0),
+        Rule("a", True, 90.0),
+        Rule("b", False, 60.0),
+        Rule("b", True, 70.0),
+    ]
 
 
 def test_failed_jobs_are_kept_at_least_as_long_as_others() -> None:

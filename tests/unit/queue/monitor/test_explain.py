@@ -26,20 +26,43 @@ def at(seconds: float) -> datetime:
 def job(**options: Any) -> JobRow:
     """Returns a due job that was queued 4 minutes ago, with these fields overridden."""
     defaults: dict[str, Any] = {
-        "id": ID, "kind": "thumbnail", "tenant": None, "priority": 20, "state": State.QUEUED, "place": "worker",
-        "tries": 0, "max_tries": None, "run_after": at(-240), "created_at": at(-240), "started_at": None,
-        "finished_at": None, "heartbeat_at": None, "lease_until": None, "lease_epoch": 0, "leased_by": None,
-        "dedupe_key": None, "dedupe_scope": None, "last_error": None, "progress": None, "cancel_asked_at": None,
+        "id": ID,
+        "kind": "thumbnail",
+        "tenant": None,
+        "priority": 20,
+        "state": State.QUEUED,
+        "place": "worker",
+        "tries": 0,
+        "max_tries": None,
+        "run_after": at(-240),
+        "created_at": at(-240),
+        "started_at": None,
+        "finished_at": None,
+        "heartbeat_at": None,
+        "lease_until": None,
+        "lease_epoch": 0,
+        "leased_by": None,
+        "dedupe_key": None,
+        "dedupe_scope": None,
+        "last_error": None,
+        "progress": None,
+        "cancel_asked_at": None,
         "now": NOW,
-    }  # fmt: skip
+    }
     return JobRow(**{**defaults, **options})
 
 
 def running(**options: Any) -> JobRow:
     defaults: dict[str, Any] = {
-        "state": State.LEASED, "tries": 1, "max_tries": 3, "leased_by": "web-1:7:aa", "lease_epoch": 1,
-        "started_at": at(-90), "heartbeat_at": at(-2), "lease_until": at(298),
-    }  # fmt: skip
+        "state": State.LEASED,
+        "tries": 1,
+        "max_tries": 3,
+        "leased_by": "web-1:7:aa",
+        "lease_epoch": 1,
+        "started_at": at(-90),
+        "heartbeat_at": at(-2),
+        "lease_until": at(298),
+    }
     return job(**{**defaults, **options})
 
 
@@ -80,9 +103,8 @@ def test_a_kind_at_its_limit_lists_its_workers_and_estimates_the_start() -> None
         "web-2   4 of 4   oldest running for 11 min, last progress 9 min ago   ← stalls in 60 s",
     ]
     assert full.opens == (
-        "Raise ROTA_LIMIT_THUMBNAIL, or add a worker for the task, "
-        f"or run: rota jobs move {ID} --priority 50"
-    )  # fmt: skip
+        f"Raise ROTA_LIMIT_THUMBNAIL, or add a worker for the task, or run: rota jobs move {ID} --priority 50"
+    )
     assert found.line == (
         "Ahead of it: 37 jobs (2 of higher priority). At the last hour's throughput it starts in 3 to 5 min."
     )

@@ -22,9 +22,20 @@ def ago(seconds: float) -> datetime:
 
 
 ONE = ServerRow(
-    Holder("web-1:1:a"), "web-1", 1, "1.0", "all", "aaaa", {"film": 4}, {}, running={}, draining=False,
-    started_at=ago(600), seen_at=ago(3), live=True,
-)  # fmt: skip
+    Holder("web-1:1:a"),
+    "web-1",
+    1,
+    "1.0",
+    "all",
+    "aaaa",
+    {"film": 4},
+    {},
+    running={},
+    draining=False,
+    started_at=ago(600),
+    seen_at=ago(3),
+    live=True,
+)
 TWO = replace(ONE, holder=Holder("web-2:1:b"))
 HEALTHY = FleetHealth(NOW, servers=[ONE, TWO], due=3)
 
@@ -35,9 +46,10 @@ def findings(**facts: Any) -> list[Check]:
 
 def test_healthy_workers_pass_every_check() -> None:
     assert [(check.about, check.words) for check in examine_fleet(HEALTHY)] == [
-        ("servers", "2 live"), ("kinds", "every task with due jobs has a live worker"),
+        ("servers", "2 live"),
+        ("kinds", "every task with due jobs has a live worker"),
         ("leases", "none has expired"),
-    ]  # fmt: skip
+    ]
 
 
 @pytest.mark.parametrize(

@@ -52,9 +52,12 @@ def test_a_parsed_filter_is_written_so_that_it_parses_the_same(text: str) -> Non
 
 def test_a_filter_can_be_stored_as_json() -> None:
     wanted = SearchFilter(
-        kinds=("mail",), states=(State.FAILED,), as_of=datetime(2024, 1, 1, tzinfo=UTC), batch_id=UUID(int=1),
+        kinds=("mail",),
+        states=(State.FAILED,),
+        as_of=datetime(2024, 1, 1, tzinfo=UTC),
+        batch_id=UUID(int=1),
         payload=(PayloadMatch.parse('a.b="1"'),),
-    )  # fmt: skip
+    )
     assert SearchFilter.from_plain(json.loads(json.dumps(wanted.plain()))) == wanted
 
 

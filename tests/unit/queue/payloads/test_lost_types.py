@@ -55,10 +55,16 @@ def task_of(app, annotation):
 @pytest.mark.parametrize(
     ("value", "text"),
     [
-        (AT, "2031-02-03T00:00:00Z"), (date(2031, 2, 3), "2031-02-03"), (time(4), "04:00:00"), (timedelta(1), "P1D"),
-        (Decimal("9.90"), "9.90"), (UUID(int=7), str(UUID(int=7))), (Path("/a"), "/a"), (Colour.RED, "red"),
+        (AT, "2031-02-03T00:00:00Z"),
+        (date(2031, 2, 3), "2031-02-03"),
+        (time(4), "04:00:00"),
+        (timedelta(1), "P1D"),
+        (Decimal("9.90"), "9.90"),
+        (UUID(int=7), str(UUID(int=7))),
+        (Path("/a"), "/a"),
+        (Colour.RED, "red"),
     ],
-)  # fmt: skip
+)
 def test_the_string_arrives_and_the_warning_points_at_the_enqueue(app, value, text):
     task = task_of(app, dict)
     with in_memory(app) as queue:

@@ -108,8 +108,10 @@ def test_an_op_waits_while_the_lease_is_uncertain():
     assert harness.request_op() == [], "it is running"
 
 
-@pytest.mark.parametrize(("state", "working", "after_s"), [(accepted, True, 29), (accepted, False, 44),
-                                                           (confirmed, True, 44), (confirmed, False, 44)])  # fmt: skip
+@pytest.mark.parametrize(
+    ("state", "working", "after_s"),
+    [(accepted, True, 29), (accepted, False, 44), (confirmed, True, 44), (confirmed, False, 44)],
+)
 def test_a_connected_runner_that_gives_up_a_lease_tells_the_gateway(state, working, after_s):
     harness = state()
     if working:
@@ -168,10 +170,13 @@ def test_a_burst_of_jobs_causes_few_heartbeats_and_all_are_listed():
 @pytest.mark.parametrize(
     "resumed",
     [
-        b"", b'"resumed":null,', b'"resumed":[],', b'"resumed":[{"jobId":"%b","leaseEpoch":2}],' % JOB.encode(),
+        b"",
+        b'"resumed":null,',
+        b'"resumed":[],',
+        b'"resumed":[{"jobId":"%b","leaseEpoch":2}],' % JOB.encode(),
         b'"resumed":[{"jobId":"0197c7a0-0000-7000-8000-0000000000ff","leaseEpoch":1}],',
     ],
-)  # fmt: skip
+)
 def test_a_job_that_the_welcome_does_not_resume_stops_at_once(resumed):
     harness = confirmed()
     harness.request_op()
@@ -194,8 +199,13 @@ def test_the_cancel_that_follows_a_welcome_is_confirmed(ended_first):
     assert [complete.outcome for complete in of_type(messages.Complete, messages_sent)] == ["cancelled"]
 
 
-REPEATS = [("close", {"x": 1}), ("teleport", {"x": 1}), ("stat", {"path": 7}), ("stat", "no object"),
-           ("stat", {"path": "b"})]  # fmt: skip
+REPEATS = [
+    ("close", {"x": 1}),
+    ("teleport", {"x": 1}),
+    ("stat", {"path": 7}),
+    ("stat", "no object"),
+    ("stat", {"path": "b"}),
+]
 
 
 @pytest.mark.parametrize(("op", "args"), REPEATS)

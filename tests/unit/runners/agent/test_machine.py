@@ -17,18 +17,41 @@ WALL = 1_800_000_000.0
 JOB, OTHER = "0197c7a0-0000-7000-8000-0000000000a1", "0197c7a0-0000-7000-8000-0000000000a2"
 SESSION = "0197c7a0-0000-7000-8000-0000000000c1"
 CAPABILITIES = messages.Capabilities(
-    protocol_version="1.0", agent_version="1.2.0", os="linux", arch="amd64", slots=1, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),
+    protocol_version="1.0",
+    agent_version="1.2.0",
+    os="linux",
+    arch="amd64",
+    slots=1,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=("video.compile",),
     max_output_bytes=1000,
-)  # fmt: skip
+)
 WELCOME = messages.Welcome(
-    runner_id="r", kind="CloudPool", org_id=None, protocol_version="1.0", heartbeat_sec=15, dead_after_sec=45,
-    max_inline_bytes=4_194_304, gateway_instance="gateway-0", server_time="2026-01-02T03:04:05Z", resumed=(),
-)  # fmt: skip
+    runner_id="r",
+    kind="CloudPool",
+    org_id=None,
+    protocol_version="1.0",
+    heartbeat_sec=15,
+    dead_after_sec=45,
+    max_inline_bytes=4_194_304,
+    gateway_instance="gateway-0",
+    server_time="2026-01-02T03:04:05Z",
+    resumed=(),
+)
 ASSIGN = messages.Assign(
-    job_type="video.compile", lease_epoch=1, job_token="FIXTURE.job.token", attempt=1, timeout_sec=600,
-    limits=Limits(max_output_bytes=1000, idle_timeout_sec=120), requires=Requires(), spec={}, org_id="org-1",
-)  # fmt: skip
+    job_type="video.compile",
+    lease_epoch=1,
+    job_token="FIXTURE.job.token",
+    attempt=1,
+    timeout_sec=600,
+    limits=Limits(max_output_bytes=1000, idle_timeout_sec=120),
+    requires=Requires(),
+    spec={},
+    org_id="org-1",
+)
 
 
 class Harness:

@@ -197,8 +197,14 @@ def test_a_master_playlist_with_one_variant_is_replaced_by_it() -> None:
     assert "concat:./h/0.ts" in compile_master("#EXT-X-VERSION:3\n#EXT-X-INDEPENDENT-SEGMENTS\n" + one)
     tags = "#EXTM3U\n#EXT-X-DISCONTINUITY\n#EXT-X-CUE-OUT:30\n#EXTINF:2,\n0.ts\n"
     assert "concat:./h/0.ts" in compile_master(one, variant=tags)
-    for master in (one + one, one + "h/0.ts\n", "#EXT-X-STREAM-INF:BANDWIDTH=1\n", one.replace("h/v", "../h/v"),
-                   one.replace("h/v", "i"), '#EXT-X-MEDIA:TYPE=AUDIO,URI="h/v.m3u8"\n' + one):  # fmt: skip
+    for master in (
+        one + one,
+        one + "h/0.ts\n",
+        "#EXT-X-STREAM-INF:BANDWIDTH=1\n",
+        one.replace("h/v", "../h/v"),
+        one.replace("h/v", "i"),
+        '#EXT-X-MEDIA:TYPE=AUDIO,URI="h/v.m3u8"\n' + one,
+    ):
         with pytest.raises(ArgvNotAllowed):
             compile_master(master)
     for variant in ("not a list", "#EXTM3U\n#EXTINF:2,\n/etc/passwd\n", "#EXTM3U\n" + one.replace("h/", "")):

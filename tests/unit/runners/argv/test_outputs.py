@@ -352,8 +352,10 @@ def test_a_codec_name_maps_to_its_software_encoder() -> None:
     assert (out[out.index("-c:v") + 1], out[out.index("-acodec") + 1]) == ("libx264", "libmp3lame")
     assert set(ENCODER_OF_CODEC.values()) <= ENCODERS
     assert list(compile_argv("ffmpeg", ["-c:v", "h264", "-i", "in.mp4", "o.mkv"], SESSION).argv[:3]) == [
-        "-nostdin", "-c:v", "h264",
-    ]  # fmt: skip
+        "-nostdin",
+        "-c:v",
+        "h264",
+    ]
 
 
 @pytest.mark.parametrize("value", ["0", "-0:s", "v", ":a", "0:a:m:language:eng?", "#0x100", "i:0x100", "[v]", "-1"])
@@ -437,10 +439,16 @@ def test_oversized_commands_are_rejected() -> None:
 @pytest.mark.parametrize(
     ("words", "lacks"),
     [
-        ("old.mp4", True), ("new.mp4 old.png", True), ("-y old.mp4", False), ("old.mp4 -n", False), ("new.mp4", False),
-        ("-f null old.mp4", False), ("-f hls old.m3u8", False), ("-update 1 old%d.png", False),
+        ("old.mp4", True),
+        ("new.mp4 old.png", True),
+        ("-y old.mp4", False),
+        ("old.mp4 -n", False),
+        ("new.mp4", False),
+        ("-f null old.mp4", False),
+        ("-f hls old.m3u8", False),
+        ("-update 1 old%d.png", False),
     ],
-)  # fmt: skip
+)
 def test_an_existing_output_needs_a_decision_where_ffmpeg_would_ask(words, lacks):
     session = Listing(["in.mp4", "old.mp4", "old.png", "old.m3u8", "old%d.png"])
     assert compile_argv("ffmpeg", ["-i", "in.mp4", *words.split()], session).lacks_overwrite is lacks

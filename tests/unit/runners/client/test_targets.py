@@ -110,10 +110,15 @@ def test_the_hint_counts_only_suitable_runners_of_the_tenant(listing, expected):
 @pytest.mark.parametrize(
     "invalid",
     [
-        {"preference": "RunnerOnly"}, {"plan_active": "no"}, {"pool_allowed": None}, {"credits_available": 1.5},
-        {"credits_available": Decimal("NaN")}, {"fallback_after_s": 0}, {"fallback_after_s": "5"},
+        {"preference": "RunnerOnly"},
+        {"plan_active": "no"},
+        {"pool_allowed": None},
+        {"credits_available": 1.5},
+        {"credits_available": Decimal("NaN")},
+        {"fallback_after_s": 0},
+        {"fallback_after_s": "5"},
     ],
-)  # fmt: skip
+)
 def test_an_invalid_policy_names_its_field(invalid):
     with pytest.raises(rota.SettingsError, match=f"Invalid {next(iter(invalid))} "):
         ComputePolicy(**invalid)

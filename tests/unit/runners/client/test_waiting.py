@@ -8,9 +8,13 @@ from rota.runners.client.waiting import why_no_runner
 
 REQUEST = SessionRequest(WORKSPACE_JOB_TYPE, "OrgRunner", "acme", "e", spec={"template": {"name": "vite"}}, fontset="1")
 FITS = {
-    "kind": "Desktop", "orgId": "acme", "jobTypes": [WORKSPACE_JOB_TYPE], "container": "podman",
-    "runtimeImageDigest": "a", "fontsetVersion": "1",
-}  # fmt: skip
+    "kind": "Desktop",
+    "orgId": "acme",
+    "jobTypes": [WORKSPACE_JOB_TYPE],
+    "container": "podman",
+    "runtimeImageDigest": "a",
+    "fontsetVersion": "1",
+}
 
 
 @pytest.mark.parametrize(

@@ -30,10 +30,22 @@ def session(**changes: Any) -> SessionRow:
 @pytest.mark.parametrize(
     ("text", "wait"),
     [
-        (None, 0), ("0", 0), ("30s", 30), ("30", 30), ("60", 60), ("61s", 60), ("999999", 60), ("-1", None),
-        ("abc", None), ("", None), ("3.5", None), ("s", None), ("٣", None), ("1m", None),
+        (None, 0),
+        ("0", 0),
+        ("30s", 30),
+        ("30", 30),
+        ("60", 60),
+        ("61s", 60),
+        ("999999", 60),
+        ("-1", None),
+        ("abc", None),
+        ("", None),
+        ("3.5", None),
+        ("s", None),
+        ("٣", None),
+        ("1m", None),
     ],
-)  # fmt: skip
+)
 def test_waits_are_whole_seconds_and_capped(text: str | None, wait: int | None) -> None:
     assert api.wait_s(text) == wait
 

@@ -18,10 +18,16 @@ PROBED = {
 @pytest.mark.parametrize(
     "expected",
     [
-        Media(), Media(duration_s=10), Media(duration_s=10.5, tolerance_s=0.5), Media(video="h264", audio="aac"),
-        Media(video=True, audio=True), Media(width=1280, height=720), Media(format="mp4"), Media(streams=2),
+        Media(),
+        Media(duration_s=10),
+        Media(duration_s=10.5, tolerance_s=0.5),
+        Media(video="h264", audio="aac"),
+        Media(video=True, audio=True),
+        Media(width=1280, height=720),
+        Media(format="mp4"),
+        Media(streams=2),
     ],
-)  # fmt: skip
+)
 def test_matching_media_is_accepted(expected: Media) -> None:
     assert mismatch(expected, PROBED) is None
 

@@ -42,8 +42,12 @@ def test_an_hls_playlist_is_read_and_renamed_as_editors_save_it(saved):
     playlist = read_playlist(rewritten)
     assert listed == NAMES - {"a/a.key"} and playlist.extras == ("https://keys.invalid/a.key",)
     assert playlist.uris() == [
-        "v-init.mp4", "parts/v-my film.m4s", "parts/v-my%20film.m4s?v=1/2", "v-init.mp4", "https://ads.invalid/spot.m4s",
-    ]  # fmt: skip
+        "v-init.mp4",
+        "parts/v-my film.m4s",
+        "parts/v-my%20film.m4s?v=1/2",
+        "v-init.mp4",
+        "https://ads.invalid/spot.m4s",
+    ]
 
 
 def test_an_mpd_is_expanded_and_renamed():

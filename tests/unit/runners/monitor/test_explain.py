@@ -20,13 +20,33 @@ from rota.runners.records import DESKTOP, POOL, QueuedGroup, RunnerJob
 NOW = datetime(2026, 5, 4, 12, 0, tzinfo=UTC)
 ID = JobId(UUID("0197c7a0-0000-7000-8000-0000000000a1"))
 POOL_RUNNER = RunnerBody(
-    runner_id="pool:vm-1", kind="CloudPool", org_id=None, agent_version="1.0", job_types=("video.compile",), slots=2,
-    free_slots=1, running=1, draining=False, available=True, fontset_version="2025.1", max_output_bytes=10**12,
-)  # fmt: skip
+    runner_id="pool:vm-1",
+    kind="CloudPool",
+    org_id=None,
+    agent_version="1.0",
+    job_types=("video.compile",),
+    slots=2,
+    free_slots=1,
+    running=1,
+    draining=False,
+    available=True,
+    fontset_version="2025.1",
+    max_output_bytes=10**12,
+)
 DESKTOP_RUNNER = RunnerBody(
-    runner_id="desk-1", kind="Desktop", org_id="acme", agent_version="1.0", job_types=("video.compile",), slots=1,
-    free_slots=1, running=0, draining=False, available=True, fontset_version="2025.1", max_output_bytes=10**12,
-)  # fmt: skip
+    runner_id="desk-1",
+    kind="Desktop",
+    org_id="acme",
+    agent_version="1.0",
+    job_types=("video.compile",),
+    slots=1,
+    free_slots=1,
+    running=0,
+    draining=False,
+    available=True,
+    fontset_version="2025.1",
+    max_output_bytes=10**12,
+)
 
 
 def changed(runner: RunnerBody, **values: Any) -> RunnerBody:
@@ -40,22 +60,67 @@ def facts_with(*runners: RunnerBody) -> RunnerFacts:
 def explained(facts: RunnerFacts, *, state: str = "queued", target: str = POOL, **more: Any) -> Explanation:
     leased = state == "leased"
     row = JobRow(
-        id=ID, kind="video.compile", tenant="acme", priority=0, state=State(state), place=target, tries=1, max_tries=2,
-        run_after=NOW, created_at=NOW - timedelta(seconds=60), started_at=NOW - timedelta(seconds=30), finished_at=NOW,
-        heartbeat_at=NOW, lease_until=more.pop("lease_until", NOW + timedelta(seconds=31)) if leased else None,
-        lease_epoch=3, leased_by="runner:pool:vm-1", dedupe_key=None, dedupe_scope=None, last_error="it broke",
-        progress=None, cancel_asked_at=more.pop("cancel_asked_at", None), now=NOW,
-    )  # fmt: skip
+        id=ID,
+        kind="video.compile",
+        tenant="acme",
+        priority=0,
+        state=State(state),
+        place=target,
+        tries=1,
+        max_tries=2,
+        run_after=NOW,
+        created_at=NOW - timedelta(seconds=60),
+        started_at=NOW - timedelta(seconds=30),
+        finished_at=NOW,
+        heartbeat_at=NOW,
+        lease_until=more.pop("lease_until", NOW + timedelta(seconds=31)) if leased else None,
+        lease_epoch=3,
+        leased_by="runner:pool:vm-1",
+        dedupe_key=None,
+        dedupe_scope=None,
+        last_error="it broke",
+        progress=None,
+        cancel_asked_at=more.pop("cancel_asked_at", None),
+        now=NOW,
+    )
     values = {
-        "id": ID, "target": target, "org_id": "acme", "job_type": "video.compile", "spec": {}, "state": state,
-        "priority": 0, "epoch": 3, "lease_until": row.lease_until, "tries": 1, "max_tries": 2, "error": None,
-        "result": None, "progress": None, "created_at": NOW, "started_at": NOW, "finished_at": None,
-        "cancel_asked_at": None, "idempotency_key": "k", "execution_id": "e", "runtime_digest": None,
-        "fontset_version": "2025.1", "output_bytes_max": 10**9, "timeout_s": 60, "idle_s": 60, "one_shot": False,
-        "runner_id": "pool:vm-1", "gateway_instance": "gateway-1", "session_id": ID, "accepted_at": NOW,
-        "deadline_at": None, "cancel_reason": None, "failure_class": None, "failure_code": None,
-        "failure_retryable": None, "claimed_class": None,
-    } | more  # fmt: skip
+        "id": ID,
+        "target": target,
+        "org_id": "acme",
+        "job_type": "video.compile",
+        "spec": {},
+        "state": state,
+        "priority": 0,
+        "epoch": 3,
+        "lease_until": row.lease_until,
+        "tries": 1,
+        "max_tries": 2,
+        "error": None,
+        "result": None,
+        "progress": None,
+        "created_at": NOW,
+        "started_at": NOW,
+        "finished_at": None,
+        "cancel_asked_at": None,
+        "idempotency_key": "k",
+        "execution_id": "e",
+        "runtime_digest": None,
+        "fontset_version": "2025.1",
+        "output_bytes_max": 10**9,
+        "timeout_s": 60,
+        "idle_s": 60,
+        "one_shot": False,
+        "runner_id": "pool:vm-1",
+        "gateway_instance": "gateway-1",
+        "session_id": ID,
+        "accepted_at": NOW,
+        "deadline_at": None,
+        "cancel_reason": None,
+        "failure_class": None,
+        "failure_code": None,
+        "failure_retryable": None,
+        "claimed_class": None,
+    } | more
     return explain_runner(row, RunnerJob(**values), facts)  # type: ignore[arg-type]
 
 
@@ -91,9 +156,14 @@ def test_a_job_of_an_organisation_waits_for_its_own_devices() -> None:
 
 def test_blockers_from_the_database_are_listed_too() -> None:
     held = replace(
-        facts_with(), disabled_s=120.0, disabled_reason="unpaid", held=4, cap=4, ahead=7,
+        facts_with(),
+        disabled_s=120.0,
+        disabled_reason="unpaid",
+        held=4,
+        cap=4,
+        ahead=7,
         pauses=[PauseFacts("tenant", "acme", None, "ada", 60.0, None)],
-    )  # fmt: skip
+    )
     explanation = explained(held)
     assert [blocker.code for blocker in explanation.gates] == [
         "paused",
@@ -186,6 +256,7 @@ def test_the_doctor_reports_missing_gateways_overdue_leases_and_organisations() 
     )
     words = [check.words for check in examine_runners(found) if check.level is not Level.OK]
     assert words == [
-        "2 leases ran out more than a minute ago", "acme is disabled, and 3 of its jobs wait",
+        "2 leases ran out more than a minute ago",
+        "acme is disabled, and 3 of its jobs wait",
         "acme uses all its 4 pool slots and has more jobs queued",
-    ]  # fmt: skip
+    ]

@@ -13,9 +13,11 @@ IMAGE = "sha256:" + "a" * 64
 
 def podman(host, *, rootless=False, selinux=False, version="5.4.2", **facts):
     server = {
-        "security": {"rootless": rootless, "selinuxEnabled": selinux}, "cgroupVersion": "v2",
-        "ociRuntime": {"name": "crun"}, **facts,
-    }  # fmt: skip
+        "security": {"rootless": rootless, "selinuxEnabled": selinux},
+        "cgroupVersion": "v2",
+        "ociRuntime": {"name": "crun"},
+        **facts,
+    }
     return oci.engine_of("podman", json.dumps({"host": server, "version": {"Version": version}}), host)
 
 
@@ -58,9 +60,12 @@ def test_the_runner_and_the_container_can_use_each_others_files(engine, mode, us
 
 def test_an_engine_copies_nothing_from_the_host_and_the_containers_name_resolves():
     assert set(arguments(docker(ROOT))) >= {
-        "--hostname=workspace", "--add-host=workspace:127.0.0.1", "--dns=127.0.0.1", "--dns-search=.",
+        "--hostname=workspace",
+        "--add-host=workspace:127.0.0.1",
+        "--dns=127.0.0.1",
+        "--dns-search=.",
         "--dns-option=ndots:1",
-    }  # fmt: skip
+    }
     for engine in (podman(ROOT), podman(USER, rootless=True, serviceIsRemote=True)):
         assert {"--no-hosts", "--http-proxy=false", "--security-opt=mask=/run/secrets"} <= set(arguments(engine))
         # Podman refuses these without a network, or together with --no-hosts.

@@ -21,9 +21,11 @@ def code_of(function, *args):
     "line",
     [
         *(f"npm run {script}" for script in ("build", "render", "typecheck", "compositions", "lint")),
-        "npx remotion compositions", "npx remotion still Main a.png", "npx remotion render Main out/a.mp4 --crf 20",
+        "npx remotion compositions",
+        "npx remotion still Main a.png",
+        "npx remotion render Main out/a.mp4 --crf 20",
     ],
-)  # fmt: skip
+)
 def test_the_commands_of_the_allowlist_run_unchanged(line):
     command, *args = line.split()
     assert exec_argv(command, args) == (command, *args)
@@ -58,10 +60,19 @@ def test_an_argument_that_looks_like_a_host_path_is_refused(word):
 @pytest.mark.parametrize(
     "word",
     [
-        '--props={"title":"a/b: c"}', '{"src": "/logo.png", "next": "a=/b"}', "--props=./props.json", "--frames=0-9",
-        "--title=Wait...", "--title=~5 minutes", "--scale=1/2", "src/[id].tsx", "--title=A: b", "", "-q",
+        '--props={"title":"a/b: c"}',
+        '{"src": "/logo.png", "next": "a=/b"}',
+        "--props=./props.json",
+        "--frames=0-9",
+        "--title=Wait...",
+        "--title=~5 minutes",
+        "--scale=1/2",
+        "src/[id].tsx",
+        "--title=A: b",
+        "",
+        "-q",
     ],
-)  # fmt: skip
+)
 def test_ordinary_arguments_pass(word):
     assert render_argv("Main", "./out//a.mp4", [word]) == ("npm", "run", "render", "--", "Main", "out/a.mp4", word)
 

@@ -7,11 +7,19 @@ from rota.runners.workspaces.runtime import CommandExit
 
 KILLED = CommandExit(137, 1, "memory")
 CONFINED = {
-    "root": "ro", "writable": "/dev/shm /tmp /workspace", "NoNewPrivs": "1", "Seccomp": "2", "Uid": "1001 " * 4,
-    **dict.fromkeys(("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb"), "0" * 16), "interfaces": "lo sit0",
-    "routes": "lo lo", "host_listener": "unreachable", "forks": "45", "cpu_quota": "90000 100000",
+    "root": "ro",
+    "writable": "/dev/shm /tmp /workspace",
+    "NoNewPrivs": "1",
+    "Seccomp": "2",
+    "Uid": "1001 " * 4,
+    **dict.fromkeys(("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb"), "0" * 16),
+    "interfaces": "lo sit0",
+    "routes": "lo lo",
+    "host_listener": "unreachable",
+    "forks": "45",
+    "cpu_quota": "90000 100000",
     "programs": "node npm npx",
-}  # fmt: skip
+}
 
 
 def verdict(facts, allocation=KILLED, *, shares_folder=True, monitored=False):

@@ -98,8 +98,10 @@ def test_a_new_connection_gets_the_waiting_wants_by_priority_and_age(harness: Ha
     harness.now += 1
     harness.wants("urgent", priority=9)
     assert harness.hello(1) == [
-        Send(1, Want("urgent", "ocr", priority=9)), Send(1, Want("old", "ocr")), Send(1, Want("new", "ocr"))
-    ]  # fmt: skip
+        Send(1, Want("urgent", "ocr", priority=9)),
+        Send(1, Want("old", "ocr")),
+        Send(1, Want("new", "ocr")),
+    ]
 
 
 def test_the_first_offer_is_accepted_and_the_others_are_withdrawn_or_declined(harness: Harness) -> None:

@@ -3,7 +3,7 @@
 from itertools import pairwise
 from random import Random
 
-from rota.slots.client.pool import (  # fmt: skip
+from rota.slots.client.pool import (
     CONNECTIONS_MAX,
     GROW_EVERY_S,
     PROBES_MAX,

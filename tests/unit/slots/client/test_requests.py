@@ -13,9 +13,15 @@ from rota.slots.messages import PRIORITY_MAX, Want, Work
 
 def test_a_call_is_converted_to_a_want_and_its_work() -> None:
     call = Call(
-        "ocr", {"page": 3, "share": 0.5, "fast": True, "name": "\u00fc"}, env={"TZ": "UTC"}, priority=-7,
-        tenant="acme", timeout_s=2.5, wait_s=inf, name="job",
-    )  # fmt: skip
+        "ocr",
+        {"page": 3, "share": 0.5, "fast": True, "name": "\u00fc"},
+        env={"TZ": "UTC"},
+        priority=-7,
+        tenant="acme",
+        timeout_s=2.5,
+        wait_s=inf,
+        name="job",
+    )
     want, work = build_request(call, "job.1")
     assert want == Want("job.1", "ocr", -7, "acme")
     assert work == Work(

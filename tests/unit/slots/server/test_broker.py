@@ -412,8 +412,12 @@ def test_a_query_reports_position_and_estimate() -> None:
     harness.send(1, Query())
     overview = harness.last(1)
     assert [(row.job_id, row.state, row.ahead) for row in overview.jobs] == [
-        ("a", "running", None), ("b", "waiting", 0), ("d", "waiting", 1), ("c", "waiting", 2), ("e", "waiting", 3),
-    ]  # fmt: skip
+        ("a", "running", None),
+        ("b", "waiting", 0),
+        ("d", "waiting", 1),
+        ("c", "waiting", 2),
+        ("e", "waiting", 3),
+    ]
     assert overview.waitgroups["cpu"] == messages.WaitgroupView(1, 1, 0, 4)
 
 

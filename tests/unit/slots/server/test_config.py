@@ -45,8 +45,12 @@ def test_a_complete_file_is_parsed() -> None:
     assert config.waitgroups["video"].processes == 2
     limits = config.services["transcode"].limits
     assert (limits.timeout_s, limits.stall_s, limits.memory_bytes_max, limits.stdout_bytes_max, limits.grace_s) == (
-        3600, 60, 1024**3, 1000, 1,
-    )  # fmt: skip
+        3600,
+        60,
+        1024**3,
+        1000,
+        1,
+    )
 
 
 def test_the_default_waitgroup_has_a_slot_per_cpu() -> None:

@@ -14,9 +14,16 @@ def facts(status: int | None, reason: Reason | None = None, out: bytes = b"", er
     stdout.take(out)
     stderr.take(err)
     return RunFacts(
-        reason=reason, status=status, stdout=stdout, stderr=stderr, bytes_in=3, duration_s=1.5,
-        peak_memory_bytes=7, streamed=False, delivered=False,
-    )  # fmt: skip
+        reason=reason,
+        status=status,
+        stdout=stdout,
+        stderr=stderr,
+        bytes_in=3,
+        duration_s=1.5,
+        peak_memory_bytes=7,
+        streamed=False,
+        delivered=False,
+    )
 
 
 def test_a_successful_command_has_an_ok_receipt() -> None:

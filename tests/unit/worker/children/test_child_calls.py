@@ -34,9 +34,17 @@ def round_trip(message: ExecRequest | ExecReply) -> Any:
 def test_a_call_arrives_unchanged_but_under_the_jobs_name() -> None:
     moved: list[int] = []
     made = Call(
-        "ocr", {"page": 3, "fast": True}, b"in", env={"TZ": "UTC"}, priority=4, tenant="acme", timeout_s=2.5,
-        wait_s=1.0, check=False, name="somebody else's",
-    )  # fmt: skip
+        "ocr",
+        {"page": 3, "fast": True},
+        b"in",
+        env={"TZ": "UTC"},
+        priority=4,
+        tenant="acme",
+        timeout_s=2.5,
+        wait_s=1.0,
+        check=False,
+        name="somebody else's",
+    )
     call = call_from_message(round_trip(request_message(7, made)), name="job", moved=lambda: moved.append(1))
     assert (call.service, call.args, call.stdin, call.env) == ("ocr", {"page": 3, "fast": True}, b"in", {"TZ": "UTC"})
     assert (call.priority, call.tenant, call.timeout_s, call.wait_s, call.check) == (4, "acme", 2.5, 1.0, False)

@@ -53,9 +53,14 @@ NAN, INF = float("nan"), float("inf")
 
 
 def claimed(
-    *, tries: int = 1, max_tries: int = 3, scope: Scope | None = None, kind: str = "work", number: int = 1,
+    *,
+    tries: int = 1,
+    max_tries: int = 3,
+    scope: Scope | None = None,
+    kind: str = "work",
+    number: int = 1,
     priority: int = 0,
-) -> ClaimedJob:  # fmt: skip
+) -> ClaimedJob:
     return ClaimedJob(
         lease=LEASE if number == 1 else Lease(JobId(UUID(int=number)), 4),
         kind=kind,

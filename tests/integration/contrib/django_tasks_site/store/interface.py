@@ -11,6 +11,11 @@ else:
     from django_tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
 
 __all__ = [
-    "InvalidTask", "TaskResultDoesNotExist", "TaskResultMismatch", "default_task_backend", "signals", "task",
+    "InvalidTask",
+    "TaskResultDoesNotExist",
+    "TaskResultMismatch",
+    "default_task_backend",
+    "signals",
+    "task",
     "task_backends",
-]  # fmt: skip
+]

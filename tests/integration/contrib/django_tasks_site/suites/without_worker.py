@@ -60,10 +60,22 @@ class Enqueueing(TestCase):
     def test_using_takes_every_option_of_an_enqueue(self):
         first = tasks.add.enqueue(1)
         options = {
-            "priority": 3, "tenant": "acme", "dedupe": rota.open_key("k"), "delay_s": 60, "run_after": None,
-            "max_tries": 4, "timeout_s": 9, "parent": first.id, "after": first.id, "if_failed": "run", "queue": "big",
-            "metadata": {"by": 1}, "expires": 5, "order_key": "a", "key_limit": rota.KeyLimit("b", concurrency=2),
-        }  # fmt: skip
+            "priority": 3,
+            "tenant": "acme",
+            "dedupe": rota.open_key("k"),
+            "delay_s": 60,
+            "run_after": None,
+            "max_tries": 4,
+            "timeout_s": 9,
+            "parent": first.id,
+            "after": first.id,
+            "if_failed": "run",
+            "queue": "big",
+            "metadata": {"by": 1},
+            "expires": 5,
+            "order_key": "a",
+            "key_limit": rota.KeyLimit("b", concurrency=2),
+        }
         self.assertEqual(options.keys(), {option.name for option in OPTIONS})
         add = tasks.add.using(run_after=timezone.now()).using(**options).using(after=[first], parent=first)
         self.assertEqual(copy.deepcopy(add).new(1), app.new("store.tasks.add", {"args": [1]}, **options))

@@ -19,9 +19,16 @@ from rota.runners.ops import PathArgs
 
 JOB = "0197c0de-0000-7000-8000-000000000001"
 ASSIGN = Assign(
-    job_type="video.compile", lease_epoch=1, job_token="canary", attempt=1, timeout_sec=60,
-    limits=Limits(max_output_bytes=1, idle_timeout_sec=60), requires=Requires(), spec={"key": "canary"}, org_id="o",
-)  # fmt: skip
+    job_type="video.compile",
+    lease_epoch=1,
+    job_token="canary",
+    attempt=1,
+    timeout_sec=60,
+    limits=Limits(max_output_bytes=1, idle_timeout_sec=60),
+    requires=Requires(),
+    spec={"key": "canary"},
+    org_id="o",
+)
 SEEN = [
     Notify("goodbye", "The gateway says goodbye: \x1b[2Jevil.", urgent=True),
     OpenSession(JOB, ASSIGN),
@@ -58,9 +65,13 @@ def test_on_a_terminal_each_session_has_a_progress_bar(capfd: pytest.CaptureFixt
     finally:
         display.close()
     assert [detail for _, detail in bars] == [
-        "waiting for an op", "stat", "ffmpeg frame \\x1b]0;title\\x07 25", "timeout, waiting for an op",
-        "waiting for an op", "waiting for an op",
-    ]  # fmt: skip
+        "waiting for an op",
+        "stat",
+        "ffmpeg frame \\x1b]0;title\\x07 25",
+        "timeout, waiting for an op",
+        "waiting for an op",
+        "waiting for an op",
+    ]
     assert [percent for percent, _ in bars] == ["", "", "25 %", "", "", ""]
     output = capfd.readouterr().err
     assert "canary" not in output
@@ -82,9 +93,18 @@ def test_a_sessions_elapsed_time_keeps_running_after_an_op_completes() -> None:
 
 def test_the_startup_summary_shows_what_is_missing() -> None:
     capabilities = Capabilities(
-        protocol_version="1.0", agent_version="1", os="linux", arch="amd64", slots=1, container="none",
-        runtime_image_digest=None, ffmpeg_version="none", fontset_version="0", job_types=(), max_output_bytes=1,
-    )  # fmt: skip
+        protocol_version="1.0",
+        agent_version="1",
+        os="linux",
+        arch="amd64",
+        slots=1,
+        container="none",
+        runtime_image_digest=None,
+        ffmpeg_version="none",
+        fontset_version="0",
+        job_types=(),
+        max_output_bytes=1,
+    )
     facts = dict(
         startup_facts(
             HostCapabilities(capabilities, None, missing="ffmpeg is missing"), gateway="wss://g", name="mac-7"

@@ -62,9 +62,13 @@ async def test_the_journal_has_the_keys_and_entries_of_the_protocol(rig, process
     write, delete = (json.loads(rig.data[f"{PREFIX}0000000{n}.json"]) for n in (0, 1))
     assert write.pop("recordedAt").endswith("Z")
     assert write == {
-        "sequence": 0, "path": "src/é.ts", "kind": "write", "sha256": hashlib.sha256("é".encode()).hexdigest(),
-        "bytes": 2, "blobKey": f"{PREFIX}00000000.bin",
-    }  # fmt: skip
+        "sequence": 0,
+        "path": "src/é.ts",
+        "kind": "write",
+        "sha256": hashlib.sha256("é".encode()).hexdigest(),
+        "bytes": 2,
+        "blobKey": f"{PREFIX}00000000.bin",
+    }
     assert (delete["sequence"], delete["path"], delete["kind"], delete["blobKey"]) == (1, "src", "delete", None)
 
 
@@ -75,8 +79,11 @@ async def test_concurrent_calls_run_in_order(rig, process):
         )
     assert content == b"19"
     assert [(entry.path, entry.kind) for entry in entries] == [
-        ("a", "directory"), ("ab", "file"), ("package.json", "file"), ("x", "file"),
-    ]  # fmt: skip
+        ("a", "directory"),
+        ("ab", "file"),
+        ("package.json", "file"),
+        ("x", "file"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -210,9 +217,11 @@ async def test_a_lost_session_is_replaced_and_the_op_retried(rig, process, answe
             return failed("op_expired")()
         rig.kill_runner()
         raise {
-            "410": SessionLost("lost"), "409": rota.OpCancelled("cancelled"), "504": rota.OpTimeout("late"),
+            "410": SessionLost("lost"),
+            "409": rota.OpCancelled("cancelled"),
+            "504": rota.OpTimeout("late"),
             "cancelled": rota.OpFailed("stopped", code="cancelled", retryable=False),
-        }[answer]  # fmt: skip
+        }[answer]
 
     async with process.workspace() as ws:
         await ws.write("x", "1")

@@ -229,10 +229,14 @@ def reporting(rig, archive, **more):
 @pytest.mark.parametrize(
     "change",
     [
-        Change(b"../x", "file"), Change(b"/x", "delete"), Change(b"x", "file", size=1), Change(b"x", "device"),
-        Change(b"x", "file", mode=0o4755), Change(b"x", "hardlink", target=b"../y"),
+        Change(b"../x", "file"),
+        Change(b"/x", "delete"),
+        Change(b"x", "file", size=1),
+        Change(b"x", "device"),
+        Change(b"x", "file", mode=0o4755),
+        Change(b"x", "hardlink", target=b"../y"),
     ],
-)  # fmt: skip
+)
 async def test_an_invalid_archive_is_refused_and_its_command_undone(rig, change):
     process, rig.command = rig.process(), shell("touch x")
     async with process.workspace() as ws:

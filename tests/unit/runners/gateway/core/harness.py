@@ -22,17 +22,33 @@ SESSION = "0197c7a0-0000-7000-8000-0000000000c1"
 POOL = Identity("worker-1", "CloudPool", None)
 DESKTOP = Identity("device-1", "Desktop", "org-1")
 CAPABILITIES = messages.Capabilities(
-    protocol_version="1.0", agent_version="1.2.0", os="linux", arch="amd64", slots=2, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),
+    protocol_version="1.0",
+    agent_version="1.2.0",
+    os="linux",
+    arch="amd64",
+    slots=2,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=("video.compile",),
     max_output_bytes=1000,
-)  # fmt: skip
+)
 
 
 def job_of(job_id: str = JOB, epoch: int = 1, **options: Any) -> Job:
     job = Job(
-        Lease(job_id, epoch), SESSION[:-2] + job_id[-2:], "org-1", "CloudPool", "video.compile", 1, 600,
-        Limits(max_output_bytes=1000, idle_timeout_sec=120), Requires(), {"executionId": "e"},
-    )  # fmt: skip
+        Lease(job_id, epoch),
+        SESSION[:-2] + job_id[-2:],
+        "org-1",
+        "CloudPool",
+        "video.compile",
+        1,
+        600,
+        Limits(max_output_bytes=1000, idle_timeout_sec=120),
+        Requires(),
+        {"executionId": "e"},
+    )
     return replace(job, **options)
 
 

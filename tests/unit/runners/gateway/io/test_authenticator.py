@@ -13,10 +13,18 @@ from rota.runners.records import Device
 
 KEY, OLD, OTHER = (bytes([number]) * 32 for number in (1, 2, 3))
 CAPABILITIES = messages.Capabilities(
-    protocol_version="1.0", agent_version="1.2.0", os="linux", arch="amd64", slots=2, container="none",
-    runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=("video.compile",),
+    protocol_version="1.0",
+    agent_version="1.2.0",
+    os="linux",
+    arch="amd64",
+    slots=2,
+    container="none",
+    runtime_image_digest=None,
+    ffmpeg_version="8.0",
+    fontset_version="1",
+    job_types=("video.compile",),
     max_output_bytes=1000,
-)  # fmt: skip
+)
 
 
 class Tables:
@@ -55,16 +63,27 @@ def device(device_id: str, *, revoked: bool = False, previous_s: float | None = 
     now = datetime.now(UTC)
     until = None if previous_s is None else now + timedelta(seconds=previous_s)
     return Device(
-        device_id, "acme", "d", public(KEY), None if until is None else public(OLD), until, None, now, None,
+        device_id,
+        "acme",
+        "d",
+        public(KEY),
+        None if until is None else public(OLD),
+        until,
+        None,
+        now,
+        None,
         now if revoked else None,
-    )  # fmt: skip
+    )
 
 
 def signed(connection: int, device_id: str, *, key: bytes = KEY, nonce: int = 0, ahead_s: float = 0) -> Any:
     auth = handshake.sign_hello(
-        private_key=key, device_id=device_id, host="gateway.invalid",
-        wall=datetime.now(UTC).timestamp() + ahead_s, nonce=bytes([nonce or connection]) * 16,
-    )  # fmt: skip
+        private_key=key,
+        device_id=device_id,
+        host="gateway.invalid",
+        wall=datetime.now(UTC).timestamp() + ahead_s,
+        nonce=bytes([nonce or connection]) * 16,
+    )
     return request_of(connection, auth)
 
 
@@ -75,22 +94,35 @@ def request_of(connection: int, auth: messages.DeviceAuth | messages.PoolAuth) -
 
 async def test_a_batch_costs_four_statements_and_each_hello_gets_its_own_result() -> None:
     tables = Tables(
-        device("good"), device("revoked", revoked=True), device("rotated", previous_s=60),
-        device("rotated long ago", previous_s=-60), credentials=frozenset({"secret"}),
-    )  # fmt: skip
+        device("good"),
+        device("revoked", revoked=True),
+        device("rotated", previous_s=60),
+        device("rotated long ago", previous_s=-60),
+        credentials=frozenset({"secret"}),
+    )
     copied = signed(9, "good")
     batch = [
-        signed(1, "good"), signed(2, "good", key=OTHER), signed(3, "nobody"), signed(4, "revoked"),
-        signed(5, "rotated", key=OLD), signed(6, "rotated long ago", key=OLD), signed(7, "good", ahead_s=300),
-        request_of(8, messages.PoolAuth(credential="secret", worker_name="w")), copied,
-        copy_of(copied, 10), request_of(11, messages.PoolAuth(credential="guess", worker_name="w")),
-    ]  # fmt: skip
+        signed(1, "good"),
+        signed(2, "good", key=OTHER),
+        signed(3, "nobody"),
+        signed(4, "revoked"),
+        signed(5, "rotated", key=OLD),
+        signed(6, "rotated long ago", key=OLD),
+        signed(7, "good", ahead_s=300),
+        request_of(8, messages.PoolAuth(credential="secret", worker_name="w")),
+        copied,
+        copy_of(copied, 10),
+        request_of(11, messages.PoolAuth(credential="guess", worker_name="w")),
+    ]
     authenticator = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
     answers = await authenticator.check(batch, waits=lambda connection: connection != 9)
     assert [answer.connection for answer in answers] == list(range(1, 12))
     assert {item.connection: item.identity.runner_id for item in answers if isinstance(item, events.Verified)} == {
-        1: "good", 5: "rotated", 8: "pool:w", 9: "good",
-    }  # fmt: skip
+        1: "good",
+        5: "rotated",
+        8: "pool:w",
+        9: "good",
+    }
     assert [item.order for item in answers if isinstance(item, events.Verified)] == [100, 101, 102, 0]
     assert all(item.code == 4401 for item in answers if isinstance(item, events.Refused))
     assert [item.connection for item in answers if isinstance(item, events.Refused) and item.include_server_time] == [7]

@@ -66,8 +66,9 @@ async def test_a_completion_in_flight_is_written_again(monkeypatch: pytest.Monke
         await in_flight.wait()
     final = worker._final_writes(stuck.lease)
     assert {finish.lease: finish.outcome for finish in final.finishes} == {
-        ended.lease: Outcome.DONE, stuck.lease: Outcome.RETRY,
-    }  # fmt: skip
+        ended.lease: Outcome.DONE,
+        stuck.lease: Outcome.RETRY,
+    }
     assert [release.lease for release in final.releases] == [innocent.lease]
     for task in (completing, *worker._executor._tasks):
         task.cancel()

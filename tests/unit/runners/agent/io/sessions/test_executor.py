@@ -40,9 +40,16 @@ E = TypeVar("E", bound=Event)
 
 def assign(epoch: int = 1) -> Assign:
     return Assign(
-        job_type="video.compile", lease_epoch=epoch, job_token="t", attempt=1, timeout_sec=60,
-        limits=Limits(max_output_bytes=1, idle_timeout_sec=60), requires=Requires(), spec={}, org_id="o",
-    )  # fmt: skip
+        job_type="video.compile",
+        lease_epoch=epoch,
+        job_token="t",
+        attempt=1,
+        timeout_sec=60,
+        limits=Limits(max_output_bytes=1, idle_timeout_sec=60),
+        requires=Requires(),
+        spec={},
+        org_id="o",
+    )
 
 
 class Harness:
