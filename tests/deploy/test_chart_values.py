@@ -96,7 +96,8 @@ def test_the_scaler_counts_the_queues_that_its_workers_serve():
 
 
 def test_the_examples_in_the_manual_render():
-    page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
+    pages = ("docs/operations/kubernetes.md", "docs/reference/deployment.md")
+    page = "".join((ROOT / name).read_text() for name in pages)
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", page, flags=re.DOTALL)]
     assert len(examples) > 4
     for example in examples:

@@ -95,7 +95,8 @@ async def test_the_console_and_webhooks_work_in_a_published_database(migrated_ds
 
 
 def test_the_manual_gives_the_retention_of_every_table(migrated_dsn, psql):
-    first_column = re.findall(r"(?m)^\|[^|]+", (ROOT / "docs/operations/retention.md").read_text())
+    section = (ROOT / "docs/reference/database.md").read_text().partition("\n## When rows are deleted\n")[2]
+    first_column = re.findall(r"(?m)^\|[^|]+", section)
     assert sorted(re.findall(r"`(\w+)`", "".join(first_column))) == sorted(psql(migrated_dsn, TABLES).split())
 
 
