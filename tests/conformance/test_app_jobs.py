@@ -1,7 +1,7 @@
 """`app.jobs` gives the same answers on PostgreSQL and in the in-memory queue."""
 
 from collections.abc import AsyncIterator
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 import pytest
@@ -10,7 +10,9 @@ from celery import Celery
 
 import rota
 from rota.queue.admin.answers import JobChanges
+from rota.queue.io.store import Store
 from rota.queue.payloads.codec import SEALED
+from rota.queue.periodic import Declared, PutPeriodic
 from rota.testing import drain, in_memory
 from tests.conformance.queues import empty
 
@@ -24,6 +26,7 @@ class Program:
         self.app = app = rota.App(settings=rota.Settings(dsn=dsn))
         self.jobs, self.broken = app.jobs, True
         self.drain = lambda: drain(app)
+        self.memory = None
 
         @app.task(max_tries=1)
         async def load(path: str) -> UUID:
@@ -59,6 +62,14 @@ class Program:
     async def add(self, task: str = "load", path: str = "bad", **options) -> UUID:
         return (await self.app.enqueue(task, {} if task in ("trip", "order", "flow") else {"path": path}, **options)).id
 
+    async def add_schedule(self, name: str) -> None:
+        """Stores a schedule and its next run, as a starting worker does."""
+        schedule = PutPeriodic(name, Declared("every 86400 s", 0), datetime.now(UTC) + timedelta(days=1), None)
+        if self.memory is None:
+            await Store(await self.app.database()).put_pass(schedule)
+        else:
+            self.memory._store.put_pass(schedule, now=self.memory.clock())
+
     async def ids(self, **conditions) -> list[UUID]:
         found = [job.id for job in await self.jobs.list(**conditions)]
         assert await self.jobs.count(**conditions) == len(found)
@@ -75,6 +86,7 @@ async def program(target, monkeypatch) -> AsyncIterator[Program]:
     if target is None:
         with in_memory(program.app) as queue:
             program.drain = queue.drain
+            program.memory = queue
             yield program
         return
     async with program.app:
@@ -173,6 +185,18 @@ async def test_a_cancellation_can_include_children(program: Program) -> None:
     assert await jobs.cancel(children=True, reason="Closed", **mine) == JobChanges([of_ended, left], {})
     assert (await program.app.status(left)).error == "Closed"
     assert await program.ids(state="queued") == [of_foreign, foreign]
+
+
+async def test_a_cancellation_spares_the_next_run_of_a_schedule_unless_it_is_named(program: Program) -> None:
+    jobs = program.jobs
+    await program.add_schedule("report")
+    await program.add_schedule("backup")
+    (report,), (backup,) = await program.ids(task="report"), await program.ids(task="backup")
+    job = await program.add()
+
+    assert await jobs.cancel(state="queued") == JobChanges([job], {})
+    assert await jobs.cancel(task="report") == JobChanges([report], {})
+    assert await jobs.cancel(ids=[backup]) == JobChanges([backup], {})
 
 
 async def test_the_arguments_of_a_celery_task_are_found_by_name(program: Program) -> None:

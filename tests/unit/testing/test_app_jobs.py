@@ -11,10 +11,6 @@ from rota.testing import in_memory
 app = rota.App(settings=rota.Settings())
 
 
-@app.cron("0 3 * * *")
-def report() -> None: ...
-
-
 @pytest.mark.parametrize("method", ["list", "count", "retry", "cancel"])
 async def test_a_missing_value_never_widens_a_filter(method: str) -> None:
     missing = [
@@ -52,14 +48,6 @@ async def test_a_missing_value_never_widens_a_filter(method: str) -> None:
 def test_invalid_arguments(method: str, arguments: dict, message: str) -> None:
     with in_memory(app), pytest.raises(rota.SettingsError, match=message):
         getattr(app.sync.jobs, method)(**arguments)
-
-
-def test_cancel_spares_a_schedule_unless_it_is_named() -> None:
-    with in_memory(app, schedules=True):
-        job = app.sync.enqueue("load")
-        assert app.sync.jobs.cancel(state="queued").changed == [job.id]
-        (run,) = app.sync.jobs.list(state="queued")
-        assert app.sync.jobs.cancel(task=report).changed == [run.id]
 
 
 def test_a_program_keeps_its_own_attribute_jobs() -> None:
