@@ -1,4 +1,4 @@
--- Ends jobs as done, failed or cancelled, fenced by epoch. It runs for nearly every job, so it has no logic for
+-- Ends jobs as done, failed or cancelled, fenced by epoch. It runs for every job with a result, so it has no logic for
 -- requeueing: that is in release.sql. A job that succeeds on its first run gets no row in tries.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 outcomes text[] (done|failed|cancelled), $4 errors
 --   text[], $5 results jsonb[], $6 progress jsonb[], $7 now timestamptz or null, $8 values for tries.ended text[],
