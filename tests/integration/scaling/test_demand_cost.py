@@ -1,6 +1,6 @@
 """`rota.demand` reads few pages, whatever the queue contains and whatever the statistics say.
 
-Set ROTA_DEV_DEMAND_JOBS=1000000 and pass `-s` to measure the figures of docs/operations/autoscaling.md.
+Set ROTA_DEV_DEMAND_JOBS=1000000 and pass `-s` to print its times with a million jobs.
 """
 
 import os

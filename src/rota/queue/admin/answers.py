@@ -36,7 +36,7 @@ class JobChanges(Record, frozen=True):
         changed: The jobs that were queued again, cancelled or asked to stop, newest first. They include children
             and dependents.
         skipped: The jobs that were left unchanged, each with its reason, such as `key_held` or `needs_choice`. See
-            docs/guide/managing-jobs.md.
+            docs/reference/administration.md.
     """
 
     changed: list[JobId]

@@ -1,4 +1,4 @@
--- Deletes what has expired or was abandoned. docs/operations/retention.md lists the times.
+-- Deletes what has expired or was abandoned. docs/reference/database.md lists the times.
 -- Parameters: $1 the most chords, messages and values, of each integer.
 -- Rows: one: removed bigint (the largest of those three numbers).
 -- Locks: the rows; those three FOR UPDATE SKIP LOCKED.
