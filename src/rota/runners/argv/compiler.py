@@ -32,9 +32,16 @@ from rota.runners.argv.windows_names import check_windows_names
 Tool = Literal["ffmpeg", "ffprobe"]
 
 _FRAME_MODES = {
-    "0": "passthrough", "1": "cfr", "2": "vfr", "-1": "auto",
-    "passthrough": "passthrough", "cfr": "cfr", "vfr": "vfr", "auto": "auto", "drop": "drop",
-}  # fmt: skip
+    "0": "passthrough",
+    "1": "cfr",
+    "2": "vfr",
+    "-1": "auto",
+    "passthrough": "passthrough",
+    "cfr": "cfr",
+    "vfr": "vfr",
+    "auto": "auto",
+    "drop": "drop",
+}
 
 _HELP_TOPIC = re.compile(r"long|full|(?:decoder|encoder|demuxer|muxer|filter|bsf|protocol)=[\w.-]+", re.ASCII)
 _HELP = frozenset({"-h", "-?", "-help", "--help"})

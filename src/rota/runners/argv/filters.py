@@ -23,9 +23,20 @@ from rota.runners.argv.tables.formats import DEMUXER_NAMES, DEMUXERS, STILL_EXTE
 from rota.runners.argv.values import check_value
 
 Role = Literal[
-    "read", "image", "media", "subtitles", "folder", "write", "report", "numbered", "font", "charset", "models",
-    "commands", "refuse",
-]  # fmt: skip
+    "read",
+    "image",
+    "media",
+    "subtitles",
+    "folder",
+    "write",
+    "report",
+    "numbered",
+    "font",
+    "charset",
+    "models",
+    "commands",
+    "refuse",
+]
 
 
 def _parse_table(table: str) -> Mapping[str, frozenset[str]]:

@@ -19,9 +19,7 @@ _SWITCHES = words("""
     show_library_versions show_versions show_pixel_formats show_private_data private count_frames count_packets
     bitexact find_stream_info analyze_frames sections
     """)
-_NO_INPUT_NEEDED = frozenset({
-    "show_program_version", "show_library_versions", "show_versions", "show_pixel_formats", "sections",
-})  # fmt: skip
+_NO_INPUT_NEEDED = words("show_program_version show_library_versions show_versions show_pixel_formats sections")
 """Options that describe the program itself, and so need no input."""
 
 _NEGATED = words("""

@@ -44,11 +44,16 @@ _IMAGE_PATH_BYTES_MAX = 1000
 
 _JPEG_EXTENSIONS = words("jpg jpeg jps mpo")
 
-_SAME_SIGNATURE = tuple(
-    words(names)
-    for names in ("png_pipe apng", "jpeg_pipe jpegls_pipe mjpeg", "gif gif_pipe", "webp_pipe webp_anim",
-                  "wav spdif dts", "mp3 aac", "ac3 eac3", "flv live_flv")
-)  # fmt: skip
+_SAME_SIGNATURE = (
+    words("png_pipe apng"),
+    words("jpeg_pipe jpegls_pipe mjpeg"),
+    words("gif gif_pipe"),
+    words("webp_pipe webp_anim"),
+    words("wav spdif dts"),
+    words("mp3 aac"),
+    words("ac3 eac3"),
+    words("flv live_flv"),
+)
 """Groups of demuxers that ffmpeg chooses from for files that start alike."""
 
 _WEAK_SIGNATURE = words("aac ac3 dts eac3 h264 hevc mp3 mpeg mpegvideo")

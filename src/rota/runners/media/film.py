@@ -100,9 +100,12 @@ def film_of(probed: Mapping[str, Any], gaps_s: Mapping[int, float] | None = None
         return Film(duration_s, stated_s, sound_s=sound_s)
     picture_s = seconds(video.get("duration"))
     picture = Picture(
-        duration_s if picture_s is None else picture_s, (video.get("width", 0), video.get("height", 0)),
-        shown_size(video), _is_rotated(video), (gaps_s or {}).get(video.get("index", 0)),
-    )  # fmt: skip
+        duration_s=duration_s if picture_s is None else picture_s,
+        stored=(video.get("width", 0), video.get("height", 0)),
+        shown=shown_size(video),
+        is_rotated=_is_rotated(video),
+        gap_s=(gaps_s or {}).get(video.get("index", 0)),
+    )
     return Film(duration_s, stated_s, picture, sound_s=sound_s)
 
 

@@ -143,10 +143,13 @@ class Sandbox:
         options: dict[str, object] = {
             "env": dict(ENVIRONMENT),
             "limits": {
-                "core": 0, "cpu": limits.cpu_s, "file": limits.file_bytes, "files": limits.open_files,
+                "core": 0,
+                "cpu": limits.cpu_s,
+                "file": limits.file_bytes,
+                "files": limits.open_files,
                 "memory": limits.memory_bytes,
             },
-        }  # fmt: skip
+        }
         if SandboxLayer.BUBBLEWRAP in self.layers and self.bubblewrap is not None:
             options["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.layers else None
             command = [*self._bubblewrap_command(self.bubblewrap, installed, folder), *argv]
@@ -169,10 +172,8 @@ class Sandbox:
         loaders = [loader for loader in installed.loaders if not _in_system_folder(loader)]
         paths = (*SYSTEM_FOLDERS, *HARDWARE_FOLDERS, installed.path, *installed.reads, *loaders)
         shared = [word for path in paths for word in ("--ro-bind-try", path, posixpath.normpath(path))]
-        return [
-            bubblewrap, "--unshare-user", "--unshare-all", "--die-with-parent", "--new-session", "--cap-drop", "ALL",
-            "--proc", "/proc", "--dev", "/dev", *shared, "--bind", folder, SESSION_MOUNT,
-            "--remount-ro", "/", "--chdir", SESSION_MOUNT, "--clearenv",
-            *(word for name, value in ENVIRONMENT.items() for word in ("--setenv", name, value)),
-            "--", installed.path,
-        ]  # fmt: skip
+        environment = [word for name, value in ENVIRONMENT.items() for word in ("--setenv", name, value)]
+        isolation = ["--unshare-user", "--unshare-all", "--die-with-parent", "--new-session", "--cap-drop", "ALL"]
+        mounts = ["--proc", "/proc", "--dev", "/dev", *shared, "--bind", folder, SESSION_MOUNT, "--remount-ro", "/"]
+        process = ["--chdir", SESSION_MOUNT, "--clearenv", *environment, "--", installed.path]
+        return [bubblewrap, *isolation, *mounts, *process]

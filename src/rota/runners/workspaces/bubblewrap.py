@@ -31,11 +31,9 @@ def run_arguments(
         limits: The container's limits.
         program: The command.
     """
-    arguments = [
-        "--unshare-all", "--unshare-user", "--disable-userns", "--uid", str(USER_ID), "--gid", str(USER_ID),
-        "--cap-drop", "ALL", "--as-pid-1", "--die-with-parent", "--clearenv",
-        "--hostname", "workspace",
-    ]  # fmt: skip
+    arguments = ["--unshare-all", "--unshare-user", "--disable-userns"]
+    arguments += ["--uid", str(USER_ID), "--gid", str(USER_ID), "--cap-drop", "ALL"]
+    arguments += ["--as-pid-1", "--die-with-parent", "--clearenv", "--hostname", "workspace"]
     if not limits.low_priority:  # Otherwise it stays in the launcher's session, which has no terminal either.
         arguments.append("--new-session")
     for name, target in sorted(entries.items()):
@@ -46,9 +44,9 @@ def run_arguments(
         arguments += ["--ro-bind-try", path, path]
     for controller, group in cgroups.items():
         arguments += ["--ro-bind", group, f"/sys/fs/cgroup/{controller}".rstrip("/")]
-    return [
-        *arguments, "--proc", "/proc", "--dev", "/dev",
-        "--size", str(limits.shm_bytes), "--tmpfs", "/dev/shm",  # noqa: S108 - inside the container
-        "--size", str(limits.tmp_bytes), "--tmpfs", "/tmp",  # noqa: S108
-        "--bind", folder, WORKSPACE, "--remount-ro", "/dev", "--remount-ro", "/", "--chdir", WORKSPACE, "--", *program,
-    ]  # fmt: skip
+    arguments += ["--proc", "/proc", "--dev", "/dev"]
+    arguments += ["--size", str(limits.shm_bytes), "--tmpfs", "/dev/shm"]  # noqa: S108 - inside the container
+    arguments += ["--size", str(limits.tmp_bytes), "--tmpfs", "/tmp"]  # noqa: S108
+    arguments += ["--bind", folder, WORKSPACE]
+    arguments += ["--remount-ro", "/dev", "--remount-ro", "/"]
+    return [*arguments, "--chdir", WORKSPACE, "--", *program]

@@ -19,8 +19,13 @@ LOW_SHARES: Final = 102
 LOW_WEIGHT: Final = 10
 """A tenth of the default CPU share, in cgroup v1 and v2."""
 COUNTER_FILES: Final = (
-    "pids.events", "memory.events", "cpu.stat", "pids/pids.events", "memory/memory.oom_control", "cpuacct/cpuacct.usage"
-)  # fmt: skip
+    "pids.events",
+    "memory.events",
+    "cpu.stat",
+    "pids/pids.events",
+    "memory/memory.oom_control",
+    "cpuacct/cpuacct.usage",
+)
 CPU_QUOTA_FILES: Final = ("cpu.max", "cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us")
 SWAP_FILES: Final = frozenset({"memory.swap.max", "memory.memsw.limit_in_bytes", "memory.swappiness"})
 """A kernel without swap accounting lacks these."""
@@ -55,10 +60,15 @@ def counters_of(files: Mapping[str, str]) -> Counters:
         return int(found[1]) if found else None
 
     cpu_us, cpu_ns = number("usage_usec ", "cpu.stat"), number("", "cpuacct/cpuacct.usage")
+    cpu_s = None
+    if cpu_us is not None:
+        cpu_s = cpu_us / 1e6
+    elif cpu_ns is not None:
+        cpu_s = cpu_ns / 1e9
     return Counters(
         refused_forks=number("max ", "pids.events", "pids/pids.events") or 0,
         oom_kills=number("oom_kill ", "memory.events", "memory/memory.oom_control") or 0,
-        cpu_s=cpu_us / 1e6 if cpu_us is not None else cpu_ns / 1e9 if cpu_ns is not None else None,
+        cpu_s=cpu_s,
     )
 
 

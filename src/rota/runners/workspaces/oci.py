@@ -100,19 +100,35 @@ def run_arguments(
     """Returns the arguments that run `program` in a new container. Raises `Unusable` if `folder` cannot be mounted."""
     if ":" in folder:
         raise Unusable(f"{engine.name} cannot mount a folder with a colon in its path. Change runner_scratch.")
-    return [
-        "run", "--rm", "--interactive", "--sig-proxy=false", "--pull=never", f"--name={name}", f"--label={LABEL}=1",
-        "--log-driver=none", "--no-healthcheck", "--init=false", f"--hostname={HOST_NAME}",
-        "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--user={}:{}".format(*engine.user),
-        "--network=none", "--ipc=private",
-        f"--pids-limit={limits.pids}", f"--cpus={min(limits.cpus, engine.cpus_max):.2f}",
-        f"--memory={limits.memory_bytes}", f"--memory-swap={limits.memory_bytes}",
-        f"--tmpfs=/tmp:rw,exec,nosuid,nodev,mode=1777,size={limits.tmp_bytes}", f"--shm-size={limits.shm_bytes}",
-        f"--volume={folder}:{WORKSPACE}:{'rw,Z' if engine.selinux else 'rw'}", f"--workdir={WORKSPACE}",
-        *([f"--cpu-shares={LOW_SHARES}"] if limits.low_priority else []),
-        *engine.run_options,
-        f"--entrypoint={program[0]}", image, *program[1:],
-    ]  # fmt: skip
+    user, group = engine.user
+    mount_options = "rw,Z" if engine.selinux else "rw"
+    arguments = ["run", "--rm", "--interactive", "--sig-proxy=false", "--pull=never"]
+    arguments += [f"--name={name}", f"--label={LABEL}=1"]
+    arguments += ["--log-driver=none", "--no-healthcheck", "--init=false", f"--hostname={HOST_NAME}"]
+    isolation = [
+        "--read-only",
+        "--cap-drop=ALL",
+        "--security-opt=no-new-privileges",
+        f"--user={user}:{group}",
+        "--network=none",
+        "--ipc=private",
+    ]
+    resources = [
+        f"--pids-limit={limits.pids}",
+        f"--cpus={min(limits.cpus, engine.cpus_max):.2f}",
+        f"--memory={limits.memory_bytes}",
+        f"--memory-swap={limits.memory_bytes}",
+    ]
+    mounts = [
+        f"--tmpfs=/tmp:rw,exec,nosuid,nodev,mode=1777,size={limits.tmp_bytes}",
+        f"--shm-size={limits.shm_bytes}",
+        f"--volume={folder}:{WORKSPACE}:{mount_options}",
+        f"--workdir={WORKSPACE}",
+    ]
+    arguments += [*isolation, *resources, *mounts]
+    if limits.low_priority:
+        arguments.append(f"--cpu-shares={LOW_SHARES}")
+    return [*arguments, *engine.run_options, f"--entrypoint={program[0]}", image, *program[1:]]
 
 
 def remove_arguments(engine: Engine, names: Sequence[str]) -> list[str]:
@@ -148,7 +164,12 @@ def _podman(facts: Any, host: Host) -> Engine:
     if rootless:
         user, owner = (USER_ID, USER_ID), None
         options.append(f"--userns=keep-id:uid={USER_ID},gid={USER_ID}")
-    mode = "vm" if not host.linux else "rootless" if rootless else "rootful"
+    if not host.linux:
+        mode = "vm"
+    elif rootless:
+        mode = "rootless"
+    else:
+        mode = "rootful"
     # The shared folders of a virtual machine cannot be relabelled, and already have a label that containers may use.
     selinux = bool(server["security"].get("selinuxEnabled")) and host.linux
     version = str(facts["version"]["Version"])

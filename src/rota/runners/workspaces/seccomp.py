@@ -21,9 +21,13 @@ _REFUSED: Final = {
 _HIDDEN: Final = {"clone3": (435, 435), "io_uring_setup": (425, 425)}
 """A filter cannot inspect what these do. They fail with ENOSYS, and programs then use older calls."""
 _HIDDEN_WITHOUT_CGROUPS: Final = {
-    "sched_setaffinity": (203, 122), "memfd_create": (319, 279), "memfd_secret": (447, 447), "shmget": (29, 194),
-    "msgget": (68, 186), "semget": (64, 190),
-}  # fmt: skip
+    "sched_setaffinity": (203, 122),
+    "memfd_create": (319, 279),
+    "memfd_secret": (447, 447),
+    "shmget": (29, 194),
+    "msgget": (68, 186),
+    "semget": (64, 190),
+}
 """These would undo the CPU affinity, or allocate memory that belongs to no process."""
 _SOCKET_FAMILIES: Final = (1, 2, 10, 16)
 """UNIX, IPv4, IPv6 and netlink. A network namespace does not confine all other families, such as vsock."""

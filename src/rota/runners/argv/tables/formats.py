@@ -45,9 +45,16 @@ xmd xmv xvag yop
 DEMUXERS = words(_CONTAINERS) | words(_RAW) | words(_STILLS) | words(_ON_REQUEST)
 
 DEMUXER_NAMES: Mapping[str, str] = {
-    "matroska,webm": "matroska", "mkv": "matroska", "webm": "matroska",
-    "mov,mp4,m4a,3gp,3g2,mj2": "mov", "mp4": "mov", "m4a": "mov", "3gp": "mov", "3g2": "mov", "mj2": "mov",
-}  # fmt: skip
+    "matroska,webm": "matroska",
+    "mkv": "matroska",
+    "webm": "matroska",
+    "mov,mp4,m4a,3gp,3g2,mj2": "mov",
+    "mp4": "mov",
+    "m4a": "mov",
+    "3gp": "mov",
+    "3g2": "mov",
+    "mj2": "mov",
+}
 """The aliases of demuxers."""
 
 PROBED = ",".join(sorted(DEMUXERS - words(_ON_REQUEST) - {"image2pipe"}))
@@ -288,7 +295,7 @@ STILL_EXTENSIONS = words(
     bmp dpx exr gif jls jpeg jpg jxl ljpg pam pbm pcx pfm pgm pgmyuv png ppm sgi tga tif tiff jp2 j2c j2k xwd sun ras
     webp qoi avif hdr pnm jps mpo xbm xpm dds
     """
-)  # fmt: skip
+)
 
 BITSTREAM_FILTERS = words("""
     aac_adtstoasc ahx_to_mp2 apv_metadata av1_frame_merge av1_frame_split av1_metadata chomp dca_core dovi_rpu

@@ -215,9 +215,15 @@ class Journal:
 
     async def _append(self, path: str, blob: Transferred, data: bytes | None, **more: Any) -> int:
         entry = Entry(
-            sequence=len(self._entries), path=path, kind="write", sha256=blob.sha256, bytes=blob.bytes,
-            blob_key=self.next_blob_key, recorded_at=stamp(time.time()), **more,
-        )  # fmt: skip
+            sequence=len(self._entries),
+            path=path,
+            kind="write",
+            sha256=blob.sha256,
+            bytes=blob.bytes,
+            blob_key=self.next_blob_key,
+            recorded_at=stamp(time.time()),
+            **more,
+        )
         self._unsaved = (entry, data)
         await self.flush()
         return entry.sequence
@@ -294,9 +300,13 @@ class Journal:
 
     def _marker(self, entries: int) -> Marker:
         return Marker(
-            writer=self._writer, iteration=self._iteration, queue=self._queue, entries=entries, used_at=time.time(),
+            writer=self._writer,
+            iteration=self._iteration,
+            queue=self._queue,
+            entries=entries,
+            used_at=time.time(),
             restarted_at=self.restarted_at,
-        )  # fmt: skip
+        )
 
 
 def measure(content: bytes) -> Transferred:

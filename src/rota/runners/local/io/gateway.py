@@ -67,11 +67,16 @@ class LocalGateway(GatewayClient):
         """See `GatewayClient.create`. Raises the errors of `LocalHost.require` if this machine cannot run the job."""
         new = api.new_job(self._validated(body, api.CreateJob, urls=False))
         assign = Assign(
-            job_type=new.job_type, lease_epoch=1, job_token="", attempt=1, timeout_sec=new.timeout_s,
+            job_type=new.job_type,
+            lease_epoch=1,
+            job_token="",
+            attempt=1,
+            timeout_sec=new.timeout_s,
             limits=Limits(max_output_bytes=new.output_bytes_max, idle_timeout_sec=new.idle_s),
             requires=needs_of(new).requires,
-            spec=dict(new.spec), org_id=new.org_id,
-        )  # fmt: skip
+            spec=dict(new.spec),
+            org_id=new.org_id,
+        )
         await self._host.require(assign)
         key = new.idempotency_key
         if key not in self._by_key:

@@ -105,9 +105,12 @@ class LocalJob:
         match event:
             case events.OpProgressed():
                 self._progress = {
-                    "opId": event.op_id, "stage": event.stage, "percent": event.percent, "detail": event.detail,
+                    "opId": event.op_id,
+                    "stage": event.stage,
+                    "percent": event.percent,
+                    "detail": event.detail,
                     "outputTail": event.output_tail and ops.plain(event.output_tail),
-                }  # fmt: skip
+                }
             case events.OpEnded() if self._op is not None and not self._outcome.done():
                 answered, self._op = self._op, None
                 answered.set_result(event.answer)

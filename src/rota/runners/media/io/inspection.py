@@ -237,9 +237,14 @@ async def _run(
     compiled = await asyncio.to_thread(compile_argv, tool, argv, SessionFolder(folder))
     stderr = HeadTailBuffer(head_bytes=0, tail_bytes=OUTPUT_BYTES_MAX)
     result = await tools.run(
-        tool, compiled.argv, folder=folder, timeout_s=timeout_s, bytes_left=lambda: ROOM_BYTES,
-        stdout=stdout, stderr=stderr.write,
-    )  # fmt: skip
+        tool,
+        compiled.argv,
+        folder=folder,
+        timeout_s=timeout_s,
+        bytes_left=lambda: ROOM_BYTES,
+        stdout=stdout,
+        stderr=stderr.write,
+    )
     if is_crash(result.exit_code):
         raise _unverified(f"{tool} crashed with signal {signal_of(result.exit_code)}. {last_line(stderr.tail)}")
     return result.exit_code, stderr.tail

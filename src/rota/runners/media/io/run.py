@@ -101,9 +101,11 @@ class ToolRunner:
             tool, argv, folder=folder, limits=limits, stdout=stdout, stderr=on_stderr, fd3=fd3
         ) as running:
             await supervise(
-                running.exited, timeout_s=timeout_s, bytes_left=bytes_left,
+                running.exited,
+                timeout_s=timeout_s,
+                bytes_left=bytes_left,
                 sample=lambda: self._check_usage(running, on_usage),
-            )  # fmt: skip
+            )
         duration_ms = round((time.monotonic() - started_at) * 1000)
         code = self._exit_code(tool, running)
         if signal_of(code) == FILE_SIZE_SIGNAL:
@@ -155,9 +157,11 @@ class ToolRunner:
         # ffmpeg and the allocator size their threads and arenas by the machine's CPUs, whatever the CPU quota is.
         machine_cpus = min(os.cpu_count() or 1, CPUS_MAX)
         return Limits(
-            cpu_s=cpu_limit_s(timeout_s), file_bytes=file_bytes, low_priority=self._is_low_priority,
+            cpu_s=cpu_limit_s(timeout_s),
+            file_bytes=file_bytes,
+            low_priority=self._is_low_priority,
             memory_bytes=self._memory_bytes_max + MAPPED_BYTES + machine_cpus * MAPPED_BYTES_PER_CPU,
-        )  # fmt: skip
+        )
 
     @contextlib.asynccontextmanager
     async def _start(

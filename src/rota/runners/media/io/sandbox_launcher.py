@@ -129,7 +129,11 @@ def _landlock(options: "dict[str, list[str]]") -> None:
         raise OSError("Landlock is not available")
     rights = _RIGHTS_BY_ABI.get(abi, _ALL_RIGHTS)
     attributes = struct.pack("QQQ", rights, 3 if abi >= 4 else 0, 3 if abi >= 6 else 0)
-    size = 24 if abi >= 6 else 16 if abi >= 4 else 8
+    size = 8
+    if abi >= 4:
+        size += 8  # the network rights
+    if abi >= 6:
+        size += 8  # the scopes
     ruleset = _call(_libc.syscall, _LANDLOCK_CREATE, attributes, ctypes.c_size_t(size), 0)
     granted = {
         "read": _READ | _LIST,

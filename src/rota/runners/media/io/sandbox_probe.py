@@ -80,9 +80,13 @@ def _lacks() -> tuple[str, ...]:
     """Returns the protections that the launcher leaves out on this system."""
     try:
         output = subprocess.run(  # noqa: S603 - our own launcher
-            [_without_layers().python, "-I", "-S", LAUNCHER, "--lacks"], env={}, stdin=subprocess.DEVNULL,
-            capture_output=True, timeout=PROBE_TIMEOUT_S, check=True,
-        ).stdout  # fmt: skip
+            [_without_layers().python, "-I", "-S", LAUNCHER, "--lacks"],
+            env={},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=PROBE_TIMEOUT_S,
+            check=True,
+        ).stdout
         return tuple(json.loads(output))
     except (OSError, ValueError, subprocess.SubprocessError):
         return ()  # A launcher that fails runs no command either.
@@ -94,9 +98,13 @@ def _installation(program: Path | str) -> Installation:
     with contextlib.suppress(OSError, ValueError, struct.error, subprocess.SubprocessError):
         if loader := _loader_of(path):
             listing = subprocess.run(  # noqa: S603 - the loader of a program of the settings
-                [loader, "--list", path], env={}, stdin=subprocess.DEVNULL, capture_output=True,
-                timeout=PROBE_TIMEOUT_S, check=False,
-            ).stdout  # fmt: skip
+                [loader, "--list", path],
+                env={},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=PROBE_TIMEOUT_S,
+                check=False,
+            ).stdout
     return installation_of(path, os.fsdecode(listing))
 
 
@@ -122,9 +130,14 @@ def _failure(sandbox: Sandbox, program: Path | str) -> str | None:
     try:
         with tempfile.TemporaryDirectory(prefix="rota-sandbox-") as folder:
             done = subprocess.run(  # noqa: S603 - our own launcher and a program of the settings
-                sandbox.command(str(program), ["-version"], folder=folder, limits=_LIMITS), cwd=folder, env={},
-                stdin=subprocess.DEVNULL, capture_output=True, timeout=PROBE_TIMEOUT_S, check=False,
-            )  # fmt: skip
+                sandbox.command(str(program), ["-version"], folder=folder, limits=_LIMITS),
+                cwd=folder,
+                env={},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=PROBE_TIMEOUT_S,
+                check=False,
+            )
     except subprocess.TimeoutExpired:
         return f"it does not print its version within {PROBE_TIMEOUT_S:g} s"
     except OSError as error:

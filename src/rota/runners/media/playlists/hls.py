@@ -111,9 +111,11 @@ class _Reader:
         before = _LAST_NUMBER.sub(lambda found: f"{int(found[0]) - 1:0{len(found[0])}}", self._first)
         has_dropped = self._sequence > 0 and "#EXT-X-ENDLIST" in self._tags and "#EXT-X-BYTERANGE" not in self._tags
         return Playlist(
-            (rendition,) if self._parts else (), tuple(dict.fromkeys(self._playlists)), tuple(self._extras),
+            renditions=(rendition,) if self._parts else (),
+            playlists=tuple(dict.fromkeys(self._playlists)),
+            extras=tuple(self._extras),
             dropped=before if has_dropped else None,
-        )  # fmt: skip
+        )
 
 
 def _span_of(text: str, next_offset: int) -> tuple[int, int]:

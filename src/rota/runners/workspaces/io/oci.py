@@ -86,9 +86,13 @@ class _Launch:
         self.folder.stat()  # Docker would create a missing folder.
         try:
             arguments = oci.run_arguments(
-                self.runtime.engine, name=self.name, image=self.runtime.image.id_in(self.runtime.name),
-                folder=str(self.folder), limits=self.limits, program=PROGRAM,
-            )  # fmt: skip
+                self.runtime.engine,
+                name=self.name,
+                image=self.runtime.image.id_in(self.runtime.name),
+                folder=str(self.folder),
+                limits=self.limits,
+                program=PROGRAM,
+            )
         except Unusable as error:
             raise unavailable(str(error)) from None
         return self.runtime.command(arguments)

@@ -35,9 +35,17 @@ async def run_program(argv: Sequence[str]) -> Output:
     """Runs a command to its end. A cancellation does not interrupt it, which could leave an engine's state broken."""
     try:
         done = await asyncio.to_thread(
-            subprocess.run, argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", cwd="/",
-            timeout=TIMEOUT_S, start_new_session=True, check=False,
-        )  # fmt: skip
+            subprocess.run,
+            argv,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            cwd="/",
+            timeout=TIMEOUT_S,
+            start_new_session=True,
+            check=False,
+        )
     except subprocess.TimeoutExpired:
         return Output("", f"it does not answer within {TIMEOUT_S:g} s")
     except OSError as error:

@@ -15,8 +15,12 @@ NODE_MAJOR_MIN: Final = 18
 INSTALL_NODE: Final = f"Install Node.js {NODE_MAJOR_MIN} or later with npm, such as with `apt install nodejs npm`."
 SYSTEM_PATH: Final = "/usr/bin:/bin"
 # Distributions move parts of Node.js and of npm into these folders, and compile the paths into the program.
-_SHARED_NODE_FOLDERS: Final = ("usr/share/nodejs", "usr/lib/nodejs", "usr/lib/node_modules/cjs-module-lexer",
-                               "usr/lib/node_modules/undici")  # fmt: skip
+_SHARED_NODE_FOLDERS: Final = (
+    "usr/share/nodejs",
+    "usr/lib/nodejs",
+    "usr/lib/node_modules/cjs-module-lexer",
+    "usr/lib/node_modules/undici",
+)
 _NPM_UNUSED: Final = shutil.ignore_patterns("man", "npmrc", ".npmrc", "__pycache__")
 
 
