@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv
-from rota.runners.argv.syntax.graph import emit, parse, parse_options
+from rota.runners.argv.syntax.graph import emit, parse
 from rota.runners.argv.syntax.tokens import Cursor, escape, read_token
 from tests.runners.sessions import found_tools, run
 
@@ -231,21 +231,3 @@ def test_ffmpeg_parses_values_as_the_gate_does(tmp_path: Path) -> None:
         for text in (graph, again):
             shown = run(ffprobe, ["-v", "error", "-f", "lavfi", "-i", text, *show], tmp_path)
             assert [shown.stdout.decode().removesuffix("\n")] == ours, (spelling, shown.stderr)
-
-
-def test_a_positional_option_may_not_follow_a_named_one() -> None:
-    assert [option.key for option in parse_options("1:w=2:3")] == [None, "w", None]
-    with pytest.raises(ArgvNotAllowed, match="follows a named option"):
-        compile_argv("ffmpeg", ["-i", "in.mp4", "-vf", "scale=w=1:2", "o.mp4"], SESSION)
-
-
-def test_an_empty_value_is_preserved() -> None:
-    for spelling, written in (
-        ("curves=' '", r"curves=\'\'"),
-        ("curves=a:' '", r"curves=a:\'\'"),
-        ("curves=:a", r"curves=\'\':a"),
-        ("curves=a:", "curves=a"),
-        ("curves=", "curves"),
-    ):
-        assert emit(parse(spelling, argument="graph")) == written
-        assert emit(parse(written, argument="graph")) == written

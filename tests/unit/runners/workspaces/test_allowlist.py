@@ -1,20 +1,9 @@
-"""The pure rules of workspace ops: the allowlist, host paths, and the output of commands."""
+"""The commands that `exec` and `render` may run."""
 
 import pytest
 
-from rota.runners import ops
-from rota.runners.codes import JobType
-from rota.runners.failures import OpFailure
 from rota.runners.workspaces.allowlist import exec_argv, render_argv
-from rota.runners.workspaces.command_output import CommandOutput
-from rota.runners.workspaces.job_spec import Template, template_of
-from rota.runners.workspaces.paths import workspace_path
-
-
-def code_of(function, *args):
-    with pytest.raises(OpFailure) as raised:
-        function(*args)
-    return raised.value.error.code
+from tests.unit.runners.workspaces.failures import code_of
 
 
 @pytest.mark.parametrize(
@@ -87,52 +76,3 @@ def test_a_render_cannot_pass_flags_in_place_of_names_or_what_no_program_can_rec
         ("Main", ["é" * 60_000]),
     ]:
         assert code_of(render_argv, composition, "a.mp4", args) == "invalid_args"
-
-
-def test_a_canonical_path_is_accepted_again():
-    assert workspace_path(workspace_path("./-a//b")) == "-a/b"
-    assert code_of(workspace_path, "./~/a") == "invalid_path"
-
-
-def test_a_spec_without_a_template_asks_for_any_version_of_the_default():
-    for spec in ({}, {"template": None}, {"template": {}}, {"template": {"name": "", "version": ""}}):
-        assert template_of(spec) == Template(name="canvas")
-
-
-@pytest.mark.parametrize(
-    ("chunks", "counted"),
-    [
-        ([b"Rendered 3/30\nRendered 4/30, time remaining: 2s\n"], (4, 30)),
-        ([b"Rendered 3/3", b"0\r"], (3, 30)),
-        ([b"Rendered 3/3"], None),
-        ([b"\x1b[32m5/30\x1b[39m\nother\n"], (5, 30)),
-        ([b"> render Main --scale=1/2\n", b"2026/01/02 out/1/2.png 0/0 9/2\n"], None),
-    ],
-)
-def test_progress_is_the_last_count_in_the_output(chunks, counted):
-    output = CommandOutput()
-    for chunk in chunks:
-        output.write(output.stdout, chunk)
-    assert output.counted == counted
-
-
-@pytest.mark.parametrize("empty", [{}, {"args": None, "timeoutSec": None}])
-def test_an_empty_list_or_a_zero_timeout_may_be_absent_or_null(empty):
-    assert ops.args_of(JobType.REMOTION, "exec", {"command": "npm"} | empty) == ops.ExecArgs("npm", (), 0)
-    render = {"compositionId": "Main", "putUrl": "https://objects.invalid/1", "outputName": "a.mp4"}
-    assert ops.args_of(JobType.REMOTION, "render", render | empty).args == ()
-
-
-@pytest.mark.parametrize(
-    ("flags", "streams"),
-    [
-        ({"truncated": False}, (False, False)),
-        ({"truncated": True}, (True, True)),
-        ({"truncated": True, "stderrTruncated": True}, (False, True)),
-    ],
-)
-def test_a_single_truncated_flag_counts_for_both_streams(flags, streams):
-    result = ops.result_of(
-        JobType.REMOTION, "exec", {"exitCode": 0, "stdout": "", "stderr": "", "durationMs": 1} | flags
-    )
-    assert (result.stdout_truncated, result.stderr_truncated) == streams
