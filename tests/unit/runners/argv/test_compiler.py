@@ -4,6 +4,7 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv
+from rota.runners.argv.compiler import ELEMENT_BYTES_MAX, FILES_MAX
 from rota.runners.argv.tables.codecs import ENCODER_OF_CODEC, ENCODERS
 from tests.unit.runners.argv.commands import SESSION, compiled, refused
 
@@ -142,3 +143,69 @@ def test_oversized_commands_are_rejected() -> None:
 def test_an_existing_output_needs_a_decision_where_ffmpeg_would_ask(words, lacks):
     session = Listing(["in.mp4", "old.mp4", "old.png", "old.m3u8", "old%d.png"])
     assert compile_argv("ffmpeg", ["-i", "in.mp4", *words.split()], session).lacks_overwrite is lacks
+
+
+@pytest.mark.parametrize(("value", "mode"), [("1", "cfr"), ("2", "vfr"), ("-1", "auto"), ("drop", "drop")])
+def test_the_last_vsync_sets_the_frame_mode(value, mode):
+    out = compiled("-vsync", "0", "-vsync", value, "o.mp4")
+    assert out[-7:-5] == ["-fps_mode", mode]
+    assert out.count("-fps_mode") == 1
+
+
+def test_standard_input_is_always_disabled():
+    assert compiled("-stdin", "o.mp4") == compiled("-nostdin", "o.mp4") == compiled("o.mp4")
+    assert compiled("o.mp4")[0] == "-nostdin"
+
+
+def test_a_query_keeps_only_the_options_for_logging():
+    argv = ["-y", "-version", "-nostdin", "-v", "error"]
+    assert compile_argv("ffprobe", argv, SESSION).argv == ("-v", "error", "-version")
+
+
+@pytest.mark.parametrize(
+    ("option", "replacement"), [("-filter_script:v", "-filter:v"), ("-filter_complex_script", "-filter_complex")]
+)
+def test_a_filter_script_is_inlined(option, replacement):
+    result = compile_argv("ffmpeg", ["-i", "in.mp4", option, "g", "o.mp4"], Listing([], {"g": "hflip,\n vflip\n"}))
+    assert result.argv[result.argv.index(replacement) + 1] == "hflip,vflip"
+    assert sorted(result.reads) == ["g", "in.mp4"]
+
+
+@pytest.mark.parametrize(("value", "target"), [("-", "pipe:1"), ("pipe:", "pipe:1"), ("pipe:2", "pipe:2")])
+def test_only_a_report_may_go_to_a_standard_stream(value, target):
+    assert compiled("-progress", value, "o.mp4")[1:3] == ["-progress", target]
+    assert "must be a file in the session" in refused("-vstats_file", value, "o.mp4")
+
+
+@pytest.mark.parametrize(
+    ("options", "logs"), [([], ()), (["-pass", "1"], ("ffmpeg2pass",)), (["-pass", "1", "-passlogfile", "p"], ("p",))]
+)
+def test_a_pass_writes_the_default_log_unless_another_is_named(options, logs):
+    assert compile_argv("ffmpeg", ["-i", "in.mp4", *options, "o.mp4"], SESSION).writes == ("o.mp4", *logs)
+
+
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        ("-vsync 3 o.mp4", "must be passthrough"),
+        ("-pattern_type glob_sequence -i a.png o.mp4", "must be glob, sequence or none"),
+        ("-safe 2 -i in.mp4 o.mp4", "must be 0 or 1"),
+        ("-i pipe:0 o.mp4", "(input 1)"),
+        ("o.mp4 -ss 1 -dec 0:0", "not an option of a decoder"),
+    ],
+)
+def test_a_bad_option_is_rejected_with_its_reason(line, reason):
+    assert reason in refused(*line.split())
+
+
+def test_inputs_and_outputs_share_one_limit():
+    outputs = ["o.mp4"] * (FILES_MAX - 1)
+    assert compiled(*outputs).count("./o.mp4") == FILES_MAX - 1
+    assert "more than 256 inputs and outputs" in refused(*outputs, "o.mp4")
+
+
+def test_the_size_of_an_argument_is_counted_in_bytes():
+    longest = "€" * (ELEMENT_BYTES_MAX // 3) + "a" * (ELEMENT_BYTES_MAX % 3)
+    assert longest in compiled("-metadata", longest, "o.mp4")
+    assert "an argument has more than" in refused("-metadata", longest + "a", "o.mp4")
+    assert "more than 1,048,576 bytes" in refused(*["-metadata", longest] * 8, "o.mp4")

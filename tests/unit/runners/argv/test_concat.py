@@ -5,7 +5,9 @@ from pathlib import Path
 import pytest
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv import Listing, compile_argv
+from rota.runners.argv import Entry, Listing, compile_argv, concat
+from rota.runners.argv.concat import DEPTH_MAX, check_list, is_list
+from rota.runners.argv.files import FileAccess
 from rota.runners.media.io.session_folder import SessionFolder
 from tests.unit.runners.argv.commands import compiled_input, pinned
 
@@ -78,3 +80,38 @@ def test_a_list_is_parsed_as_ffmpeg_parses_it(line: str, right: bool) -> None:
     else:
         with pytest.raises(ArgvNotAllowed):
             compile_argv("ffmpeg", argv, session)
+
+
+HEADER = "ffconcat version 1.0\n"
+
+
+def reads_of(path, contents, files=("a.mp4",)):
+    access = FileAccess(Listing(files, contents))
+    check_list("-i", path, access)
+    return access.reads
+
+
+@pytest.mark.parametrize("entry", [None, Entry(kind="file"), Entry(kind="file", head=b"file a.mp4")])
+def test_a_file_is_a_list_only_if_it_is_known_to_start_with_the_header(entry):
+    assert not is_list("l.txt", entry)
+
+
+def test_entries_are_relative_to_their_list():
+    text = "\ufefffile a.mp4\nstream\nexact_stream_id 1\nfile 'e/b c.mp4'"
+    assert reads_of("d/l.txt", {"d/l.txt": text}, ["d/a.mp4", "d/e/b c.mp4"]) == ["d/a.mp4", "d/e/b c.mp4"]
+
+
+def test_lists_may_be_nested_up_to_the_limit():
+    lists = {f"{n}.txt": f"{HEADER}file {n + 1}.txt" for n in range(DEPTH_MAX)}
+    lists[f"{DEPTH_MAX}.txt"] = f"{HEADER}file a.mp4"
+    assert reads_of("1.txt", lists) == ["2.txt", "3.txt", "4.txt", "a.mp4"]
+    with pytest.raises(ArgvNotAllowed, match="nested more than 4 deep"):
+        reads_of("0.txt", lists)
+
+
+def test_only_files_count_towards_the_limit_of_entries(monkeypatch):
+    monkeypatch.setattr(concat, "ENTRIES_MAX", 2)
+    entry = "file a.mp4\nduration 1\n"
+    assert len(reads_of("l.txt", {"l.txt": entry * 2})) == 2
+    with pytest.raises(ArgvNotAllowed, match=r"line 5 of 'l\.txt': the list has more than 2 entries"):
+        reads_of("l.txt", {"l.txt": entry * 3})

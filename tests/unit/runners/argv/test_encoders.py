@@ -1,8 +1,13 @@
 """Validating the parameter strings of encoders."""
 
+import re
+
 import pytest
 
-from tests.unit.runners.argv.commands import compiled, refused
+from rota.errors import ArgvNotAllowed
+from rota.runners.argv.encoders import compile_parameters
+from rota.runners.argv.files import FileAccess
+from tests.unit.runners.argv.commands import SESSION, compiled, refused
 
 
 @pytest.mark.parametrize(
@@ -44,3 +49,51 @@ def test_encoder_parameters_are_validated(option: str, value: str, right: bool) 
         assert option in compiled(option, value, "o.mkv")
     else:
         refused(option, value, "o.mkv")
+
+
+def parameters(kind, text):
+    access = FileAccess(SESSION)
+    return compile_parameters(kind, text, argument="-params", access=access), access
+
+
+def may_write(access, path):
+    return any(re.fullmatch(pattern, path) for pattern in access.patterns)
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "written"),
+    [
+        ("x264_params", " aq_mode =2::nocabac", "aq-mode=2:nocabac"),
+        ("x264_params", r"deblock=-1\:-1:psy-rd='1.0:0.15'", r"deblock=-1\:-1:psy-rd='1.0:0.15'"),
+        ("x264_params", "cqm=jvt", "cqm=jvt"),
+        ("x264_params", "cqm=q.txt", "cqm=./q.txt"),
+        ("rav1e_params", "low_latency=true", "low_latency=true"),
+    ],
+)
+def test_keys_and_file_names_are_written_in_canonical_form(kind, text, written):
+    assert parameters(kind, text)[0] == written
+
+
+def test_the_files_of_parameters_and_their_sidecars_are_recorded():
+    _, access = parameters("x264_params", "qpfile=q.txt:stats=d/log")
+    assert (access.reads, access.writes) == (["q.txt"], ["d/log"])
+    assert may_write(access, "d/log.mbtree.temp")
+    assert not may_write(access, "d/log.txt")
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "logs"),
+    [
+        ("x264_params", "pass=1", ["x264_2pass.log"]),
+        ("x265_params", "pass=2", ["x265_2pass.log", "x265_analysis.dat"]),
+        ("x264_params", "keyint=1", []),
+    ],
+)
+def test_a_pass_writes_the_default_statistics_of_its_encoder(kind, text, logs):
+    assert parameters(kind, text)[1].templates == logs
+
+
+@pytest.mark.parametrize("name", ["'log'", r"l\og", " log", "log "])
+def test_a_file_name_that_encoders_would_read_differently_is_rejected(name):
+    with pytest.raises(ArgvNotAllowed, match="must not contain quotes"):
+        parameters("x264_params", f"stats={name}")

@@ -3,6 +3,9 @@
 import pytest
 
 from rota.errors import ArgvNotAllowed
+from rota.runners.argv import Listing
+from rota.runners.argv.files import FileAccess
+from rota.runners.argv.hls import SEGMENTS_MAX, joined_segments
 from tests.unit.runners.argv.commands import compiled_input, pinned
 
 SEGMENTS = ["h/0.ts", "h/1.ts"]
@@ -64,3 +67,41 @@ def test_a_master_playlist_with_one_variant_is_replaced_by_it() -> None:
     for variant in ("not a list", "#EXTM3U\n#EXTINF:2,\n/etc/passwd\n", "#EXTM3U\n" + one.replace("h/", "")):
         with pytest.raises(ArgvNotAllowed):
             compile_master(one, variant=variant)
+
+
+MAP = '#EXT-X-MAP:URI="init.mp4"'
+
+
+def joined(*lines):
+    files = [f"h/{name}" for name in ("0.ts", "init.mp4", "0.m4s", "0.mkv", "-0.ts")]
+    session = Listing(files, {"h/i.m3u8": "\n".join(["\ufeff#EXTM3U", *lines])})
+    return joined_segments("-i", "h/i.m3u8", FileAccess(session))
+
+
+def test_the_initialization_segment_comes_first():
+    assert joined(MAP, "#EXTINF:2,", "0.m4s") == (["h/init.mp4", "h/0.m4s"], "mov")
+
+
+@pytest.mark.parametrize("line", ["", "  ", "# a comment", "#EXT-X-KEY:METHOD=NONE", "#EXT-X-MEDIA-SEQUENCE:7"])
+def test_a_line_that_does_not_change_what_is_read_is_ignored(line):
+    assert joined(line, "-0.ts") == (["h/-0.ts"], "mpegts")
+
+
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        ([], "names no file"),
+        (["0.m4s", MAP], "line 3 of 'h/i.m3u8': EXT-X-MAP is allowed only before the first segment"),
+        ([MAP + ',BYTERANGE="1@0"', "0.m4s"], "the tag .* is not allowed"),
+        (["0.mkv"], "one that can be concatenated"),
+    ],
+)
+def test_a_playlist_whose_segments_cannot_simply_be_joined_is_rejected(lines, reason):
+    with pytest.raises(ArgvNotAllowed, match=reason):
+        joined(*lines)
+
+
+def test_a_playlist_may_have_as_many_segments_as_the_limit():
+    assert len(joined(*["0.ts"] * SEGMENTS_MAX)[0]) == SEGMENTS_MAX
+    with pytest.raises(ArgvNotAllowed, match="more than 500 segments"):
+        joined(*["0.ts"] * (SEGMENTS_MAX + 1))

@@ -6,7 +6,15 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Entry, Listing, compile_argv
-from rota.runners.argv.sniff import demuxer_of, detect_format
+from rota.runners.argv.sniff import (
+    demuxer_of,
+    demuxer_options,
+    detect_format,
+    id3_bytes,
+    is_unsafe_for_image2,
+    shortened_whitelist,
+)
+from rota.runners.argv.tables.formats import PROBED
 from rota.runners.media.io.session_folder import SessionFolder
 from tests.unit.runners.argv.commands import compiled_input
 
@@ -118,3 +126,96 @@ def test_repeated_long_subtitles_exceed_the_text_limit(tmp_path: Path) -> None:
     argv = ["-f", "lavfi", "-i", "color", "-vf", ",".join(["subtitles=s.srt"] * 100), "o.mp4"]
     with pytest.raises(ArgvNotAllowed, match="characters in total"):
         compile_argv("ffmpeg", argv, SessionFolder(tmp_path))
+
+
+PNG = b"\x89PNG\r\n\x1a\n"
+JPEG = b"\xff\xd8\xff\xe0"
+MP3 = b"\xff\xfb\x90\x64"
+DETECTED = {"format_whitelist": f"{PROBED},image2"}
+
+
+def forced(demuxer):
+    return {"format_whitelist": demuxer, "f": demuxer}
+
+
+@pytest.mark.parametrize(
+    ("head", "demuxer"),
+    [
+        (PNG + b"acTL....IDAT", "apng"),
+        (PNG + b"IDAT....acTL", "png_pipe"),
+        (b"RF64\0\0\0\0WAVE", "wav"),
+        (b"RIFF\0\0\0\0CDXA", None),
+        (b"FORM\0\0\0\0ILBM", None),
+        (b"G" + b"x" * 187, None),
+        (b"G" + b"x" * 187 + b"G", "mpegts"),
+        ((b"G" + b"x" * 203) * 4, "mpegts"),
+        (b"\x0b\x77\0\0\0\x50", "ac3"),
+        (b"\x0b\x77\0\0\0\x58", "eac3"),
+        (b"\0\0\x01\x01", None),
+        (b"\xff", None),
+    ],
+    ids=range(12),
+)
+def test_formats_that_start_alike_are_told_apart(head, demuxer):
+    assert detect_format(head) == demuxer
+
+
+@pytest.mark.parametrize(
+    ("head", "size_bytes"),
+    [
+        (b"ID3\4\0\0\0\0\2\1", 10 + 257),
+        (b"ID3\4\0\0\1\1\0\0", 10 + 2**21 + 2**14),
+        (b"ID3\4\0\x10\0\0\0\1", 10 + 1 + 10),
+        (b"ID3\4\0\0\0\0\0\x80", 0),
+        (b"ID3\4\0\0\0\0\0", 0),
+    ],
+)
+def test_the_size_of_an_id3_tag_has_seven_bits_in_each_byte(head, size_bytes):
+    assert id3_bytes(head) == size_bytes
+
+
+@pytest.mark.parametrize(
+    ("path", "head", "as_image", "options"),
+    [
+        ("a.mp3", MP3, False, DETECTED),
+        ("a.jpg", MP3, False, forced("mp3")),
+        ("a.vtt", b" \n", False, forced("webvtt")),
+        ("a.mp4", b"", False, DETECTED),
+        ("a.srt", b"title\n00:00:01,000 --> 00:00:02,000", False, forced("srt")),
+        ("a.srt", b"title", False, DETECTED),
+        ("a.png", PNG + b"acTL", False, DETECTED),
+        ("a.png", PNG + b"acTL", True, forced("png_pipe")),
+        ("a.jpg", JPEG, True, DETECTED),
+        ("photo", JPEG, True, forced("jpeg_pipe")),
+        ("a?.jpg", JPEG, False, forced("image2") | {"pattern_type": "none"}),
+        ("a?.png", JPEG, False, forced("jpeg_pipe")),
+        ("a?.mp3", MP3, False, {"format_whitelist": PROBED}),
+    ],
+)
+def test_a_demuxer_is_forced_only_where_ffmpeg_would_choose_wrongly(path, head, as_image, options):
+    assert demuxer_options("-i", path, Entry(kind="file", head=head), as_image=as_image) == options
+
+
+def test_the_name_of_a_script_is_rejected_unless_the_content_is_known_to_be_media():
+    assert demuxer_of("-i", "a.m3u8", Entry(kind="file", head=MP3)) == "mp3"
+    for entry in (None, Entry(kind="file", head=b"unknown")):
+        with pytest.raises(ArgvNotAllowed, match="named like a playlist"):
+            demuxer_of("-i", "a.m3u8", entry)
+
+
+@pytest.mark.parametrize(
+    ("whitelist", "guess", "shortened"),
+    [
+        ("aac,mov,mp3,image2", "mov", "mov,image2"),
+        ("aac,mov,mp3", "mp3", "aac,mp3"),
+        ("aac,mov", None, "aac,mov"),
+        ("aac,mov", "ogg", "aac,mov"),
+    ],
+)
+def test_a_shortened_whitelist_keeps_similar_formats_and_is_never_empty(whitelist, guess, shortened):
+    assert shortened_whitelist(whitelist, guess) == shortened
+
+
+def test_the_length_of_an_images_path_is_counted_in_bytes():
+    assert not is_unsafe_for_image2("é" * 498 + ".jpg")
+    assert is_unsafe_for_image2("é" * 498 + ".jpeg")

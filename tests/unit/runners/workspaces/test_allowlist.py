@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.runners.workspaces.allowlist import exec_argv, render_argv
+from rota.runners.workspaces.allowlist import ARGUMENTS_BYTES_MAX, exec_argv, render_argv
 from tests.unit.runners.workspaces.failures import code_of
 
 
@@ -76,3 +76,9 @@ def test_a_render_cannot_pass_flags_in_place_of_names_or_what_no_program_can_rec
         ("Main", ["é" * 60_000]),
     ]:
         assert code_of(render_argv, composition, "a.mp4", args) == "invalid_args"
+
+
+def test_each_argument_counts_with_its_separator_towards_the_size_limit():
+    words = ["a", "b" * (ARGUMENTS_BYTES_MAX - 3)]
+    assert exec_argv("npx", ["remotion", "still", *words]) == ("npx", "remotion", "still", *words)
+    assert code_of(exec_argv, "npx", ["remotion", "still", *words, ""]) == "invalid_args"

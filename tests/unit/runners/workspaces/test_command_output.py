@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.runners.workspaces.command_output import CommandOutput
+from rota.runners.workspaces.command_output import SEARCHED_BYTES, SUMMARY_CHARACTERS, CommandOutput
 
 
 @pytest.mark.parametrize(
@@ -20,3 +20,35 @@ def test_progress_is_the_last_count_in_the_output(chunks, counted):
     for chunk in chunks:
         output.write(output.stdout, chunk)
     assert output.counted == counted
+
+
+def test_each_stream_has_its_own_unfinished_line():
+    output = CommandOutput()
+    output.write(output.stdout, b"3/")
+    output.write(output.stderr, b"9\n")
+    assert output.counted is None
+    output.write(output.stdout, b"3\n")
+    output.write(output.stderr, b"no count\n")
+    assert output.counted == (3, 3)
+
+
+def test_only_the_end_of_a_large_chunk_is_searched():
+    output = CommandOutput()
+    output.write(output.stdout, b"1/2\n" + b"x" * SEARCHED_BYTES)
+    assert output.counted is None
+
+
+@pytest.mark.parametrize(
+    ("stdout", "stderr", "summary"),
+    [
+        (b"", b"", ""),
+        (b"", b"failed \xff\n", " Its output ends with:\nfailed \ufffd"),
+        (b"a" + b"b" * SUMMARY_CHARACTERS, b"c", f" Its output ends with:\n{'b' * SUMMARY_CHARACTERS}\nc"),
+    ],
+    ids=["silent", "one stream", "long"],
+)
+def test_the_summary_quotes_the_end_of_each_stream(stdout, stderr, summary):
+    output = CommandOutput()
+    output.write(output.stderr, stderr)
+    output.write(output.stdout, stdout)
+    assert output.summary() == summary

@@ -3,8 +3,8 @@
 import pytest
 
 from rota.runners.client.output_sets import version_of, versioned, versions_in
-from rota.runners.media.playlists.formats import read_playlist
-from rota.runners.media.playlists.model import InvalidPlaylist
+from rota.runners.media.playlists.formats import is_playlist, read_playlist, renamed
+from rota.runners.media.playlists.model import PLAYLIST_BYTES_MAX, InvalidPlaylist
 
 HLS = """#EXTM3U
 #EXT-X-KEY:METHOD=AES-128,URI="https://keys.invalid/a.key",IV=0x1
@@ -88,3 +88,21 @@ def test_a_malformed_or_oversized_playlist_is_refused_with_its_cause(text, reaso
 def test_only_the_versions_of_the_same_folder_are_recognized():
     ours, theirs = version_of("films/1/", "0" * 12), version_of("films/1/720p/", "1" * 12)
     assert versions_in(f"#EXTM3U\n720p/{ours}a.m3u8\n{theirs}b.ts".encode(), "films/1/") == {ours}
+
+
+def test_a_playlist_is_recognised_by_its_extension():
+    assert list(filter(is_playlist, ["a.M3U8", "a.mpd", "a.m3u", "mpd", "a.mpd/b.ts"])) == ["a.M3U8", "a.mpd"]
+
+
+def test_an_mpd_may_start_with_a_byte_order_mark_and_whitespace():
+    content = MPD.format(repeats=0)
+    assert read_playlist(f"\ufeff\n {content}".encode()) == read_playlist(content.encode())
+
+
+def test_renaming_keeps_bytes_that_are_not_utf_8():
+    assert renamed(b"#EXTM3U\n#\xff\n\xe9.ts\n", lambda uri: "v-" + uri) == b"#EXTM3U\n#\xff\nv-\xe9.ts\n"
+
+
+def test_an_oversized_playlist_is_not_parsed():
+    with pytest.raises(InvalidPlaylist, match="more than 16,777,216 bytes"):
+        read_playlist(bytes(PLAYLIST_BYTES_MAX + 1))
