@@ -184,9 +184,10 @@ def dialled_host(header: str, names: Collection[str]) -> str | None:
             replays a hello can set it freely.
     """
     name = header.strip().lower()
-    name = (
-        name[1 : name.find("]")] if name.startswith("[") else name.rsplit(":", 1)[0] if name.count(":") == 1 else name
-    )
+    if name.startswith("["):
+        name = name[1 : name.find("]")]
+    elif name.count(":") == 1:  # more colons are an IPv6 address without a port
+        name = name.rsplit(":", 1)[0]
     name = name.rstrip(".")
     return name if name in names else None
 

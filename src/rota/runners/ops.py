@@ -30,8 +30,10 @@ Argv = Annotated[tuple[Annotated[str, Meta(max_length=100_000)], ...], Meta(max_
 
 _REFUSED_TEXT: Final = re.compile(r"Expected `str` (?:of length|matching).* - at `.*\.(\w+)`")
 _WORKSPACE_CODES: Final = {
-    "path": OpCode.INVALID_PATH, "outputName": OpCode.INVALID_PATH, "command": OpCode.EXEC_NOT_ALLOWED
-}  # fmt: skip
+    "path": OpCode.INVALID_PATH,
+    "outputName": OpCode.INVALID_PATH,
+    "command": OpCode.EXEC_NOT_ALLOWED,
+}
 """A text that is empty or too long gets the same code as any other text that these fields of a workspace op refuse."""
 _DEFAULTS: Final[Mapping[str, JsonObject]] = {"exec": {"args": [], "timeoutSec": 0}, "render": {"args": []}}
 """The values of fields that are absent or null, which is how some languages write an empty list or a zero."""

@@ -35,8 +35,12 @@ RUNNER_STOPPED: Final = "the runner ended"
 """Why a session expires when its runner shuts down in order."""
 
 STATES: Final[Mapping[str, str]] = {
-    "queued": "Queued", "done": "Succeeded", "failed": "Failed", "cancelled": "Cancelled", "expired": "Expired",
-}  # fmt: skip
+    "queued": "Queued",
+    "done": "Succeeded",
+    "failed": "Failed",
+    "cancelled": "Cancelled",
+    "expired": "Expired",
+}
 
 
 def version_key(version: str) -> tuple[int, ...] | None:
@@ -357,7 +361,9 @@ class Device:
     @property
     def state(self) -> str:
         """`paired`, `revoked`, or `disabled` while its organisation is."""
-        return "revoked" if self.revoked_at is not None else "disabled" if self.org_disabled else "paired"
+        if self.revoked_at is not None:
+            return "revoked"
+        return "disabled" if self.org_disabled else "paired"
 
 
 @dataclass(frozen=True, slots=True)
@@ -461,15 +467,23 @@ def reaper_decision(lapsed: OverdueJob) -> JobOutcome | Requeue | None:
         return _cancelled(lease, None)
     if not lapsed.one_shot:
         return JobOutcome(
-            lease, "expired", "The lease ran out: the runner sent no heartbeat for 45 s.",
-            failure_class="platform", code="session_lost", retryable=True,
-        )  # fmt: skip
+            lease,
+            "expired",
+            "The lease ran out: the runner sent no heartbeat for 45 s.",
+            failure_class="platform",
+            code="session_lost",
+            retryable=True,
+        )
     if lapsed.tries < lapsed.max_tries:
         return Requeue(lease, "The lease ran out: the runner sent no heartbeat for 45 s.", counted=True)
     return JobOutcome(
-        lease, "failed", "The lease ran out on the last try.",
-        failure_class="platform", code="lease_expired", retryable=True,
-    )  # fmt: skip
+        lease,
+        "failed",
+        "The lease ran out on the last try.",
+        failure_class="platform",
+        code="lease_expired",
+        retryable=True,
+    )
 
 
 def _cancelled(lease: Lease, code: str | None) -> JobOutcome:

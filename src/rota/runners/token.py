@@ -61,8 +61,11 @@ class TokenKeys:
     def mint(self, claims: Claims) -> str:
         """Returns a signed token with these claims."""
         content: dict[str, Any] = {
-            "jobId": claims.job_id, "epoch": claims.epoch, "orgId": claims.org_id, "exp": claims.exp,
-        }  # fmt: skip
+            "jobId": claims.job_id,
+            "epoch": claims.epoch,
+            "orgId": claims.org_id,
+            "exp": claims.exp,
+        }
         if claims.session_id is not None:
             content["sessionId"] = claims.session_id
         return jwt.encode(content, self._keys[0], algorithm=_ALGORITHM)

@@ -53,9 +53,13 @@ class FolderServer:
     async def _serve(self, request: Request) -> Response:
         store, key = self._store, request.path_params["key"]
         denied = refusal(
-            store.secret, method=request.method, key=key, query=request.query_params,
-            content_type=request.headers.get("content-type"), now=store.clock(),
-        )  # fmt: skip
+            store.secret,
+            method=request.method,
+            key=key,
+            query=request.query_params,
+            content_type=request.headers.get("content-type"),
+            now=store.clock(),
+        )
         response = _error(403, denied.code, denied.message) if denied is not None else await self._respond(request, key)
         if request.method == "PUT" and response.status_code not in (200, 408):
             await _discard_body(request)

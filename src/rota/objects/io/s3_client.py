@@ -214,9 +214,13 @@ class S3Client:
             proxy = self._proxy_to(url.host or "", url.port or 0, tls=url.scheme == "https")
             async with StallTimeout(self._settings.stall_s + request.work_s, body.progress):
                 response = await self._session.get().request(
-                    request.method, url, headers={**headers, **unsigned}, data=body if data.size_bytes else None,
-                    proxy=proxy, allow_redirects=False,
-                )  # fmt: skip
+                    request.method,
+                    url,
+                    headers={**headers, **unsigned},
+                    data=body if data.size_bytes else None,
+                    proxy=proxy,
+                    allow_redirects=False,
+                )
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise body.callback_error or self._transport_error(error) from None
         if response.status >= 300:

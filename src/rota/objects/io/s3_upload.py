@@ -151,10 +151,14 @@ class Upload:
             for number, etag in enumerate(etags, 1)
         )
         request = Request(
-            "POST", self._key, upload, {"content-type": "application/xml"},
+            "POST",
+            self._key,
+            upload,
+            {"content-type": "application/xml"},
             f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode(),
-            result="CompleteMultipartUploadResult", work_s=self._size / WORK_BYTES_PER_S,
-        )  # fmt: skip
+            result="CompleteMultipartUploadResult",
+            work_s=self._size / WORK_BYTES_PER_S,
+        )
         try:
             return (await self._client.fetch(request)).findtext("ETag", "")
         except (S3Error, ObjectNotFound) as error:

@@ -311,9 +311,13 @@ class HeldJobs:
 
 def _failure(held: HeldJob, code: str, message: str, *, retryable: bool = True) -> messages.Fail:
     return messages.Fail(
-        lease_epoch=held.epoch, job_token=held.assign.job_token, failure_class=FailureClass.RUNNER, code=code,
-        message=message, retryable=retryable,
-    )  # fmt: skip
+        lease_epoch=held.epoch,
+        job_token=held.assign.job_token,
+        failure_class=FailureClass.RUNNER,
+        code=code,
+        message=message,
+        retryable=retryable,
+    )
 
 
 def _stop_at(held: HeldJob) -> float:

@@ -93,23 +93,33 @@ class Agent:
         self._next_tick_at: float | None = None
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
-                events.Start: self._start, events.Connected: self._connected, events.DialFailed: self._dial_failed,
-                events.Received: self._received, events.BytesReceived: self._bytes_received,
+                events.Start: self._start,
+                events.Connected: self._connected,
+                events.DialFailed: self._dial_failed,
+                events.Received: self._received,
+                events.BytesReceived: self._bytes_received,
                 events.Dropped: self._dropped,
-                events.OpEnded: operations.ended, events.OpProgressed: operations.progressed,
+                events.OpEnded: operations.ended,
+                events.OpProgressed: operations.progressed,
                 events.ResultLoaded: operations.result_loaded,
-                events.SessionFailed: jobs.session_failed, events.SessionEnded: self._session_ended,
-                events.CapabilitiesChanged: self._changed, events.Paused: self._paused, events.Drain: self._drain,
+                events.SessionFailed: jobs.session_failed,
+                events.SessionEnded: self._session_ended,
+                events.CapabilitiesChanged: self._changed,
+                events.Paused: self._paused,
+                events.Drain: self._drain,
                 events.Tick: self._tick,
             }
-        )  # fmt: skip
+        )
         self._message_handlers: Mapping[type, Callable[[Frame, Any], None]] = MappingProxyType(
             {
-                messages.GatewayHeartbeat: heartbeats.answered, messages.Assign: self._assigned,
-                messages.OpRequest: operations.requested, messages.Cancel: jobs.cancelled,
-                messages.Drain: self._gateway_drain, messages.Bye: self._bye,
+                messages.GatewayHeartbeat: heartbeats.answered,
+                messages.Assign: self._assigned,
+                messages.OpRequest: operations.requested,
+                messages.Cancel: jobs.cancelled,
+                messages.Drain: self._gateway_drain,
+                messages.Bye: self._bye,
             }
-        )  # fmt: skip
+        )
 
     @property
     def phase(self) -> Phase:

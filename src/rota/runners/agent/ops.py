@@ -100,11 +100,16 @@ class AgentOps:
         held.progress_at = self._outbox.now + PROGRESS_EVERY_S
         self._outbox.send(
             messages.Progress(
-                lease_epoch=held.epoch, job_token=held.assign.job_token, stage=event.stage, op_id=event.op_id,
-                percent=event.percent, detail=event.detail, output_tail=event.output_tail,
+                lease_epoch=held.epoch,
+                job_token=held.assign.job_token,
+                stage=event.stage,
+                op_id=event.op_id,
+                percent=event.percent,
+                detail=event.detail,
+                output_tail=event.output_tail,
             ),
             held.job_id,
-        )  # fmt: skip
+        )
 
     def result_loaded(self, event: events.ResultLoaded) -> None:
         """Answers a repeated request with the cached result."""
@@ -119,9 +124,13 @@ class AgentOps:
 
     def _response(self, held: HeldJob, op_id: str, answer: Answer) -> messages.OpResponse:
         return messages.OpResponse(
-            lease_epoch=held.epoch, job_token=held.assign.job_token, op_id=op_id, ok=answer.error is None,
-            result=(answer.result or {}) if answer.error is None else None, error=answer.error,
-        )  # fmt: skip
+            lease_epoch=held.epoch,
+            job_token=held.assign.job_token,
+            op_id=op_id,
+            ok=answer.error is None,
+            result=(answer.result or {}) if answer.error is None else None,
+            error=answer.error,
+        )
 
     def _limit_size(self, held: HeldJob, op_id: str, answer: Answer) -> Answer:
         """Returns the outcome, or an error if it is too large for a frame, so that sending it cannot fail later."""

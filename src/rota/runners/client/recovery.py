@@ -19,10 +19,14 @@ from rota.runners.journal.marker import REPLACED
 
 REFUSALS: Final = frozenset(
     {
-        OpCode.INVALID_PATH, OpCode.INVALID_ARGS, OpCode.UNSUPPORTED_OP, OpCode.FILE_TOO_LARGE, OpCode.DISK_FULL,
+        OpCode.INVALID_PATH,
+        OpCode.INVALID_ARGS,
+        OpCode.UNSUPPORTED_OP,
+        OpCode.FILE_TOO_LARGE,
+        OpCode.DISK_FULL,
         OpCode.STAGE_FAILED,
     }
-)  # fmt: skip
+)
 """The error codes after which a file is as it was before the op."""
 _NEEDS_NO_WAIT: Final = re.compile(
     r" 40[0-7]\b| (SHA-?256|digest|certificate)\b|became shorter|cannot be used|^The session received",

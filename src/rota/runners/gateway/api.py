@@ -351,41 +351,67 @@ def new_job(request: CreateJob, rates: Rates | None = None) -> NewRunnerJob:
         request.execution_id, request.step_id, str(request.iteration), request.purpose
     )
     fontset = request.requires.fontset_version
+    default_output_bytes = records.OUTPUT_BYTES.get(request.job_type, records.OUTPUT_BYTES_OTHER)
     return NewRunnerJob(
-        key, request.target, request.org_id, request.job_type, request.execution_id, request.spec, request.priority,
-        request.requires.runtime_image_digest, fontset, None if fontset is None else version_key(fontset) or (),
-        limits.max_output_bytes or records.OUTPUT_BYTES.get(request.job_type, records.OUTPUT_BYTES_OTHER),
-        request.timeout_sec, limits.idle_timeout_sec or records.IDLE_S, request.one_shot, request.max_attempts,
-        request.traceparent, usage.credits, usage.units, request.engine_lease_sec,
-        required_template(request.job_type, request.spec), work_key, base.credits,
-        parse_labels(request.requires.labels), parse_labels(request.preferred_labels), request.last_try,
-        request.counts_backlog,
-    )  # fmt: skip
+        idempotency_key=key,
+        target=request.target,
+        org_id=request.org_id,
+        job_type=request.job_type,
+        execution_id=request.execution_id,
+        spec=request.spec,
+        priority=request.priority,
+        runtime_digest=request.requires.runtime_image_digest,
+        fontset_version=fontset,
+        fontset_key=None if fontset is None else version_key(fontset) or (),
+        output_bytes_max=limits.max_output_bytes or default_output_bytes,
+        timeout_s=request.timeout_sec,
+        idle_s=limits.idle_timeout_sec or records.IDLE_S,
+        one_shot=request.one_shot,
+        max_tries=request.max_attempts,
+        trace=request.traceparent,
+        price=usage.credits,
+        units=usage.units,
+        engine_lease_s=request.engine_lease_sec,
+        template=required_template(request.job_type, request.spec),
+        work_key=work_key,
+        base_price=base.credits,
+        required_labels=parse_labels(request.requires.labels),
+        preferred_labels=parse_labels(request.preferred_labels),
+        last_try=request.last_try,
+        counts_backlog=request.counts_backlog,
+    )
 
 
 def unverified(job: RunnerJob, verdict: Verdict) -> JobOutcome:
     """Returns the outcome to write for a job whose output failed verification."""
     return JobOutcome(
-        Lease(job.id, job.epoch), "failed", verdict.message or "The published output does not match the request.",
-        failure_class=FailureClass.RUNNER, code=UNVERIFIED, retryable=True,
-    )  # fmt: skip
+        Lease(job.id, job.epoch),
+        "failed",
+        verdict.message or "The published output does not match the request.",
+        failure_class=FailureClass.RUNNER,
+        code=UNVERIFIED,
+        retryable=True,
+    )
 
 
 def failed_by_engine(job: RunnerJob, failure: FailJob) -> JobOutcome:
     """Returns the outcome to write for a job that its engine gives up after a failed op."""
     derived = failure_class(failure.failure_class, target=job.target, code=failure.code, retryable=failure.retryable)
     return JobOutcome(
-        Lease(job.id, job.epoch), "failed", failure.message or "An op of the session failed.",
-        failure_class=derived, code=failure.code, retryable=failure.failure_class != "input",
-    )  # fmt: skip
+        Lease(job.id, job.epoch),
+        "failed",
+        failure.message or "An op of the session failed.",
+        failure_class=derived,
+        code=failure.code,
+        retryable=failure.failure_class != "input",
+    )
 
 
 def same_request(job: RunnerJob, request: NewRunnerJob) -> bool:
     """Returns whether an existing job matches a request that has the same idempotency key."""
-    return (
-        (job.target, job.org_id, job.job_type, job.execution_id, dict(job.spec))
-        == (request.target, request.org_id, request.job_type, request.execution_id, dict(request.spec))
-    )  # fmt: skip
+    stored = (job.target, job.org_id, job.job_type, job.execution_id, dict(job.spec))
+    requested = (request.target, request.org_id, request.job_type, request.execution_id, dict(request.spec))
+    return stored == requested
 
 
 def staging_count(text: str) -> int | None:

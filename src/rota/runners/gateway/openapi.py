@@ -10,40 +10,72 @@ from rota.version import __version__
 
 _REF: Final = "#/components/schemas/{name}"
 _REQUEST_SCHEMAS: Final = (
-    "CreateJob", "RequiresBody", "LimitsBody", "RunOp", "Verdict", "FailJob", "PutOrganisation", "Pair", "Rotate",
+    "CreateJob",
+    "RequiresBody",
+    "LimitsBody",
+    "RunOp",
+    "Verdict",
+    "FailJob",
+    "PutOrganisation",
+    "Pair",
+    "Rotate",
     "Proof",
-)  # fmt: skip
+)
 """Optional fields of these schemas also accept null, which many languages write for an unset field."""
 _ID: Final = {"name": "id", "in": "path", "required": True, "schema": msgspec.json.schema(api.Name)}
 _WAIT: Final = {
-    "name": "wait", "in": "query", "schema": {"type": "string", "pattern": "^[0-9]{1,9}s?$"},
+    "name": "wait",
+    "in": "query",
+    "schema": {"type": "string", "pattern": "^[0-9]{1,9}s?$"},
     "description": f"How long to wait, in whole seconds, such as 30s. Capped at {api.WAIT_S_MAX}.",
-}  # fmt: skip
+}
 
 _UNTIL: Final = {
-    "name": "until", "in": "query", "schema": {"type": "string", "enum": list(api.UNTIL)},
+    "name": "until",
+    "in": "query",
+    "schema": {"type": "string", "enum": list(api.UNTIL)},
     "description": "The state to wait for: the job has ended, or a runner has accepted it.",
-}  # fmt: skip
+}
 
 _COUNT: Final = {
-    "name": "count", "in": "query", "schema": {"type": "integer", "minimum": 1, "maximum": api.STAGING_COUNT_MAX},
+    "name": "count",
+    "in": "query",
+    "schema": {"type": "integer", "minimum": 1, "maximum": api.STAGING_COUNT_MAX},
     "description": "How many consecutive numbers to allocate. Defaults to 1.",
-}  # fmt: skip
+}
 
 _ORG: Final = {"name": "org", "in": "query", "schema": {"type": "string"}}
 _CAPS: Final = {
-    "name": "caps", "in": "query", "schema": {"type": "string"},
+    "name": "caps",
+    "in": "query",
+    "schema": {"type": "string"},
     "description": "Comma-separated job types that the runners must support.",
-}  # fmt: skip
+}
 
 
 def document() -> dict[str, Any]:
     """Returns the document as JSON values."""
     structs = (
-        api.CreateJob, api.JobBody, api.RunOp, api.OpDone, api.Runners, api.Scaling, api.Staging, api.Ended,
-        api.Problem, api.Pair, api.Paired, api.Verdict, api.FailJob, api.PutOrganisation, api.Organisation,
-        api.Rotate, api.Rotated, api.Renew, api.Renewed,
-    )  # fmt: skip
+        api.CreateJob,
+        api.JobBody,
+        api.RunOp,
+        api.OpDone,
+        api.Runners,
+        api.Scaling,
+        api.Staging,
+        api.Ended,
+        api.Problem,
+        api.Pair,
+        api.Paired,
+        api.Verdict,
+        api.FailJob,
+        api.PutOrganisation,
+        api.Organisation,
+        api.Rotate,
+        api.Rotated,
+        api.Renew,
+        api.Renewed,
+    )
     _, schemas = msgspec.json.schema_components(structs, ref_template=_REF)
     for name in _REQUEST_SCHEMAS:
         _allow_null(schemas[name])

@@ -25,27 +25,45 @@ def job_body(job: RunnerJob) -> JobBody:
     """Converts a job to its response body."""
     failed = job.state in ("failed", "expired")
     failure = Failure(
-        failure_class=job.failure_class, code=job.failure_code, message=job.error, retryable=job.failure_retryable,
-        claimed_class=job.claimed_class, rerun=job.rerun or None,
-    )  # fmt: skip
+        failure_class=job.failure_class,
+        code=job.failure_code,
+        message=job.error,
+        retryable=job.failure_retryable,
+        claimed_class=job.claimed_class,
+        rerun=job.rerun or None,
+    )
     return JobBody(
-        job_id=job.id, state=job.protocol_state, target=job.target, org_id=job.org_id, job_type=job.job_type,
-        execution_id=job.execution_id, idempotency_key=job.idempotency_key, priority=job.priority, attempt=job.tries,
-        lease_epoch=job.epoch, created_at=_utc(job.created_at), started_at=_utc_or_none(job.started_at),
-        accepted_at=_utc_or_none(job.accepted_at), finished_at=_utc_or_none(job.finished_at), session_id=job.session_id,
-        runner_id=job.runner_id, gateway_instance=job.gateway_instance,
-        cancel_requested=job.cancel_asked_at is not None, error=failure if failed else None, progress=job.progress,
-        result=job.result, from_runner=job.result is not None, credits=Credits(**asdict(credits_of(job))),
-    )  # fmt: skip
+        job_id=job.id,
+        state=job.protocol_state,
+        target=job.target,
+        org_id=job.org_id,
+        job_type=job.job_type,
+        execution_id=job.execution_id,
+        idempotency_key=job.idempotency_key,
+        priority=job.priority,
+        attempt=job.tries,
+        lease_epoch=job.epoch,
+        created_at=_utc(job.created_at),
+        started_at=_utc_or_none(job.started_at),
+        accepted_at=_utc_or_none(job.accepted_at),
+        finished_at=_utc_or_none(job.finished_at),
+        session_id=job.session_id,
+        runner_id=job.runner_id,
+        gateway_instance=job.gateway_instance,
+        cancel_requested=job.cancel_asked_at is not None,
+        error=failure if failed else None,
+        progress=job.progress,
+        result=job.result,
+        from_runner=job.result is not None,
+        credits=Credits(**asdict(credits_of(job))),
+    )
 
 
 def organisation(org_id: str, disabled: DisabledOrg | None) -> Organisation:
     """Returns the response body for an organisation."""
     if disabled is None:
         return Organisation(org_id=org_id, disabled=False)
-    return Organisation(
-        org_id=org_id, disabled=True, disabled_at=_utc(disabled.disabled_at), reason=disabled.reason
-    )  # fmt: skip
+    return Organisation(org_id=org_id, disabled=True, disabled_at=_utc(disabled.disabled_at), reason=disabled.reason)
 
 
 def rotated(device_id: str, until: datetime | None) -> Rotated:
@@ -60,19 +78,28 @@ def runner_bodies(
     wanted = set(job_types)
     return tuple(
         RunnerBody(
-            runner_id=view.identity.runner_id, kind=view.identity.kind, org_id=view.identity.org_id,
-            agent_version=view.capabilities.agent_version, job_types=view.capabilities.job_types,
-            slots=view.capabilities.slots, free_slots=view.free, running=view.running, draining=view.draining,
-            available=view.available, container=view.capabilities.container,
-            fontset_version=view.capabilities.fontset_version, max_output_bytes=view.capabilities.max_output_bytes,
-            runtime_image_digest=view.capabilities.runtime_image_digest, workspace_refusal=view.workspace_refusal,
-            container_mode=view.capabilities.container_mode, templates=view.capabilities.templates,
+            runner_id=view.identity.runner_id,
+            kind=view.identity.kind,
+            org_id=view.identity.org_id,
+            agent_version=view.capabilities.agent_version,
+            job_types=view.capabilities.job_types,
+            slots=view.capabilities.slots,
+            free_slots=view.free,
+            running=view.running,
+            draining=view.draining,
+            available=view.available,
+            container=view.capabilities.container,
+            fontset_version=view.capabilities.fontset_version,
+            max_output_bytes=view.capabilities.max_output_bytes,
+            runtime_image_digest=view.capabilities.runtime_image_digest,
+            workspace_refusal=view.workspace_refusal,
+            container_mode=view.capabilities.container_mode,
+            templates=view.capabilities.templates,
             labels=view.capabilities.labels,
         )
         for view in views
-        if wanted <= set(view.capabilities.job_types)
-        and (org_id is None or view.identity.org_id in (None, org_id))
-    )  # fmt: skip
+        if wanted <= set(view.capabilities.job_types) and (org_id is None or view.identity.org_id in (None, org_id))
+    )
 
 
 def scaling(
@@ -96,12 +123,18 @@ def scaling(
         for labels in sorted({depth.labels for depth in pool if depth.labels})
     )
     return Scaling(
-        desired_cloud_pool_slots=desired, queued=queued, running=running, buffer=buffer,
-        connected_cloud_pool=stats.connected_cloud_pool, available_cloud_pool=stats.available_cloud_pool,
-        free_slots_cloud_pool=stats.free_slots_cloud_pool, free_slots_org_runner=stats.free_slots_org_runner,
-        runners_without_job_types=stats.runners_without_job_types, draining_runners=stats.draining_runners,
+        desired_cloud_pool_slots=desired,
+        queued=queued,
+        running=running,
+        buffer=buffer,
+        connected_cloud_pool=stats.connected_cloud_pool,
+        available_cloud_pool=stats.available_cloud_pool,
+        free_slots_cloud_pool=stats.free_slots_cloud_pool,
+        free_slots_org_runner=stats.free_slots_org_runner,
+        runners_without_job_types=stats.runners_without_job_types,
+        draining_runners=stats.draining_runners,
         by_labels=by_labels,
-    )  # fmt: skip
+    )
 
 
 def _utc(at: datetime) -> datetime:

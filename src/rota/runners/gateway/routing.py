@@ -9,8 +9,10 @@ from rota.runners.records import SessionRow
 REASON_CHARS_MAX: Final = 400
 """How much of a job's error is repeated in the reason for its lost session."""
 STATUS: Final[Mapping[str, int]] = {
-    "session_not_found": 404, "session_lost": 410, "session_owner_unreachable": 502,
-}  # fmt: skip
+    "session_not_found": 404,
+    "session_lost": 410,
+    "session_owner_unreachable": 502,
+}
 
 
 def seek(session: SessionRow | None, *, instance: str, forwarded: bool) -> str | Problem:

@@ -74,11 +74,17 @@ class CredentialPattern:
 
 
 def _pattern(
-    what: str, pattern: str, *markers: str, in_files: str = "", any_case: bool = False, in_urls: bool = False
+    what: str,
+    pattern: str,
+    *,
+    markers: Sequence[str],
+    in_files: str = "",
+    any_case: bool = False,
+    in_urls: bool = False,
 ) -> CredentialPattern:
     flags = re.ASCII | re.IGNORECASE if any_case else re.ASCII
     patterns = re.compile(pattern, flags), re.compile(in_files or pattern, flags)
-    return CredentialPattern(what, markers, *patterns, any_case, in_urls)
+    return CredentialPattern(what, tuple(markers), *patterns, any_case, in_urls)
 
 
 _VALUE: Final = r"(?=[\w+/.~-]{0,100}\d)[\w+/.~-]{12}"
@@ -91,51 +97,101 @@ _PASSWORD: Final = r"(?:password|passwd|secret_?key|api_?key|access_?key)"  # no
 
 # Patterns use a lookbehind for the start of a word, so a long text with many markers is scanned only once.
 PATTERNS: Final = (
-    _pattern("a PEM block", r"-----BEGIN [A-Z0-9 ]{1,60}-----(?:\s|\\[nr]){0,40}(?:[\w+/]{16}|MII|[\w-]{1,20}:)",
-           "-----BEGIN ", in_urls=True,
-           in_files=r"-----BEGIN [A-Z0-9 ]{0,30}PRIVATE KEY[A-Z ]{0,10}-----(?:\s|\\[nr]){0,40}[\w+/:-]{8}"),
+    _pattern(
+        "a PEM block",
+        r"-----BEGIN [A-Z0-9 ]{1,60}-----(?:\s|\\[nr]){0,40}(?:[\w+/]{16}|MII|[\w-]{1,20}:)",
+        markers=["-----BEGIN "],
+        in_urls=True,
+        in_files=r"-----BEGIN [A-Z0-9 ]{0,30}PRIVATE KEY[A-Z ]{0,10}-----(?:\s|\\[nr]){0,40}[\w+/:-]{8}",
+    ),
     _pattern(
         "an address of a database or a broker",
         r"(?<![a-z0-9])(?:postgres(?:ql)?|mysql|mariadb|mongodb|rediss?|amqps?|mssql|sqlserver)(?:\+[a-z0-9]+)?://"
         r"(?!(?:\w{1,30}:pass(?:word)?@)?(?:localhost|127\.0\.0\.1)[\w:/-]{0,100}+(?![?;@]|\.\w))[\w\[/:%]",
-        "postgres", "mysql", "mariadb", "mongodb", "redis", "amqp", "mssql", "sqlserver", any_case=True,
+        markers=["postgres", "mysql", "mariadb", "mongodb", "redis", "amqp", "mssql", "sqlserver"],
+        any_case=True,
         in_files=r"://[\w.:/-]{1,200}[?;](?:[\w.=-]{1,100}[&;]){0,20}(?:password|pwd)=[\w%]",
     ),
-    _pattern("an address with a password",
-           # Quotes end a URL in JSON and in a filter graph, where `white@0.5` is a colour.
-           rf"://[^\s/?#@:\"']*:(?!pass(?:word)?@|{_PLACEHOLDER})[^\s/?#@\"]+@(?![01]?\.\d+(?![\w.]))", "://",
-           in_urls=True,
-           in_files=r"[a-z]{2}://[\w.%+-]*:(?!pass(?:word)?@)[\w.%+=!*~-]+@[\w.-]{2}"),
-    _pattern("an access key of AWS", r"(?<![A-Z0-9])(?:AKIA|ASIA|AIDA|AROA|AGPA|ANPA)[A-Z0-9]{16}(?![A-Z0-9])",
-           "AKIA", "ASIA", "AIDA", "AROA", "AGPA", "ANPA"),
-    _pattern("a presigned URL", r"[?&](?:x-(?:amz|goog)-signature=\w|sig(?:nature)?=[\w%+/-]{16})",
-           "-signature=", "?signature=", "&signature=", "?sig=", "&sig=", any_case=True,
-           in_files=r"[?&](?:x-amz-signature|x-goog-signature|signature|sig)=[\w%+/-]{16}"),
-    _pattern("a JSON web token", r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{8,}", ".eyJ", in_urls=True),
-    _pattern("a bearer token", rf"\bbearer\s+(?=[\w+/.~=-]{{20}}){_NOT_WORDS}", "bearer", any_case=True, in_urls=True,
-           in_files=rf"\bbearer\s+{_VALUE}"),
-    _pattern("an Authorization header",
-           rf"\bauthorization{_QUOTE}\s*:\s*{_QUOTE}(?:"
-           rf"(?:basic|bearer|token|(?:api-?)?key)\s+(?=[\w+/.~=-]{{7}}){_NOT_WORDS}"
-           rf"|(?:[\w-]{{1,30}}\s+)?(?:(?=[\w+/.~=-]{{20}}){_NOT_WORDS}|(?:username|credential|oauth_\w+)=))",
-           "authorization", any_case=True, in_urls=True,
-           in_files=rf"\bauthorization[\"']?\s*:\s*[\"']?(?:basic|token)\s+{_VALUE}"),
-    _pattern("a password",
-           rf"\b{_PASSWORD}(?:=|\s*=\s*(?=[\"']|[a-z]{{0,99}}\d|{_NOT_WORDS})){_QUOTE}+(?!{_PLACEHOLDER})[^\s&;\"]{{4}}"
-           rf"|{_PASSWORD}(?:=|\\?\":\s*\\?\"){_VALUE}",
-           "passw", "secretkey", "secret_key", "apikey", "api_key", "accesskey", "access_key", any_case=True,
-           in_files=rf"{_PASSWORD}(?:=|\s*=\s*[\"']){_VALUE}"),
-    _pattern("a secret of the pool", r"(?<![\w-])rpool_[\w-]{20,}", "rpool_", in_urls=True),
-    _pattern("a provider's key", r"(?<![\w-])(?:sk|pk|rk)[-_](?:[\w-]{0,40}[-_])?(?=[A-Za-z0-9]*\d)[A-Za-z0-9]{20,}",
-           "sk-", "sk_", "pk-", "pk_", "rk-", "rk_"),
-    _pattern("a provider's key",
-           r"(?<![\w-])(?:(?:gh[pousr]_|github_pat_|hf_|r8_|npm_)[A-Za-z0-9]{20}|whsec_[A-Za-z0-9+/]{20}"
-           r"|(?:glpat|xox[abeprs])-[\w-]{16})",
-           "ghp_", "gho_", "ghu_", "ghs_", "ghr_", "github_pat_", "glpat-", "hf_", "r8_", "npm_", "xox", "whsec_"),
-    _pattern("a provider's key", r"(?<![\w-])AIza[\w-]{35}(?![\w+-])", "AIza",
-           in_files=r"(?<![\w+/-])AIza[\w-]{35}(?![\w+/-])"),
-    _pattern("a reference to a secret", r"^env:[A-Za-z_]\w*$", "env:"),
-)  # fmt: skip
+    _pattern(
+        "an address with a password",
+        # Quotes end a URL in JSON and in a filter graph, where `white@0.5` is a colour.
+        rf"://[^\s/?#@:\"']*:(?!pass(?:word)?@|{_PLACEHOLDER})[^\s/?#@\"]+@(?![01]?\.\d+(?![\w.]))",
+        markers=["://"],
+        in_urls=True,
+        in_files=r"[a-z]{2}://[\w.%+-]*:(?!pass(?:word)?@)[\w.%+=!*~-]+@[\w.-]{2}",
+    ),
+    _pattern(
+        "an access key of AWS",
+        r"(?<![A-Z0-9])(?:AKIA|ASIA|AIDA|AROA|AGPA|ANPA)[A-Z0-9]{16}(?![A-Z0-9])",
+        markers=["AKIA", "ASIA", "AIDA", "AROA", "AGPA", "ANPA"],
+    ),
+    _pattern(
+        "a presigned URL",
+        r"[?&](?:x-(?:amz|goog)-signature=\w|sig(?:nature)?=[\w%+/-]{16})",
+        markers=["-signature=", "?signature=", "&signature=", "?sig=", "&sig="],
+        any_case=True,
+        in_files=r"[?&](?:x-amz-signature|x-goog-signature|signature|sig)=[\w%+/-]{16}",
+    ),
+    _pattern("a JSON web token", r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{8,}", markers=[".eyJ"], in_urls=True),
+    _pattern(
+        "a bearer token",
+        rf"\bbearer\s+(?=[\w+/.~=-]{{20}}){_NOT_WORDS}",
+        markers=["bearer"],
+        any_case=True,
+        in_urls=True,
+        in_files=rf"\bbearer\s+{_VALUE}",
+    ),
+    _pattern(
+        "an Authorization header",
+        rf"\bauthorization{_QUOTE}\s*:\s*{_QUOTE}(?:"
+        rf"(?:basic|bearer|token|(?:api-?)?key)\s+(?=[\w+/.~=-]{{7}}){_NOT_WORDS}"
+        rf"|(?:[\w-]{{1,30}}\s+)?(?:(?=[\w+/.~=-]{{20}}){_NOT_WORDS}|(?:username|credential|oauth_\w+)=))",
+        markers=["authorization"],
+        any_case=True,
+        in_urls=True,
+        in_files=rf"\bauthorization[\"']?\s*:\s*[\"']?(?:basic|token)\s+{_VALUE}",
+    ),
+    _pattern(
+        "a password",
+        rf"\b{_PASSWORD}(?:=|\s*=\s*(?=[\"']|[a-z]{{0,99}}\d|{_NOT_WORDS})){_QUOTE}+(?!{_PLACEHOLDER})[^\s&;\"]{{4}}"
+        rf"|{_PASSWORD}(?:=|\\?\":\s*\\?\"){_VALUE}",
+        markers=["passw", "secretkey", "secret_key", "apikey", "api_key", "accesskey", "access_key"],
+        any_case=True,
+        in_files=rf"{_PASSWORD}(?:=|\s*=\s*[\"']){_VALUE}",
+    ),
+    _pattern("a secret of the pool", r"(?<![\w-])rpool_[\w-]{20,}", markers=["rpool_"], in_urls=True),
+    _pattern(
+        "a provider's key",
+        r"(?<![\w-])(?:sk|pk|rk)[-_](?:[\w-]{0,40}[-_])?(?=[A-Za-z0-9]*\d)[A-Za-z0-9]{20,}",
+        markers=["sk-", "sk_", "pk-", "pk_", "rk-", "rk_"],
+    ),
+    _pattern(
+        "a provider's key",
+        r"(?<![\w-])(?:(?:gh[pousr]_|github_pat_|hf_|r8_|npm_)[A-Za-z0-9]{20}|whsec_[A-Za-z0-9+/]{20}"
+        r"|(?:glpat|xox[abeprs])-[\w-]{16})",
+        markers=[
+            "ghp_",
+            "gho_",
+            "ghu_",
+            "ghs_",
+            "ghr_",
+            "github_pat_",
+            "glpat-",
+            "hf_",
+            "r8_",
+            "npm_",
+            "xox",
+            "whsec_",
+        ],
+    ),
+    _pattern(
+        "a provider's key",
+        r"(?<![\w-])AIza[\w-]{35}(?![\w+-])",
+        markers=["AIza"],
+        in_files=r"(?<![\w+/-])AIza[\w-]{35}(?![\w+/-])",
+    ),
+    _pattern("a reference to a secret", r"^env:[A-Za-z_]\w*$", markers=["env:"]),
+)
 
 NAMES: Final = frozenset(
     {

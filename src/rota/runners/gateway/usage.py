@@ -71,14 +71,17 @@ class JobCredits:
 def rates_of(settings: Settings) -> Rates:
     """Returns the price list of the `credits_*` settings."""
     base: dict[str, Decimal] = {
-        JobType.COMPILE: settings.credits_compile, JobType.EXTRACT: settings.credits_extract,
+        JobType.COMPILE: settings.credits_compile,
+        JobType.EXTRACT: settings.credits_extract,
         JobType.REMOTION: settings.credits_workspace,
-    }  # fmt: skip
+    }
     # A `Settings` that a program constructs is not validated, and may hold integers or floats.
     return Rates(
-        base={job_type: _exact(price) for job_type, price in base.items()}, other=_exact(settings.credits_other),
-        per_minute=_exact(settings.credits_per_minute), desktop_share=_exact(settings.credits_desktop_share),
-    )  # fmt: skip
+        base={job_type: _exact(price) for job_type, price in base.items()},
+        other=_exact(settings.credits_other),
+        per_minute=_exact(settings.credits_per_minute),
+        desktop_share=_exact(settings.credits_desktop_share),
+    )
 
 
 def credits_of(job: RunnerJob) -> JobCredits:

@@ -28,22 +28,26 @@ class Obstacle:
 
 
 NO_CONTAINER: Final = Obstacle(
-    "no_container", "has no container runtime",
+    "no_container",
+    "has no container runtime",
     "install Podman or Docker on the runner, run rota runner build-image there, and restart it; it prints what is "
     "missing at start",
-)  # fmt: skip
+)
 BUBBLEWRAP_REFUSED: Final = Obstacle(
-    "bubblewrap_refused", "uses bubblewrap, which its gateway does not accept",
+    "bubblewrap_refused",
+    "uses bubblewrap, which its gateway does not accept",
     "set ROTA_GATEWAY_ALLOW_BUBBLEWRAP=1 on the gateways, or install Podman or Docker on the runner",
-)  # fmt: skip
+)
 NO_WORKSPACES: Final = Obstacle(
-    "no_workspaces", "does not offer workspaces in a runtime that its gateway knows",
+    "no_workspaces",
+    "does not offer workspaces in a runtime that its gateway knows",
     "upgrade the runner and the gateway, or connect another runner",
-)  # fmt: skip
+)
 IMAGE_DIFFERS: Final = Obstacle(
-    "image_differs", "has another runtime image than the job requires",
+    "image_differs",
+    "has another runtime image than the job requires",
     "give the runner that image (ROTA_RUNNER_IMAGE), or set ROTA_WORKSPACE_IMAGE on the workers to the runner's digest",
-)  # fmt: skip
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,9 +87,12 @@ class ContainerSupport:
 def connected_support(runner: RunnerBody) -> ContainerSupport:
     """Returns the container support of a connected runner."""
     return ContainerSupport(
-        runner.container, runner.container_mode, runner.runtime_image_digest, runner.job_types,
+        runner.container,
+        runner.container_mode,
+        runner.runtime_image_digest,
+        runner.job_types,
         refused=runner.workspace_refusal is not None,
-    )  # fmt: skip
+    )
 
 
 def stored_support(stored: Mapping[str, Any] | None) -> ContainerSupport | None:
@@ -95,9 +102,12 @@ def stored_support(stored: Mapping[str, Any] | None) -> ContainerSupport | None:
     except msgspec.ValidationError:
         return None
     return ContainerSupport(
-        reported.container, reported.container_mode, reported.runtime_image_digest, reported.job_types,
+        reported.container,
+        reported.container_mode,
+        reported.runtime_image_digest,
+        reported.job_types,
         refused="workspaceRefusal" in (stored or {}),
-    )  # fmt: skip
+    )
 
 
 def short_digest(digest: str | None) -> str:

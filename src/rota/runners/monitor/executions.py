@@ -77,9 +77,11 @@ def with_workspaces(explanation: Explanation, row: JobRow, jobs: Sequence[Execut
 
 def _left_open(job: ExecutionJob) -> Blocker:
     return Blocker(
-        "session_open", "A session of an earlier try is still open. This try cannot open one until that has ended.",
-        [f"That is the {job.job_type} job {job.id}."], "wait: the gateways cancel it, and its runner has 10 s to stop",
-    )  # fmt: skip
+        "session_open",
+        "A session of an earlier try is still open. This try cannot open one until that has ended.",
+        [f"That is the {job.job_type} job {job.id}."],
+        "wait: the gateways cancel it, and its runner has 10 s to stop",
+    )
 
 
 def _open(job: ExecutionJob, now: datetime) -> Blocker:

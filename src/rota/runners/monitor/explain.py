@@ -140,17 +140,19 @@ def _blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     if facts.disabled_s is not None:
         why = f": {facts.disabled_reason}" if facts.disabled_reason else ""
         yield Blocker(
-            "organisation_disabled", f"Organisation {job.org_id} was disabled {duration(facts.disabled_s)} ago{why}.",
+            "organisation_disabled",
+            f"Organisation {job.org_id} was disabled {duration(facts.disabled_s)} ago{why}.",
             opens=Advice(f"{ROTA} runner enable {job.org_id}", Remedy("runners")),
-        )  # fmt: skip
+        )
     if not facts.gateways:
         yield Blocker("no_gateway", "No gateway is running.", opens=f"{ROTA} gateway")
         return
     if job.target == POOL and facts.cap is not None and facts.held >= facts.cap:
         yield Blocker(
-            "org_cap", f"Organisation {job.org_id} has {facts.held} of its {facts.cap} slots in the pool in use.",
+            "org_cap",
+            f"Organisation {job.org_id} has {facts.held} of its {facts.cap} slots in the pool in use.",
             opens="wait until one of its jobs ends, or raise ROTA_GATEWAY_ORG_SLOTS on the gateways",
-        )  # fmt: skip
+        )
     if facts.all_reported:
         yield from _runner_blockers(job, facts)
 
@@ -183,16 +185,19 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
         )
     elif not any(runner.free_slots for runner in working):
         yield Blocker(
-            "slots_full", f"Every suitable {runner_noun} is busy:",
+            "slots_full",
+            f"Every suitable {runner_noun} is busy:",
             _truncated([f"{runner.runner_id}: {runner.running} of {runner.slots} slots" for runner in working]),
             "wait until one of them is free, or connect another",
-        )  # fmt: skip
+        )
     elif all(runner.runner_id in facts.declined for runner in working if runner.free_slots):
         again = [f"{name} is offered it again in {duration(left_s)}" for name, left_s in sorted(facts.declined.items())]
         yield Blocker(
-            "declined", "Every free runner declined it recently:", _truncated(again),
+            "declined",
+            "Every free runner declined it recently:",
+            _truncated(again),
             "wait for the next offer, or see the runner's log for the reason",
-        )  # fmt: skip
+        )
 
 
 def _unfit(job: RunnerJob, runners: Sequence[RunnerBody], missing: Mapping[str, str], noun: str) -> Iterator[Blocker]:
@@ -226,9 +231,10 @@ def _not_blocked(facts: RunnerFacts) -> Blocker:
 def _unknown(facts: RunnerFacts) -> Iterator[Blocker]:
     if facts.gateways and not facts.asked:
         yield Blocker(
-            "not_asked", "The gateways were not asked which runners are connected.",
+            "not_asked",
+            "The gateways were not asked which runners are connected.",
             opens="set ROTA_GATEWAY_TOKEN here to the gateways' token",
-        )  # fmt: skip
+        )
     silent = [f"{gateway.address}: {gateway.error}" for gateway in facts.gateways if gateway.error is not None]
     if silent:
         yield Blocker(
@@ -249,9 +255,11 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
         )
     if left_s < 0:
         return Blocker(
-            "overdue", f"Its lease, held by {job.runner_id}, ran out {duration(-left_s)} ago.", details,
+            "overdue",
+            f"Its lease, held by {job.runner_id}, ran out {duration(-left_s)} ago.",
+            details,
             "wait: each gateway checks every 10 s" if facts.gateways else f"{ROTA} gateway, since none is running",
-        )  # fmt: skip
+        )
     details.append(f"The lease holds until {row.lease_until:%H:%M:%S} UTC, {duration(left_s)} from now.")
     if facts.all_reported and job.runner_id not in {runner.runner_id for runner in facts.runners}:
         details.append(
@@ -268,11 +276,20 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
 def capabilities_of(runner: RunnerBody) -> Capabilities:
     """Returns a connected runner's capabilities, as far as its gateway reports them."""
     return Capabilities(
-        protocol_version="", agent_version=runner.agent_version, os="", arch="", slots=runner.slots,
-        container=runner.container, runtime_image_digest=runner.runtime_image_digest, ffmpeg_version="",
-        fontset_version=runner.fontset_version, job_types=runner.job_types, max_output_bytes=runner.max_output_bytes,
-        templates=runner.templates, labels=runner.labels,
-    )  # fmt: skip
+        protocol_version="",
+        agent_version=runner.agent_version,
+        os="",
+        arch="",
+        slots=runner.slots,
+        container=runner.container,
+        runtime_image_digest=runner.runtime_image_digest,
+        ffmpeg_version="",
+        fontset_version=runner.fontset_version,
+        job_types=runner.job_types,
+        max_output_bytes=runner.max_output_bytes,
+        templates=runner.templates,
+        labels=runner.labels,
+    )
 
 
 def _truncated(lines: Sequence[str]) -> list[str]:

@@ -66,9 +66,11 @@ def _gateways(health: RunnerHealth) -> Iterator[Check]:
     for gateway in health.gateways:
         if gateway.error is not None:
             yield Check(
-                "gateways", Level.WARNING, f"{gateway.instance} at {gateway.address} did not answer: {gateway.error}",
+                "gateways",
+                Level.WARNING,
+                f"{gateway.instance} at {gateway.address} did not answer: {gateway.error}",
                 "Other gateways use this address too. Check that it is running, and its gateway_address.",
-            )  # fmt: skip
+            )
 
 
 def _runners(health: RunnerHealth) -> Iterator[Check]:
@@ -79,9 +81,11 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
         yield Check("runners", Level.WARNING, words, "See the errors of those jobs, or the runner's log.")
     if not health.asked:
         yield Check(
-            "runners", Level.NOTE, "the gateways were not asked which runners are connected",
+            "runners",
+            Level.NOTE,
+            "the gateways were not asked which runners are connected",
             "Set ROTA_GATEWAY_TOKEN here to the gateways' token.",
-        )  # fmt: skip
+        )
         return
     runners = [runner for gateway in health.gateways for runner in gateway.runners or ()]
     level = Level.NOTE if health.failing else Level.OK
@@ -100,10 +104,11 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
         ):
             where = "the pool" if group.target == POOL else f"devices of {group.org_id}"
             yield Check(
-                "runners", Level.WARNING,
+                "runners",
+                Level.WARNING,
                 f"{group.jobs:,} {group.job_type} jobs wait for {where}, and no suitable runner is connected",
                 Advice(f"{ROTA} jobs why ID shows what each runner lacks.", note="A job's page shows what they lack."),
-            )  # fmt: skip
+            )
 
 
 def _workspaces(runners: Sequence[RunnerBody], *, wanted: bool) -> Iterator[Check]:
@@ -114,9 +119,11 @@ def _workspaces(runners: Sequence[RunnerBody], *, wanted: bool) -> Iterator[Chec
         yield Check("workspaces", Level.OK, f"{len(able)} of {len(runners)} runners can take workspaces")
     if (images := len({support.image_digest for support in able})) > 1:
         yield Check(
-            "workspaces", Level.NOTE, f"the runners have {images} different runtime images",
+            "workspaces",
+            Level.NOTE,
+            f"the runners have {images} different runtime images",
             "A workspace may be rebuilt in another image. ROTA_WORKSPACE_IMAGE on the workers requires one of them.",
-        )  # fmt: skip
+        )
     for obstacle, count in Counter(filter(None, (support.obstacle() for support in supports))).items():
         if obstacle is BUBBLEWRAP_REFUSED or (wanted and not able):
             subject = "1 runner" if count == 1 else f"each of {count:,} runners"
@@ -127,19 +134,25 @@ def _workspaces(runners: Sequence[RunnerBody], *, wanted: bool) -> Iterator[Chec
 def _jobs(health: RunnerHealth) -> Iterator[Check]:
     if health.overdue:
         yield Check(
-            "runner jobs", Level.WARNING, f"{health.overdue:,} leases ran out more than a minute ago",
+            "runner jobs",
+            Level.WARNING,
+            f"{health.overdue:,} leases ran out more than a minute ago",
             "Gateways end these every 10 s. If this persists, none is running or can reach the database: see the logs.",
-        )  # fmt: skip
+        )
     else:
         yield Check("runner jobs", Level.OK, f"{health.waiting:,} queued, {health.held:,} running")
     for org_id, jobs in sorted(health.disabled.items()):
         yield Check(
-            "organisations", Level.NOTE, f"{org_id} is disabled, and {jobs:,} of its jobs wait",
+            "organisations",
+            Level.NOTE,
+            f"{org_id} is disabled, and {jobs:,} of its jobs wait",
             Advice(f"{ROTA} runner enable {org_id}, or let its engine cancel them.", Remedy("runners")),
-        )  # fmt: skip
+        )
     for org_id, jobs in sorted(health.held_by.items()):
         if health.cap is not None and jobs >= health.cap:
             yield Check(
-                "organisations", Level.NOTE, f"{org_id} uses all its {health.cap} pool slots and has more jobs queued",
+                "organisations",
+                Level.NOTE,
+                f"{org_id} uses all its {health.cap} pool slots and has more jobs queued",
                 "ROTA_GATEWAY_ORG_SLOTS sets this limit; raise it if the pool is idle.",
-            )  # fmt: skip
+            )

@@ -84,9 +84,16 @@ def probe(settings: Settings) -> HostCapabilities:
     name, arch = system()
     return HostCapabilities(
         Capabilities(
-            protocol_version=PROTOCOL_VERSION, agent_version=__version__, os=name, arch=arch,
-            slots=settings.runner_slots, container="none", runtime_image_digest=None, ffmpeg_version=version,
-            fontset_version=settings.runner_fontset, labels=parse_labels(settings.runner_labels),
+            protocol_version=PROTOCOL_VERSION,
+            agent_version=__version__,
+            os=name,
+            arch=arch,
+            slots=settings.runner_slots,
+            container="none",
+            runtime_image_digest=None,
+            ffmpeg_version=version,
+            fontset_version=settings.runner_fontset,
+            labels=parse_labels(settings.runner_labels),
             job_types=(JobType.COMPILE, JobType.EXTRACT) if tools is not None else (),
             max_output_bytes=settings.runner_output_mib * MIB,
             isolation=tuple(isolation.layers) if isolation is not None else (),
@@ -94,7 +101,7 @@ def probe(settings: Settings) -> HostCapabilities:
         tools,
         isolation,
         missing,
-    )  # fmt: skip
+    )
 
 
 async def with_runtime(host: HostCapabilities, settings: Settings, *, scratch: Path) -> HostCapabilities:
@@ -126,19 +133,24 @@ async def _with_containers(host: HostCapabilities, settings: Settings, scratch: 
         return replace(host, no_runtime=detected.missing if wanted else "")
     await runtime.sweep()
     capabilities = msgspec.structs.replace(
-        host.capabilities, container=runtime.name, container_mode=runtime.mode,
-        runtime_image_digest=runtime.image.digest, job_types=(*host.capabilities.job_types, JobType.REMOTION),
+        host.capabilities,
+        container=runtime.name,
+        container_mode=runtime.mode,
+        runtime_image_digest=runtime.image.digest,
+        job_types=(*host.capabilities.job_types, JobType.REMOTION),
         templates=await find_templates(runtime, container_limits(settings), scratch=scratch),
-    )  # fmt: skip
+    )
     host = replace(host, capabilities=capabilities, runtime=runtime)
     if settings.runner_ffmpeg_mode == "native":
         return host
     if (image := await find_image_tools(runtime, container_limits(settings), scratch=scratch)) is None:
         return host
     capabilities = msgspec.structs.replace(
-        capabilities, ffmpeg_version=image.version, isolation=("container", runtime.name),
+        capabilities,
+        ffmpeg_version=image.version,
+        isolation=("container", runtime.name),
         job_types=(JobType.COMPILE, JobType.EXTRACT, JobType.REMOTION),
-    )  # fmt: skip
+    )
     return replace(host, capabilities=capabilities, image_tools=image.tools, missing="")
 
 
@@ -146,12 +158,16 @@ def _version_of(tools: Tools) -> str:
     version = ""
     for program in (tools.ffprobe, tools.ffmpeg):
         try:
-            output = subprocess.run(  # noqa: S603 - these are the configured ffmpeg and ffprobe
-                [program, "-version"], env=launcher.environment(), stdin=subprocess.DEVNULL, capture_output=True,
-                check=True, timeout=VERSION_TIMEOUT_S,
-            ).stdout.decode(errors="replace")  # fmt: skip
+            finished = subprocess.run(  # noqa: S603 - these are the configured ffmpeg and ffprobe
+                [program, "-version"],
+                env=launcher.environment(),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                check=True,
+                timeout=VERSION_TIMEOUT_S,
+            )
         except (OSError, subprocess.SubprocessError) as error:
             raise MediaError(f"{program} cannot be used: {error}. Set ROTA_FFMPEG to a working ffmpeg.") from None
-        match = re.match(r"ff\w+ version (\S{1,100})", output)
+        match = re.match(r"ff\w+ version (\S{1,100})", finished.stdout.decode(errors="replace"))
         version = match[1] if match else "unknown"
     return version

@@ -119,11 +119,20 @@ class GatewayConnection:
             sock = await stack.enter_async_context(tunnel(proxy, gateway.host, gateway.port, tls=self._tls))
         # Do not follow redirects: the hello is signed for this host only.
         return await _ConnectWithoutRedirects(
-            gateway.connect_url, subprotocols=[Subprotocol(SUBPROTOCOL)], max_size=READ_BYTES_MAX,
-            ssl=self._tls if gateway.tls else None, compression=None, user_agent_header=None, logger=SILENT,
-            ping_interval=None, open_timeout=None, close_timeout=CLOSE_TIMEOUT_S, create_connection=ObservedConnection,
-            proxy=None, sock=sock,
-        )  # fmt: skip
+            gateway.connect_url,
+            subprotocols=[Subprotocol(SUBPROTOCOL)],
+            max_size=READ_BYTES_MAX,
+            ssl=self._tls if gateway.tls else None,
+            compression=None,
+            user_agent_header=None,
+            logger=SILENT,
+            ping_interval=None,
+            open_timeout=None,
+            close_timeout=CLOSE_TIMEOUT_S,
+            create_connection=ObservedConnection,
+            proxy=None,
+            sock=sock,
+        )
 
     def _on_bytes(self) -> None:
         now = asyncio.get_running_loop().time()

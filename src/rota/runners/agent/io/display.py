@@ -87,10 +87,14 @@ class TerminalDisplay:
 
     def __init__(self) -> None:
         self.progress = Progress(
-            TextColumn("{task.description}"), BarColumn(bar_width=24), TextColumn("{task.fields[percent]}"),
-            TextColumn("{task.fields[detail]}", style="dim"), TimeElapsedColumn(), console=Console(stderr=True),
+            TextColumn("{task.description}"),
+            BarColumn(bar_width=24),
+            TextColumn("{task.fields[percent]}"),
+            TextColumn("{task.fields[detail]}", style="dim"),
+            TimeElapsedColumn(),
+            console=Console(stderr=True),
             transient=True,
-        )  # fmt: skip
+        )
         self._tasks: dict[str, TaskID] = {}
 
     def show(self, item: Event | Command) -> None:
@@ -124,9 +128,12 @@ class TerminalDisplay:
         if task is not None:
             # Stay below 100 %: a full bar stops its elapsed-time clock, but the session continues after this op.
             self.progress.update(
-                task, completed=min(percent or 0.0, ALMOST_FULL), total=None if percent is None else 100.0,
-                percent="" if percent is None else f"{percent:.0f} %", detail=_truncate(detail),
-            )  # fmt: skip
+                task,
+                completed=min(percent or 0.0, ALMOST_FULL),
+                total=None if percent is None else 100.0,
+                percent="" if percent is None else f"{percent:.0f} %",
+                detail=_truncate(detail),
+            )
 
     def _print(self, text: str, *, style: str) -> None:
         self.progress.console.print(Text(plain(text).plain, style=style))
@@ -134,7 +141,9 @@ class TerminalDisplay:
 
 def make_display(*, terminal: bool | None = None) -> LogDisplay | TerminalDisplay:
     """Returns the display that suits stderr. `terminal` overrides the detection of a terminal."""
-    return TerminalDisplay() if (sys.stderr.isatty() if terminal is None else terminal) else LogDisplay()
+    if terminal is None:
+        terminal = sys.stderr.isatty()
+    return TerminalDisplay() if terminal else LogDisplay()
 
 
 def _truncate(text: str) -> str:

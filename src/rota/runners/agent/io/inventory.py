@@ -54,9 +54,14 @@ async def find_fontset(tools: MediaTools, configured: str, *, scratch: Path) -> 
     with contextlib.suppress(OpFailure, OSError), _temporary_folder(scratch) as folder:
         try:
             ended = await tools.run(
-                "ffmpeg", argv, folder=Path(folder), timeout_s=TIMEOUT_S, bytes_left=lambda: 64 * MIB,
-                stdout=output.extend, stderr=output.extend,
-            )  # fmt: skip
+                "ffmpeg",
+                argv,
+                folder=Path(folder),
+                timeout_s=TIMEOUT_S,
+                bytes_left=lambda: 64 * MIB,
+                stdout=output.extend,
+                stderr=output.extend,
+            )
             draws = ended.exit_code == 0
         finally:
             await tools.release(Path(folder))

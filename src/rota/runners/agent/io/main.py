@@ -176,10 +176,13 @@ async def run_runner(
     development, gateway = settings.runner_tls == "development", identity.gateway.host
     transfers = Transfers(
         TransferSettings(
-            tls=tls, plain=development, near=development or is_loopback_host(gateway), gateway=gateway,
+            tls=tls,
+            plain=development,
+            near=development or is_loopback_host(gateway),
+            gateway=gateway,
             stall_s=settings.objects_stall_s,
         )
-    )  # fmt: skip
+    )
     scratch = Scratch(
         scratch_folder(settings), prefix=SCRATCH_PREFIX, left=lambda path: audit_log.write("folder left", path=path)
     )
@@ -259,7 +262,13 @@ def _on_signals(drain: Callable[..., None], display: Display, *, grace_s: float,
     def stop(number: signal.Signals) -> None:
         if signals.is_hangup(number) and received:
             return
-        deadline_s = 0.0 if received else None if number == signal.SIGINT else grace_s
+        deadline_s: float | None
+        if received:
+            deadline_s = 0.0
+        elif number == signal.SIGINT:
+            deadline_s = None
+        else:
+            deadline_s = grace_s
         one_shot_s = ONE_SHOT_DRAIN_S if pooled and not received else 0.0
         received.append(number)
         if deadline_s is None:

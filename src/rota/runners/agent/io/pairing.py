@@ -167,10 +167,14 @@ async def _post(
         async with (
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=TIMEOUT_S)) as http,
             http.post(
-                url, data=msgspec.json.encode(request), headers={"Content-Type": "application/json"},
-                ssl=tls if gateway.tls else True, allow_redirects=False, proxy=proxy,
+                url,
+                data=msgspec.json.encode(request),
+                headers={"Content-Type": "application/json"},
+                ssl=tls if gateway.tls else True,
+                allow_redirects=False,
+                proxy=proxy,
             ) as response,
-        ):  # fmt: skip
+        ):
             body = await response.content.read(RESPONSE_BYTES_MAX)
             return response.status, body
     except aiohttp.ClientResponseError as error:

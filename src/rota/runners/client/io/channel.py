@@ -242,8 +242,9 @@ class SessionChannel:
                 # The runner cannot tell a response without a length from one that was cut off.
                 raise OpFailed(
                     f"The session received {staged.bytes:,} bytes of {source!r}, which has {head.size_bytes:,}.",
-                    code="stage_failed", retryable=True,
-                )  # fmt: skip
+                    code="stage_failed",
+                    retryable=True,
+                )
             return staged
 
         return await self.with_keepalive(retry_transfer(issue))
@@ -316,9 +317,14 @@ class SessionChannel:
         """Verifies an upload and stores it at its final key. A failed verification ends the session."""
         final = self.final_key(upload, to)
         verification = self.outputs.promote(
-            UUID(self.job_id), upload.n, to=final, expect=expect, bytes_max=upload.bytes_max, claimed=upload.claimed,
+            UUID(self.job_id),
+            upload.n,
+            to=final,
+            expect=expect,
+            bytes_max=upload.bytes_max,
+            claimed=upload.claimed,
             rules=rules,
-        )  # fmt: skip
+        )
         try:
             return marked(await self.with_keepalive(verification), self.from_runner)
         except VerificationFailed as error:

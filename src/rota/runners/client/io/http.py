@@ -237,11 +237,17 @@ class GatewayClient:
         response_timeout_s: float,
     ) -> bytes:
         try:
-            async with timeouts.timeout(response_timeout_s), self._http.get().request(
-                method, self._base + path, params=query, allow_redirects=False,
-                data=None if body is None else msgspec.json.encode(body),
-                headers={} if body is None else {"Content-Type": "application/json"},
-            ) as response:  # fmt: skip
+            async with (
+                timeouts.timeout(response_timeout_s),
+                self._http.get().request(
+                    method,
+                    self._base + path,
+                    params=query,
+                    allow_redirects=False,
+                    data=None if body is None else msgspec.json.encode(body),
+                    headers={} if body is None else {"Content-Type": "application/json"},
+                ) as response,
+            ):
                 content = await _read_body(response)
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise GatewayAway(

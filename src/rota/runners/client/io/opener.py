@@ -135,9 +135,12 @@ class Opener:
             if session_id is None:
                 raise targets.no_runner(request, candidate, wait_s, await self._why_no_runner(request))
         return RunnerSession(
-            self._services, opening.request, session_id=session_id, job_id=job.job_id,
+            self._services,
+            opening.request,
+            session_id=session_id,
+            job_id=job.job_id,
             output_bytes_max=job_request.output_bytes_max(request),
-        )  # fmt: skip
+        )
 
     async def _create(self, opening: Opening, waited: bool) -> JobView:
         request = opening.request

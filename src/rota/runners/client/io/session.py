@@ -62,9 +62,16 @@ class RunnerSession:
         self._request = request
         self.delivery = Delivery(request)
         self.channel = SessionChannel(
-            services.client, services.objects, services.outputs, request, session_id, job_id, output_bytes_max,
-            from_runner=services.from_runner, poll_s=services.poll_s,
-        )  # fmt: skip
+            services.client,
+            services.objects,
+            services.outputs,
+            request,
+            session_id,
+            job_id,
+            output_bytes_max,
+            from_runner=services.from_runner,
+            poll_s=services.poll_s,
+        )
 
     @property
     def id(self) -> str:
@@ -127,16 +134,23 @@ class RunnerSession:
             if check:
                 _check_exit_code("ffmpeg", reply)
             done = FfmpegDone(
-                reply.exit_code, reply.stderr_tail, reply.duration_ms / 1000, stdout=reply.stdout or "",
+                reply.exit_code,
+                reply.stderr_tail,
+                reply.duration_ms / 1000,
+                stdout=reply.stdout or "",
                 stdout_truncated=reply.stdout is None or bool(reply.stdout_truncated),
                 stderr_truncated=reply.stderr_truncated is not False,
-            )  # fmt: skip
+            )
             return marked(done, self.from_runner)
 
         return FfmpegTask(
-            op_id, run=run, op_queue=self.channel.op_queue, fetch_job=self.channel.fetch_job,
-            on_progress=self._request.moved, poll_s=self._poll_s,
-        )  # fmt: skip
+            op_id,
+            run=run,
+            op_queue=self.channel.op_queue,
+            fetch_job=self.channel.fetch_job,
+            on_progress=self._request.moved,
+            poll_s=self._poll_s,
+        )
 
     async def ffprobe(
         self,
@@ -156,9 +170,12 @@ class RunnerSession:
         if check:
             _check_exit_code("ffprobe", reply)
         probed = Probed(
-            reply.exit_code, reply.stdout, reply.stderr_tail, stdout_truncated=bool(reply.stdout_truncated),
+            reply.exit_code,
+            reply.stdout,
+            reply.stderr_tail,
+            stdout_truncated=bool(reply.stdout_truncated),
             stderr_truncated=reply.stderr_truncated is not False,
-        )  # fmt: skip
+        )
         return marked(probed, self.from_runner)
 
     async def read(self, path: str, *, bytes_max: int = READ_BYTES_MAX) -> bytes:

@@ -23,8 +23,9 @@ async def list_files(channel: SessionChannel, path: str, depth: int | None) -> l
             raise
         outdated = OpFailed(
             "The runner cannot list the files of a media session. Update the runner to Rota 0.4.0 or later.",
-            code=OpCode.UNSUPPORTED_OP, retryable=True,
-        )  # fmt: skip
+            code=OpCode.UNSUPPORTED_OP,
+            retryable=True,
+        )
         raise channel.classified(outdated) from None
     return entries_of(reply, from_runner=channel.from_runner)
 

@@ -249,9 +249,14 @@ class RunnerWorkspace:
             journalled = JournalledCommand(channel, self._state, self._cleanup, _name_of(request), owner)
             reply = await journalled.run(lambda: channel.op("exec", request, ops.ExecResult, limit_s))
             return ExecDone(
-                reply.exit_code, reply.stdout, reply.stderr, reply.duration_ms / 1000, reply.stdout_truncated,
-                reply.stderr_truncated, reply.limit,
-            )  # fmt: skip
+                exit_code=reply.exit_code,
+                stdout=reply.stdout,
+                stderr=reply.stderr,
+                duration_s=reply.duration_ms / 1000,
+                stdout_truncated=reply.stdout_truncated,
+                stderr_truncated=reply.stderr_truncated,
+                limit=reply.limit,
+            )
 
         async with self._op_queue.take():
             self._state.note_command(_name_of(request), owner)
@@ -305,9 +310,12 @@ class RunnerWorkspace:
         """See `Workspace.render`."""
         name = canonical(render_path(output, to))
         request = ops.RenderArgs(
-            composition_id=composition, args=workspace_ops.words_of(args), put_url="-", output_name=name,
+            composition_id=composition,
+            args=workspace_ops.words_of(args),
+            put_url="-",
+            output_name=name,
             content_type=content_type_of(name),
-        )  # fmt: skip
+        )
         checked("render", request)
         timeout_s = to_whole_seconds(timeout_s)
         limit_s = workspace_ops.timeout_of(self._request.session.timeout_s if timeout_s is None else timeout_s)

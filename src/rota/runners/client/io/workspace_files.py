@@ -65,8 +65,9 @@ async def stage(
     if sha256 is not None and sha256.lower() != copied.sha256:
         raise OpFailed(
             f"The object {source!r} has the SHA-256 {copied.sha256}, not {sha256.lower()}.",
-            code=OpCode.STAGE_FAILED, retryable=False,
-        )  # fmt: skip
+            code=OpCode.STAGE_FAILED,
+            retryable=False,
+        )
     return await _stage_blob(channel, journal, name, copied)
 
 
@@ -74,8 +75,9 @@ def _check_size(source: str, size: int, bytes_max: int | None) -> None:
     if bytes_max is not None and size > bytes_max:
         raise OpFailed(
             f"The object {source!r} has {size:,} bytes, but bytes_max is {bytes_max:,}.",
-            code=OpCode.FILE_TOO_LARGE, retryable=False,
-        )  # fmt: skip
+            code=OpCode.FILE_TOO_LARGE,
+            retryable=False,
+        )
 
 
 async def _stage_blob(channel: SessionChannel, journal: Journal, name: str, blob: Transferred) -> Transferred:

@@ -54,5 +54,6 @@ def _name_of(change: Change) -> str:
     raise OpFailed(
         f"This runner cannot restore {change.path.decode(errors='replace')[:200]!r}, which a command made: it "
         "is a link, or has a special mode or name. Upgrade the runner.",
-        code=OpCode.UNSUPPORTED_OP, retryable=True,
-    )  # fmt: skip
+        code=OpCode.UNSUPPORTED_OP,
+        retryable=True,
+    )

@@ -162,9 +162,13 @@ class WorkspaceSessions:
         recovery = Recovery(op, reason, files, lease_clock() - since)
         self.recoveries.append(recovery)
         log.info(
-            "workspace rebuilt", op=op, files=files, duration_s=round(recovery.duration_s, 3),
-            runner_job_id=self.channel.job_id, lost_job_id=lost_job_id,
-        )  # fmt: skip
+            "workspace rebuilt",
+            op=op,
+            files=files,
+            duration_s=round(recovery.duration_s, 3),
+            runner_job_id=self.channel.job_id,
+            lost_job_id=lost_job_id,
+        )
 
 
 def _loss_of(reason: str, failure_class: FailureClass | None = None) -> SessionLost:

@@ -134,10 +134,15 @@ class Assignment:
         conn.claim_generation = (self._coalescer.generation, self._coalescer.demands)
         self._out.emit(
             events.Claim(
-                conn.number, conn.identity, target_of(conn.identity.kind), conn.identity.org_id, conn.capabilities,
-                slots, tuple(conn.declined),
+                connection=conn.number,
+                identity=conn.identity,
+                target=target_of(conn.identity.kind),
+                org_id=conn.identity.org_id,
+                capabilities=conn.capabilities,
+                slots=slots,
+                without=tuple(conn.declined),
             )
-        )  # fmt: skip
+        )
 
     def _claim_coalesced(self, conn: RunnerConnection) -> None:
         if conn.identity is None:
@@ -179,10 +184,17 @@ class Assignment:
         token = self._keys.mint(Claims(job.lease.job_id, job.lease.epoch, job.org_id, exp, job.session_id))
         live.token = (token, exp)
         assign = messages.Assign(
-            job_type=job.job_type, lease_epoch=job.lease.epoch, job_token=token, attempt=job.attempt,
-            timeout_sec=job.timeout_s, limits=job.limits, requires=job.requires, spec=job.spec, org_id=job.org_id,
+            job_type=job.job_type,
+            lease_epoch=job.lease.epoch,
+            job_token=token,
+            attempt=job.attempt,
+            timeout_sec=job.timeout_s,
+            limits=job.limits,
+            requires=job.requires,
+            spec=job.spec,
+            org_id=job.org_id,
             one_shot=job.one_shot,
-        )  # fmt: skip
+        )
         self._out.send(conn, assign, job.lease.job_id, job.session_id)
 
 

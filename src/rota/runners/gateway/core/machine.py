@@ -61,28 +61,42 @@ class Gateway:
         self._termination = termination = Termination(out, connections, ops, jobs, assignment)
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
-                events.Opened: connections.opened, events.BytesReceived: connections.bytes_received, events.Lost:
-                connections.lost,
-                events.Received: self._received, events.Garbled: self._garbled,
-                events.Verified: admission.verified, events.Refused: admission.refused, events.Kept: admission.kept,
-                events.Elsewhere: admission.elsewhere, events.Listening: admission.listening,
+                events.Opened: connections.opened,
+                events.BytesReceived: connections.bytes_received,
+                events.Lost: connections.lost,
+                events.Received: self._received,
+                events.Garbled: self._garbled,
+                events.Verified: admission.verified,
+                events.Refused: admission.refused,
+                events.Kept: admission.kept,
+                events.Elsewhere: admission.elsewhere,
+                events.Listening: admission.listening,
                 events.LeasesFound: omissions.found,
-                events.Demand: assignment.demand, events.Claimed: assignment.claimed, events.Renewed:
-                heartbeats.renewed,
-                events.Unsendable: termination.unsendable, events.LeaseLost: termination.lease_lost,
+                events.Demand: assignment.demand,
+                events.Claimed: assignment.claimed,
+                events.Renewed: heartbeats.renewed,
+                events.Unsendable: termination.unsendable,
+                events.LeaseLost: termination.lease_lost,
                 events.RunnerReconnectedElsewhere: termination.moved,
-                events.CancelJob: termination.cancelled, events.JobEnded: termination.ended,
-                events.Revoked: termination.revoked, events.Forbidden: termination.forbidden,
-                events.OpRequested: self._op_requested, events.OpRequestAbandoned: self._op_abandoned,
-                events.Drain: connections.drain, events.Stop: self._stop, events.Tick: self._tick,
+                events.CancelJob: termination.cancelled,
+                events.JobEnded: termination.ended,
+                events.Revoked: termination.revoked,
+                events.Forbidden: termination.forbidden,
+                events.OpRequested: self._op_requested,
+                events.OpRequestAbandoned: self._op_abandoned,
+                events.Drain: connections.drain,
+                events.Stop: self._stop,
+                events.Tick: self._tick,
             }
-        )  # fmt: skip
+        )
         self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
             {
-                messages.RunnerHeartbeat: heartbeats.heartbeat, messages.Ready: assignment.ready,
-                messages.Drain: self._runner_drains, messages.Bye: self._bye,
+                messages.RunnerHeartbeat: heartbeats.heartbeat,
+                messages.Ready: assignment.ready,
+                messages.Drain: self._runner_drains,
+                messages.Bye: self._bye,
             }
-        )  # fmt: skip
+        )
 
     @property
     def jobs(self) -> Mapping[str, LiveJob]:

@@ -51,10 +51,14 @@ class Reports:
         self._keys = keys
         self._handlers: Mapping[type, Callable[[RunnerConnection, LiveJob, Any], None]] = MappingProxyType(
             {
-                messages.Accept: self._accept, messages.Reject: self._reject, messages.Progress: self._progress,
-                messages.OpResponse: self._op_response, messages.Complete: self._complete, messages.Fail: self._fail,
+                messages.Accept: self._accept,
+                messages.Reject: self._reject,
+                messages.Progress: self._progress,
+                messages.OpResponse: self._op_response,
+                messages.Complete: self._complete,
+                messages.Fail: self._fail,
             }
-        )  # fmt: skip
+        )
 
     def take(self, conn: RunnerConnection, frame: Frame, message: OfJob) -> None:
         """Handles a message about a job, or sends `cancel` if the runner does not hold the lease."""
@@ -83,9 +87,9 @@ class Reports:
             return live.token[1] > self._out.wall
         claims = self._keys.read(token, wall=self._out.wall)
         job = live.job
-        if claims is None or (claims.job_id, claims.epoch, claims.org_id) != (
-            job.lease.job_id, job.lease.epoch, job.org_id,
-        ):  # fmt: skip
+        if claims is None:
+            return False
+        if (claims.job_id, claims.epoch, claims.org_id) != (job.lease.job_id, job.lease.epoch, job.org_id):
             return False
         if claims.session_id not in (None, job.session_id):
             return False
@@ -146,11 +150,11 @@ class Reports:
         else:
             self._out.emit(
                 events.FailJob(
-                    lease,
-                    FailureClass.RUNNER,
-                    "",
-                    "unknown_outcome",
-                    f"the runner reported the outcome {message.outcome}",
+                    lease=lease,
+                    failure_class=FailureClass.RUNNER,
+                    claimed_class="",
+                    code="unknown_outcome",
+                    message=f"the runner reported the outcome {message.outcome}",
                     retryable=False,
                 )
             )
@@ -172,8 +176,12 @@ class Reports:
             )
             self._out.emit(
                 events.FailJob(
-                    lease, recorded_class, message.failure_class, message.code, message.message,
+                    lease=lease,
+                    failure_class=recorded_class,
+                    claimed_class=message.failure_class,
+                    code=message.code,
+                    message=message.message,
                     retryable=message.retryable and recorded_class is not FailureClass.INPUT,
                 )
-            )  # fmt: skip
+            )
         self._jobs.forget(live, reason, by_runner=True)

@@ -235,12 +235,17 @@ class Registry:
         """Returns the welcomed runners, in the order in which they connected."""
         return [
             RunnerView(
-                conn.identity, conn.capabilities, conn.free, len(conn.jobs), conn.draining, conn.is_available,
-                conn.workspace_refusal,
+                identity=conn.identity,
+                capabilities=conn.capabilities,
+                free=conn.free,
+                running=len(conn.jobs),
+                draining=conn.draining,
+                available=conn.is_available,
+                workspace_refusal=conn.workspace_refusal,
             )
             for conn in self.connections.values()
             if conn.phase is Phase.OPEN and conn.identity is not None
-        ]  # fmt: skip
+        ]
 
     def stats(self, resting: Sequence[RestingRunner] = ()) -> GatewayStats:
         """Counts the runners, and the slots that can take work now. Those of resting runners cannot."""

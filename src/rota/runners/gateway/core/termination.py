@@ -37,9 +37,7 @@ class Termination:
             self._jobs.watch(live)
             return
         code, conn = ErrorCode.TOO_LARGE, live.conn
-        self._out.emit(
-            events.FailJob(live.job.lease, FailureClass.INPUT, "", code, event.reason, retryable=False)
-        )  # fmt: skip
+        self._out.emit(events.FailJob(live.job.lease, FailureClass.INPUT, "", code, event.reason, retryable=False))
         self._jobs.forget(live, "its spec is too large")
         if conn is not None:
             conn.reported_free += 1  # the offer was never sent, so the slot is still free

@@ -72,9 +72,7 @@ class DeviceApi:
         _admit(self._rotations)
         body = await read_body(request, api.Rotate)
         key = raw_key(body.public_key)
-        auth = DeviceAuth(
-            device_id=body.auth.device_id, ts=body.auth.ts, nonce=body.auth.nonce, sig=body.auth.sig
-        )  # fmt: skip
+        auth = DeviceAuth(device_id=body.auth.device_id, ts=body.auth.ts, nonce=body.auth.nonce, sig=body.auth.sig)
         host = dialled_host(request.headers.get("host", ""), self._names)
         if host is None:
             raise Refused(421, "another_name", "This gateway has another name: set ROTA_GATEWAY_NAMES.")

@@ -339,11 +339,18 @@ class GatewayDriver(Driver[events.Event]):
 
     async def _claim(self, claim: events.Claim) -> None:
         request = RunnerClaimRequest(
-            claim.identity.runner_id, claim.target, claim.org_id, usable_job_types(claim.capabilities),
-            claim.capabilities.runtime_image_digest, version_key(claim.capabilities.fontset_version),
-            claim.capabilities.max_output_bytes, claim.slots, tuple(UUID(job_id) for job_id in claim.without),
-            claim.capabilities.templates, claim.capabilities.labels,
-        )  # fmt: skip
+            runner_id=claim.identity.runner_id,
+            target=claim.target,
+            org_id=claim.org_id,
+            job_types=usable_job_types(claim.capabilities),
+            runtime_digest=claim.capabilities.runtime_image_digest,
+            fontset_key=version_key(claim.capabilities.fontset_version),
+            output_bytes_max=claim.capabilities.max_output_bytes,
+            free=claim.slots,
+            without=tuple(UUID(job_id) for job_id in claim.without),
+            templates=claim.capabilities.templates,
+            labels=claim.capabilities.labels,
+        )
         passed = asyncio.Event()
         try:
             claimed = await self.store.claim(request, instance=self._instance, org_cap=self.org_cap, on_pass=passed.set)
@@ -388,10 +395,13 @@ class GatewayDriver(Driver[events.Event]):
                 write = lambda: self.store.withdraw(requeue)  # noqa: E731
             case events.NoteProgress(_, progress):
                 fields = {
-                    "opId": progress.op_id, "stage": progress.stage, "percent": progress.percent,
+                    "opId": progress.op_id,
+                    "stage": progress.stage,
+                    "percent": progress.percent,
                     "detail": progress.detail,
-                    **({"outputTail": msgspec.to_builtins(progress.output_tail)} if progress.output_tail else {}),
-                }  # fmt: skip
+                }
+                if progress.output_tail:
+                    fields["outputTail"] = msgspec.to_builtins(progress.output_tail)
                 write = lambda: self.store.progress(lease, fields)  # noqa: E731
             case events.Succeed(_, claims, fault, refused):
                 text = None if claims is None else msgspec.json.encode(claims).decode()
@@ -399,9 +409,14 @@ class GatewayDriver(Driver[events.Event]):
                 write = lambda: self.store.end([end])  # noqa: E731
             case events.FailJob():
                 end = JobOutcome(
-                    lease, "failed", command.message, failure_class=str(command.failure_class), code=command.code,
-                    retryable=command.retryable, claimed_class=command.claimed_class or None,
-                )  # fmt: skip
+                    lease,
+                    "failed",
+                    command.message,
+                    failure_class=str(command.failure_class),
+                    code=command.code,
+                    retryable=command.retryable,
+                    claimed_class=command.claimed_class or None,
+                )
                 write = lambda: self.store.end([end])  # noqa: E731
             case events.EndCancelled(_, fault, refused, op):
                 end = JobOutcome(
@@ -451,9 +466,18 @@ def _store_lease(lease: events.Lease) -> Lease | None:
 
 def _job(item: Assigned) -> events.Job:
     return events.Job(
-        events.Lease(str(item.lease.job_id), item.lease.epoch), str(item.session_id), item.org_id, item.target,
-        item.job_type, item.tries, item.timeout_s,
-        Limits(max_output_bytes=item.output_bytes_max, idle_timeout_sec=item.idle_s),
-        needs_of(item).requires,
-        dict(item.spec), item.one_shot, max(0.0, item.timeout_s - item.left_s), item.accepted, item.cancel_asked,
-    )  # fmt: skip
+        lease=events.Lease(str(item.lease.job_id), item.lease.epoch),
+        session_id=str(item.session_id),
+        org_id=item.org_id,
+        target=item.target,
+        job_type=item.job_type,
+        attempt=item.tries,
+        timeout_s=item.timeout_s,
+        limits=Limits(max_output_bytes=item.output_bytes_max, idle_timeout_sec=item.idle_s),
+        requires=needs_of(item).requires,
+        spec=dict(item.spec),
+        one_shot=item.one_shot,
+        age_s=max(0.0, item.timeout_s - item.left_s),
+        accepted=item.accepted,
+        cancelling=item.cancel_asked,
+    )

@@ -162,10 +162,11 @@ class InternalApi:
         if found is not None:
             log.warning("a credential was not sent to a runner", where=found.where, what=found.what)
             raise Refused(
-                400, "credential_not_allowed",
+                400,
+                "credential_not_allowed",
                 f"{found.where or 'The body'} holds {found.what}, which must not be sent to a runner. Pass objects "
                 "by the URLs of stage and publish, and do the work that needs the credential in the engine.",
-            )  # fmt: skip
+            )
 
     async def _read(self, request: Request) -> Response:
         wait_s = api.wait_s(request.query_params.get("wait"))
@@ -326,14 +327,22 @@ class InternalApi:
         return False
 
     async def _post_to_owner(self, where: str, session_id: UUID, requested: api.RunOp, answer_s: float) -> Response:
-        async with timeouts.timeout(answer_s), self._http.get().post(
-            f"{where}/internal/v1/sessions/{quote(str(session_id))}/ops",
-            data=msgspec.json.encode(requested),
-            headers={"Authorization": f"Bearer {self._token}", FORWARDED: self._exchange.gateway.rules.instance,
-                     "Content-Type": "application/json"},
-            timeout=aiohttp.ClientTimeout(total=None, connect=FORWARD_CONNECT_S),
-            allow_redirects=False, ssl=self._tls or True,
-        ) as answer:  # fmt: skip
+        headers = {
+            "Authorization": f"Bearer {self._token}",
+            FORWARDED: self._exchange.gateway.rules.instance,
+            "Content-Type": "application/json",
+        }
+        async with (
+            timeouts.timeout(answer_s),
+            self._http.get().post(
+                f"{where}/internal/v1/sessions/{quote(str(session_id))}/ops",
+                data=msgspec.json.encode(requested),
+                headers=headers,
+                timeout=aiohttp.ClientTimeout(total=None, connect=FORWARD_CONNECT_S),
+                allow_redirects=False,
+                ssl=self._tls or True,
+            ) as answer,
+        ):
             return Response(await answer.read(), answer.status, media_type="application/json")
 
     async def _wait_until_moved(self, session_id: UUID, owner: str) -> None:

@@ -36,11 +36,22 @@ class LeaseStore(GatewayTables):
             lease_s: The length of the first lease.
         """
         values = (
-            request.runner_id, request.target, request.org_id, list(request.job_types), request.runtime_digest,
+            request.runner_id,
+            request.target,
+            request.org_id,
+            list(request.job_types),
+            request.runtime_digest,
             None if request.fontset_key is None else list(request.fontset_key),
-            request.output_bytes_max, request.free, lease_s, org_cap, instance, list(request.without),
-            request.templates, request.labels, now,
-        )  # fmt: skip
+            request.output_bytes_max,
+            request.free,
+            lease_s,
+            org_cap,
+            instance,
+            list(request.without),
+            request.templates,
+            request.labels,
+            now,
+        )
         if request.target == POOL and org_cap is not None:
             async with self.database.transaction() as conn:
                 await self._fetch("lock_pool.sql", conn=conn)

@@ -161,18 +161,28 @@ class Replica:
         self._metrics = GatewayMetrics(gateway.registry)
         self._waiters = Waiters(store)
         api = InternalApi(
-            driver, self._waiters, token=settings.gateway_token, buffer=settings.gateway_buffer_slots,
-            secrets=secrets_of(settings), tls=self._tls, rates=rates_of(settings),
-        )  # fmt: skip
+            driver,
+            self._waiters,
+            token=settings.gateway_token,
+            buffer=settings.gateway_buffer_slots,
+            secrets=secrets_of(settings),
+            tls=self._tls,
+            rates=rates_of(settings),
+        )
         listen_address = ListenAddress(
             settings.gateway_host, settings.gateway_port, settings.gateway_cert, settings.gateway_cert_key
         )
         device_api = DeviceApi(devices, names=self._names)
         server = GatewayServer(
-            driver, api, self._metrics, listen_address, names=self._names,
-            metrics_token=settings.metrics_token, more=[*device_api.routes(), *self._more],
+            driver,
+            api,
+            self._metrics,
+            listen_address,
+            names=self._names,
+            metrics_token=settings.metrics_token,
+            more=[*device_api.routes(), *self._more],
             unready=lambda: DRAINING if self._stopping else self._health.cause,
-        )  # fmt: skip
+        )
         await server.start()
         self._server = server
         self._address = (settings.gateway_address or server.serving.address).rstrip("/")
@@ -181,9 +191,11 @@ class Replica:
         self._poll_now, self._check_revoked_now = asyncio.Event(), asyncio.Event()
         pace = self._pace
         retention = Retention(
-            self._database, keep_s=settings.keep_days * DAY_S, keep_failed_s=settings.keep_failed_days * DAY_S,
+            self._database,
+            keep_s=settings.keep_days * DAY_S,
+            keep_failed_s=settings.keep_failed_days * DAY_S,
             audit_s=settings.gateway_audit_days * DAY_S,
-        )  # fmt: skip
+        )
         self._tasks = [
             asyncio.create_task(self._every(pace.poll_s, self._poll, soon=self._poll_now)),
             asyncio.create_task(self._every(pace.reap_s, self._reap, task="settling runner jobs")),
@@ -224,9 +236,13 @@ class Replica:
         target, pace = self._target, self._pace
         if target.listens:
             listener = Listener(
-                target, on_payload=self._on_notification, connected=self._connected, lost=self._not_listening.set,
-                random=Random(), on=f"{target.schema}_runners",  # noqa: S311 - jitter
-            )  # fmt: skip
+                target,
+                on_payload=self._on_notification,
+                connected=self._connected,
+                lost=self._not_listening.set,
+                random=Random(),  # noqa: S311 - jitter
+                on=f"{target.schema}_runners",
+            )
             self._tasks.append(asyncio.create_task(listener.run()))
         if target.pooler != "none" or target.listen_dsn is not None:
             often = (self._poll, poller.wake_waiters)

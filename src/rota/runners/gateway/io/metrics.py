@@ -63,23 +63,31 @@ def _connected(gateway: GatewayMetrics) -> Mapping[str, int]:
 
 METRICS: Final[Sequence[Metric[GatewayMetrics]]] = (
     Metric(
-        "reelbolt_runner_queue_depth", "gauge", ("target", "job_type"),
+        "reelbolt_runner_queue_depth",
+        "gauge",
+        ("target", "job_type"),
         "Jobs that wait for a runner, across all replicas. Read from the database every ten seconds.",
         lambda gateway: gateway.queued,
     ),
     Metric(
-        "rota_runner_labelled_queue_depth", "gauge", ("target", "job_type", "labels"),
+        "rota_runner_labelled_queue_depth",
+        "gauge",
+        ("target", "job_type", "labels"),
         "The jobs of the queue depth that require these labels.",
         lambda gateway: gateway.labelled,
     ),
     Metric(
-        "reelbolt_runner_free_slots", "gauge", ("target",),
+        "reelbolt_runner_free_slots",
+        "gauge",
+        ("target",),
         "Free slots of the runners connected to this replica. Resting runners have none.",
         _free_slots,
     ),
     Metric(
-        "reelbolt_runner_connected", "gauge", ("kind",),
+        "reelbolt_runner_connected",
+        "gauge",
+        ("kind",),
         "Runners connected to this replica.",
         _connected,
     ),
-)  # fmt: skip
+)

@@ -81,9 +81,14 @@ class GatewayServer:
         capacity = CONNECTIONS_MAX if files is None else max(files // 2, files - FILES_SPARE - idle_connections_max())
         self._connections_max = min(CONNECTIONS_MAX, capacity)
         self.serving = HttpServer(
-            "The gateway", address, ws="rota.io.net.websocket_server:ActivityWebSocket", ws_max_size=READ_BYTES_MAX,
-            ws_ping_interval=None, ws_ping_timeout=None, ws_per_message_deflate=False,
-        )  # fmt: skip
+            "The gateway",
+            address,
+            ws="rota.io.net.websocket_server:ActivityWebSocket",
+            ws_max_size=READ_BYTES_MAX,
+            ws_ping_interval=None,
+            ws_ping_timeout=None,
+            ws_per_message_deflate=False,
+        )
 
     async def start(self) -> None:
         """Starts listening. Raises `SettingsError` if the address or the certificate cannot be used."""

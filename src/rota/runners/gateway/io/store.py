@@ -84,13 +84,34 @@ class RunnerStore(LeaseStore):
 
     async def _insert(self, new_id: UUID, job: NewRunnerJob, conn: Connection | None, now: datetime | None) -> bool:
         values = (
-            new_id, job.idempotency_key, job.target, job.org_id, job.job_type, job.priority, json_text(job.spec),
-            job.execution_id, job.runtime_digest, job.fontset_version,
-            None if job.fontset_key is None else list(job.fontset_key), job.output_bytes_max, job.timeout_s, job.idle_s,
-            job.one_shot, job.max_tries, job.trace, job.price, None if job.units is None else json_text(job.units),
-            job.engine_lease_s, job.template, job.work_key, job.required_labels, job.preferred_labels, job.last_try,
-            job.counts_backlog, now,
-        )  # fmt: skip
+            new_id,
+            job.idempotency_key,
+            job.target,
+            job.org_id,
+            job.job_type,
+            job.priority,
+            json_text(job.spec),
+            job.execution_id,
+            job.runtime_digest,
+            job.fontset_version,
+            None if job.fontset_key is None else list(job.fontset_key),
+            job.output_bytes_max,
+            job.timeout_s,
+            job.idle_s,
+            job.one_shot,
+            job.max_tries,
+            job.trace,
+            job.price,
+            None if job.units is None else json_text(job.units),
+            job.engine_lease_s,
+            job.template,
+            job.work_key,
+            job.required_labels,
+            job.preferred_labels,
+            job.last_try,
+            job.counts_backlog,
+            now,
+        )
         return bool(await self._fetch("create_job.sql", *values, conn=conn))
 
     async def job(self, job_id: UUID) -> RunnerJob:
@@ -195,8 +216,11 @@ class RunnerStore(LeaseStore):
         for _ in range(KEY_TRIES):
             rows = await self._fetch("cancel_jobs.sql", ids, execution_id, reason, text, now)
             found |= {JobId(row["id"]): row["state"] for row in rows}
-            queued = [JobOutcome(Lease(JobId(row["id"]), 0), "cancelled", text, code=reason)
-                      for row in rows if row["state"] == "queued"]  # fmt: skip
+            queued = [
+                JobOutcome(Lease(JobId(row["id"]), 0), "cancelled", text, code=reason)
+                for row in rows
+                if row["state"] == "queued"
+            ]
             if not queued:
                 break
             found |= await self.end(queued, now=now)
@@ -219,9 +243,14 @@ class RunnerStore(LeaseStore):
         to_cancel: list[JobId] = []
         for row in rows:
             lapsed = OverdueJob(
-                Lease(row["id"], row["epoch"]), row["why"], row["state"] == "queued", row["one_shot"],
-                row["cancel_asked"], row["tries"], row["max_tries"],
-            )  # fmt: skip
+                lease=Lease(row["id"], row["epoch"]),
+                why=row["why"],
+                queued=row["state"] == "queued",
+                one_shot=row["one_shot"],
+                cancel_asked=row["cancel_asked"],
+                tries=row["tries"],
+                max_tries=row["max_tries"],
+            )
             match reaper_decision(lapsed):
                 case None:
                     to_cancel.append(lapsed.lease.job_id)

@@ -46,6 +46,8 @@ def _checks(settings: Settings, found: Found) -> Iterator[Check]:
         yield Check(ABOUT, Level.OK, f"workspaces use {found.runtime.name} and the image {found.runtime.image.digest}")
     if settings.objects is None:
         yield Check(
-            ABOUT, Level.NOTE, "no object store is set, so sessions cannot stage or publish",
+            ABOUT,
+            Level.NOTE,
+            "no object store is set, so sessions cannot stage or publish",
             "Set ROTA_OBJECTS=folder:PATH or s3://bucket.",
-        )  # fmt: skip
+        )

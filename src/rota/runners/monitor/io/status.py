@@ -68,9 +68,11 @@ class RunnerStatus(GatewayTables):
             gateways=await self._query_gateways(json.loads(values.pop("gateways"))),
             asked=self._settings.gateway_token is not None,
             pauses=[PauseFacts(**pause) for pause in json.loads(values.pop("pauses"))],
-            cap=self._settings.gateway_org_slots, declined=json.loads(values.pop("declined")),
-            replaces=described[job.id].replaces if described else None, **values,
-        )  # fmt: skip
+            cap=self._settings.gateway_org_slots,
+            declined=json.loads(values.pop("declined")),
+            replaces=described[job.id].replaces if described else None,
+            **values,
+        )
         return job, facts
 
     async def with_wait(
@@ -92,9 +94,12 @@ class RunnerStatus(GatewayTables):
         return RunnerHealth(
             gateways=await self._query_gateways(json.loads(values.pop("gateways"))),
             asked=self._settings.gateway_token is not None,
-            groups=await RunnerStore(self.database).demand(), disabled=json.loads(values.pop("disabled")),
-            held_by=json.loads(values.pop("held_by")), cap=self._settings.gateway_org_slots, **values,
-        )  # fmt: skip
+            groups=await RunnerStore(self.database).demand(),
+            disabled=json.loads(values.pop("disabled")),
+            held_by=json.loads(values.pop("held_by")),
+            cap=self._settings.gateway_org_slots,
+            **values,
+        )
 
     async def gateways(self, *, now: datetime | None = None) -> list[GatewayStatus]:
         """Returns the live gateways. Each has its connected runners if the internal API's token is set."""

@@ -78,10 +78,15 @@ class CommandOp:
             await asyncio.to_thread(remove_unused, self._folder, self._provisional_folders)
         stdout, truncated = await asyncio.to_thread(self._inline_stdout)
         return ops.FfmpegResult(
-            exit_code=ended.exit_code, duration_ms=ended.duration_ms,
-            stdout=stdout, stdout_truncated=truncated, stdout_bytes=self._stdout.count,
-            stderr_tail=self._stderr.tail, stderr_truncated=self._stderr.truncated, stderr_bytes=self._stderr.count,
-        )  # fmt: skip
+            exit_code=ended.exit_code,
+            duration_ms=ended.duration_ms,
+            stdout=stdout,
+            stdout_truncated=truncated,
+            stdout_bytes=self._stdout.count,
+            stderr_tail=self._stderr.tail,
+            stderr_truncated=self._stderr.truncated,
+            stderr_bytes=self._stderr.count,
+        )
 
     async def ffprobe(self, timeout_s: float) -> ops.FfprobeResult:
         """Runs ffprobe. Raises `OpFailure` like `ffmpeg`, and if stdout is too large and is not saved."""
@@ -95,9 +100,14 @@ class CommandOp:
                 "Request less output, or save it to a file with stdout_path (stdoutPath in the protocol).",
             )
         return ops.FfprobeResult(
-            exit_code=ended.exit_code, stdout=stdout, stdout_truncated=truncated, stdout_bytes=self._stdout.count,
-            stderr_tail=self._stderr.tail, stderr_truncated=self._stderr.truncated, stderr_bytes=self._stderr.count,
-        )  # fmt: skip
+            exit_code=ended.exit_code,
+            stdout=stdout,
+            stdout_truncated=truncated,
+            stdout_bytes=self._stdout.count,
+            stderr_tail=self._stderr.tail,
+            stderr_truncated=self._stderr.truncated,
+            stderr_bytes=self._stderr.count,
+        )
 
     async def _run(self, tool: Literal["ffmpeg", "ffprobe"], timeout_s: float) -> ToolExit:
         compiled = await asyncio.to_thread(self._compile, tool)
@@ -109,10 +119,16 @@ class CommandOp:
                 for path in (self._args.stdout_path, self._args.stderr_path)
             )
             ended = await self._tools.run(
-                tool, argv, folder=self._folder, timeout_s=timeout_s, bytes_left=self._bytes_left,
+                tool,
+                argv,
+                folder=self._folder,
+                timeout_s=timeout_s,
+                bytes_left=self._bytes_left,
                 stdout=self._saving(self._stdout.write, stdout_file),
-                stderr=self._saving(self._stderr.take, stderr_file), fd3=self._on_report, on_usage=self._on_usage,
-            )  # fmt: skip
+                stderr=self._saving(self._stderr.take, stderr_file),
+                fd3=self._on_report,
+                on_usage=self._on_usage,
+            )
             if self._save_failure is not None:
                 raise self._save_failure
             # ffmpeg can exit with status 0 although its last writes failed.

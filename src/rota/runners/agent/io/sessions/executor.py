@@ -227,10 +227,13 @@ class _Session:
             text = f"internal error in the runner while executing this op ({type(error).__name__})"
             answer = Answer(error=OpError(code="internal_error", message=text, retryable=True))
         self._audit_log.write(
-            "op ended", job_id=self._job_id, op_id=command.op_id, op=command.op,
+            "op ended",
+            job_id=self._job_id,
+            op_id=command.op_id,
+            op=command.op,
             code="ok" if answer.error is None else answer.error.code,
             duration_s=round(asyncio.get_running_loop().time() - started_at, 3),
-        )  # fmt: skip
+        )
         self._op = None
         self._emit(OpEnded(command.job_id, command.epoch, command.op_id, answer))
         if isinstance(fatal := answer.error, FatalOpError):

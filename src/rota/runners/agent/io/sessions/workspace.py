@@ -180,9 +180,13 @@ class WorkspaceSession(OpDispatcher):
     ) -> ops.TransferResult:
         name = await asyncio.to_thread(self._files.resolve, args.path)
         return await publish_file(
-            self._folder, replace(args, path=as_operand(name)), transfers=self._transfers,
-            output_bytes_max=self._limits.output_bytes_max, on_bytes=on_bytes, links=links or HardLinks(self._folder),
-        )  # fmt: skip
+            self._folder,
+            replace(args, path=as_operand(name)),
+            transfers=self._transfers,
+            output_bytes_max=self._limits.output_bytes_max,
+            on_bytes=on_bytes,
+            links=links or HardLinks(self._folder),
+        )
 
     async def _status(self) -> Part:
         ready, processes = True, 0
@@ -203,11 +207,16 @@ class WorkspaceSession(OpDispatcher):
         ended = await command.run(argv, min(timeout_s, args.timeout_sec or timeout_s))
         stdout, stderr = command.output.stdout, command.output.stderr
         return ops.ExecResult(
-            exit_code=ended.exit_code, duration_ms=ended.duration_ms, limit=ended.limit,
-            stdout=text_of(stdout), stdout_truncated=stdout.omitted > 0,
-            stderr=text_of(stderr), stderr_truncated=stderr.omitted > 0,
-            truncated=stdout.omitted + stderr.omitted > 0, changed=await in_thread(self._changes.exist),
-        )  # fmt: skip
+            exit_code=ended.exit_code,
+            duration_ms=ended.duration_ms,
+            limit=ended.limit,
+            stdout=text_of(stdout),
+            stdout_truncated=stdout.omitted > 0,
+            stderr=text_of(stderr),
+            stderr_truncated=stderr.omitted > 0,
+            truncated=stdout.omitted + stderr.omitted > 0,
+            changed=await in_thread(self._changes.exist),
+        )
 
     async def _render(self, args: ops.RenderArgs, timeout_s: float, progress: OnProgress) -> Part:
         argv = render_argv(args.composition_id, args.output_name, args.args)

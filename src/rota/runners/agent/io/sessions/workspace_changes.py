@@ -31,8 +31,11 @@ VERSION_BYTES: Final = 320
 TICK_S: Final = 2.5
 """Longer than the coarsest resolution of a file system's times."""
 _KINDS: Final[dict[int, Kind]] = {
-    stat.S_IFREG: "file", stat.S_IFDIR: "dir", stat.S_IFLNK: "symlink", stat.S_IFIFO: "fifo"
-}  # fmt: skip
+    stat.S_IFREG: "file",
+    stat.S_IFDIR: "dir",
+    stat.S_IFLNK: "symlink",
+    stat.S_IFIFO: "fifo",
+}
 
 
 class _Version(NamedTuple):
