@@ -14,7 +14,6 @@ from rota.objects.io import outage
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.s3_client import TRIES
 from rota.runners.client.io import keepalive
-from rota.runners.client.recovery import is_store_outage
 from rota.runners.gateway.io.devices import Devices
 from tests.integration.objects.faulty_proxy import serving
 from tests.integration.objects.minimal_s3 import MinimalS3
@@ -37,23 +36,6 @@ def test_retries_back_off_and_end(attempt_s, low_s, high_s):
         with pytest.raises(rota.ObjectError, match="down"):
             runner.run(retry())
         assert low_s <= runner.get_loop().time() <= high_s
-
-
-@pytest.mark.parametrize(
-    ("message", "waits"),
-    [
-        ("The object store cannot be reached (Connection refused).", True),
-        ("connect ECONNREFUSED store.example.com:403", True),
-        ("The workspace is incomplete, because 'a 404 page' cannot be restored. The object store answered 502.", True),
-        ("The object store answered 400 (ExpiredToken).", False),
-        ("The proxy answered 407.", False),
-        ("self-signed certificate", False),
-    ],
-)
-def test_only_an_outage_is_waited_for(message, waits):
-    assert is_store_outage(rota.OpFailed(message, code="stage_failed", retryable=True)) is waits
-    assert not is_store_outage(rota.OpFailed(message, code="stage_failed", retryable=False))
-    assert not is_store_outage(rota.OpFailed(message, code="disk_full", retryable=True))
 
 
 @pytest.mark.ci

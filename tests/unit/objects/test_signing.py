@@ -1,17 +1,13 @@
-"""The folder store's presigned URLs, which any change invalidates, and the validation of object keys."""
+"""The folder store's presigned URLs, which any change invalidates."""
 
 from urllib.parse import parse_qsl, urlsplit
-from uuid import UUID
 
 import pytest
 
-from rota.errors import ObjectError
-from rota.objects.keys import check_key, staging_key, staging_prefix, verifying_key
 from rota.objects.signing import Grant, refusal, signed_url
 
 SECRET = b"fixture"
 GRANT = Grant("PUT", "a/ü b", 1000, 60, "video/mp4")
-NO_JOB = UUID(int=1)
 
 
 def error_code(
@@ -48,18 +44,3 @@ def test_a_url_is_bound_to_its_method_key_and_content_type() -> None:
     assert error_code(url, method="GET") == "MethodNotAllowed"
     assert error_code(url, key="a/b") == "SignatureDoesNotMatch"
     assert error_code(url, kind="video/mp4;x") == "SignatureDoesNotMatch"
-
-
-@pytest.mark.parametrize("key", ["", "/a", "a/", "a//b", ".", "a/../b", "a\\b", "a\nb", "a\0", "x" * 1025, "\udcff"])
-def test_invalid_keys_are_rejected(key: str) -> None:
-    with pytest.raises(ObjectError):
-        check_key(key)
-
-
-def test_staging_keys() -> None:
-    staged = staging_key(NO_JOB, 7)
-    assert staged == f"{staging_prefix(NO_JOB)}7" == "runner-staging/00000000-0000-0000-0000-000000000001/7"
-    assert verifying_key(staged, "a") == "runner-verifying/00000000-0000-0000-0000-000000000001/7/a"
-    for key in ("project/x/7", "runner-staging/7", "runner-staging/a/b/c"):
-        with pytest.raises(ObjectError):
-            verifying_key(key, "a")

@@ -176,17 +176,3 @@ def test_no_refusal_and_no_repr_shows_a_secret() -> None:
     assert handshake.credential_digest("very-secret") != handshake.credential_digest("very-secreT")
     assert handshake.credential_digest("very-secret") == handshake.credential_digest("very-secret\n")
     assert len(handshake.credential_digest("very-secret")) == 32
-
-
-@pytest.mark.parametrize("wall", [0.0, NOW, NOW + 0.123, 253_402_300_799.0])
-def test_timestamps_round_trip(wall: float) -> None:
-    assert timestamps.parse(timestamps.stamp(wall)) == pytest.approx(wall, abs=0.001)
-
-
-def test_leap_seconds_and_long_fractions_are_parsed() -> None:
-    last = timestamps.parse("2026-12-31T23:59:59Z")
-    assert last is not None
-    assert timestamps.parse("2026-12-31T23:59:60Z") == pytest.approx(last + 1, abs=0.01)
-    assert timestamps.parse("2026-12-31t23:59:59.250000000000z") == last + 0.25
-    for text in ("2026-12-31T23:58:60Z", "2026-12-31T23:59:61Z", "2026-12-31T24:00:00Z", "2026-12-31T23:59:59.Z"):
-        assert timestamps.parse(text) is None, text

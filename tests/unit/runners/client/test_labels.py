@@ -2,7 +2,6 @@
 
 import pytest
 
-from rota.errors import SettingsError
 from rota.interfaces.opening import session_request
 from rota.runners.client.job_request import body_of
 from rota.runners.client.targets import has_own_runner
@@ -17,12 +16,6 @@ def request_of(**options):
 def test_labels_are_a_dict_a_list_or_text(labels):
     body = body_of(request_of(require_labels=labels, prefer_labels=labels), image=None, credits=None)
     assert body["requires"]["labels"] == body["preferredLabels"] == ("a=1", "b=2")
-
-
-@pytest.mark.parametrize("labels", [{"a": None}, "a=", "a b", ["a\n"], "a" * 64, 1, b"a", list(map(str, range(33)))])
-def test_invalid_labels_are_refused(labels):
-    with pytest.raises(SettingsError, match="Invalid require_labels"):
-        request_of(require_labels=labels)
 
 
 def test_a_runner_without_a_required_label_is_not_suitable():

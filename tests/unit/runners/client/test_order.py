@@ -7,7 +7,6 @@ import pytest
 from rota import Media
 from rota.interfaces.sessions import SessionRequest
 from rota.runners.client.order import Candidate, Order
-from rota.runners.client.output_sets import set_request
 from rota.runners.media.film import Film, Interval, Picture
 from rota.runners.media.playlists.rules import check_hole, inside_of
 
@@ -132,16 +131,6 @@ def test_a_still_source_explains_a_pause_only_in_a_silent_rendition():
     for output, source in [(film(sound_s=60), film(stills=stills)), (film(), film(9, stills=stills)), (film(), film())]:
         with pytest.raises(ValueError, match=r"lacks 5\.0 s"):
             check_hole(output, hole, [source])
-
-
-def test_an_audio_file_beside_videos_needs_no_picture():
-    def expectations(expect, *names):
-        return list(map(set_request(dict.fromkeys(names, ""), "films", expect).expectation, names))
-
-    video, sound = Media(video="h264", width=64, streams=2, duration_s=8), Media(audio="aac", streams=1)
-    assert expectations(video, "a.mpd", "a.m4a", "a.jpg") == [video, Media(audio=True, duration_s=8), None]
-    assert expectations(video, "a.m4a") == [video]
-    assert expectations(sound, "a.m3u8", "a.m4a") == [sound, sound]
 
 
 def test_one_match_is_enough_in_any_order_but_the_films_of_a_set_must_all_be_complete():

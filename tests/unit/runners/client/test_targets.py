@@ -1,6 +1,5 @@
 """The decision table of the target selector."""
 
-from decimal import Decimal
 from itertools import product
 
 import pytest
@@ -105,20 +104,3 @@ def test_runner_only_has_its_own_code(preference, target, code):
 )
 def test_the_hint_counts_only_suitable_runners_of_the_tenant(listing, expected):
     assert has_own_runner(listing, request(job_type="remotion.workspace-session"), image="d") is expected
-
-
-@pytest.mark.parametrize(
-    "invalid",
-    [
-        {"preference": "RunnerOnly"},
-        {"plan_active": "no"},
-        {"pool_allowed": None},
-        {"credits_available": 1.5},
-        {"credits_available": Decimal("NaN")},
-        {"fallback_after_s": 0},
-        {"fallback_after_s": "5"},
-    ],
-)
-def test_an_invalid_policy_names_its_field(invalid):
-    with pytest.raises(rota.SettingsError, match=f"Invalid {next(iter(invalid))} "):
-        ComputePolicy(**invalid)

@@ -1,60 +1,31 @@
-"""The explanations of `rota jobs why` and the checks of `rota doctor` for runner jobs."""
+"""The explanations of `rota jobs why` for runner jobs."""
 
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
-from uuid import UUID
 
-import msgspec
 import pytest
 
-from rota.model.ids import JobId
+from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.facts import PauseFacts
-from rota.queue.monitor.health import Level
 from rota.runners.gateway.api import RunnerBody
 from rota.runners.monitor.explain import Explanation, GatewayStatus, RunnerFacts, explain_runner
-from rota.runners.monitor.health import RunnerHealth, examine_runners
-from rota.runners.records import DESKTOP, POOL, QueuedGroup, RunnerJob
-
-NOW = datetime(2026, 5, 4, 12, 0, tzinfo=UTC)
-ID = JobId(UUID("0197c7a0-0000-7000-8000-0000000000a1"))
-POOL_RUNNER = RunnerBody(
-    runner_id="pool:vm-1",
-    kind="CloudPool",
-    org_id=None,
-    agent_version="1.0",
-    job_types=("video.compile",),
-    slots=2,
-    free_slots=1,
-    running=1,
-    draining=False,
-    available=True,
-    fontset_version="2025.1",
-    max_output_bytes=10**12,
+from rota.runners.records import DESKTOP, POOL, RunnerJob
+from tests.unit.runners.monitor.samples import (
+    BUBBLEWRAP,
+    DESKTOP_RUNNER,
+    ID,
+    NOW,
+    OTHER_IMAGE,
+    OURS,
+    PODMAN,
+    POOL_RUNNER,
+    THEIRS,
+    WORKSPACE,
+    changed,
+    facts_with,
 )
-DESKTOP_RUNNER = RunnerBody(
-    runner_id="desk-1",
-    kind="Desktop",
-    org_id="acme",
-    agent_version="1.0",
-    job_types=("video.compile",),
-    slots=1,
-    free_slots=1,
-    running=0,
-    draining=False,
-    available=True,
-    fontset_version="2025.1",
-    max_output_bytes=10**12,
-)
-
-
-def changed(runner: RunnerBody, **values: Any) -> RunnerBody:
-    return msgspec.structs.replace(runner, **values)
-
-
-def facts_with(*runners: RunnerBody) -> RunnerFacts:
-    return RunnerFacts(gateways=[GatewayStatus("gateway-1", "http://g1", runners)], asked=True)
 
 
 def explained(facts: RunnerFacts, *, state: str = "queued", target: str = POOL, **more: Any) -> Explanation:
@@ -218,45 +189,30 @@ def test_a_failed_job_shows_its_failure_class() -> None:
     assert blocker.code == "done"
 
 
-GROUP = QueuedGroup(POOL, "acme", "video.compile", None, "2025.1", 10**9, 12)
+def workspace(facts):
+    return explained(facts, job_type=WORKSPACE, runtime_digest=OURS)
 
 
-def test_the_doctor_has_no_checks_if_runners_are_not_used() -> None:
-    assert examine_runners(RunnerHealth()) == []
+@pytest.mark.parametrize(
+    ("runner", "code", "text"),
+    [
+        (PODMAN, "free", "Nothing blocks it"),
+        (POOL_RUNNER, "no_container", "rota runner build-image"),
+        (BUBBLEWRAP, "bubblewrap_refused", "ROTA_GATEWAY_ALLOW_BUBBLEWRAP"),
+        (changed(BUBBLEWRAP, container="lxc"), "no_workspaces", "does not offer workspaces"),
+        (OTHER_IMAGE, "image_differs", f"pool:vm-2 has {THEIRS}"),
+        (changed(PODMAN, max_output_bytes=5), "no_fit", "has no outputs of"),
+    ],
+)
+def test_a_queued_workspace_names_what_the_runner_lacks(runner, code, text):
+    (gate,) = workspace(facts_with(runner)).gates
+    assert gate.code == code and text in repr(gate)
 
 
-def test_the_doctor_warns_of_jobs_without_a_suitable_runner() -> None:
-    healthy = RunnerHealth(gateways=facts_with(POOL_RUNNER).gateways, asked=True, waiting=12, groups=[GROUP])
-    assert {check.level for check in examine_runners(healthy)} == {Level.OK}
-    checks = examine_runners(replace(healthy, gateways=facts_with(DESKTOP_RUNNER).gateways))
-    (bad,) = [check for check in checks if check.level is Level.WARNING]
-    assert "12 video.compile jobs wait for the pool" in bad.words
-    # A gateway that did not respond may have a suitable runner.
-    silent = [*facts_with().gateways, GatewayStatus("gateway-2", "http://g2", error="refused")]
-    (bad,) = [check for check in examine_runners(replace(healthy, gateways=silent)) if check.level is Level.WARNING]
-    assert bad.about == "gateways" and "refused" in bad.words
-    unasked = replace(healthy, asked=False, gateways=[GatewayStatus("g", "http://g1")])
-    assert [check.level for check in examine_runners(unasked) if check.about == "runners"] == [Level.NOTE]
-
-
-def test_the_doctor_reports_missing_gateways_overdue_leases_and_organisations() -> None:
-    (missing, *_) = examine_runners(RunnerHealth(waiting=3))
-    assert (missing.about, missing.level) == ("gateways", Level.PROBLEM)
-    (idle, *_) = examine_runners(RunnerHealth(devices=1))
-    assert (idle.level, idle.words) == (Level.NOTE, "no gateway is running")
-    (busy, *_) = examine_runners(RunnerHealth(waiting=3, held=1))
-    assert busy.words == "no gateway is running; runner jobs: 3 queued and 1 running"
-    found = RunnerHealth(
-        gateways=facts_with(POOL_RUNNER).gateways,
-        asked=True,
-        overdue=2,
-        disabled={"acme": 3},
-        held_by={"acme": 4, "other": 1},
-        cap=4,
-    )
-    words = [check.words for check in examine_runners(found) if check.level is not Level.OK]
-    assert words == [
-        "2 leases ran out more than a minute ago",
-        "acme is disabled, and 3 of its jobs wait",
-        "acme uses all its 4 pool slots and has more jobs queued",
+def test_each_cause_is_named_and_a_tenant_learns_no_runner_names():
+    explanation = workspace(facts_with(POOL_RUNNER, OTHER_IMAGE))
+    assert [gate.words for gate in for_tenant(explanation).gates] == [
+        "A connected pool runner has no container runtime.",
+        "A connected pool runner has another runtime image than the job requires.",
     ]
+    assert "vm-" in repr(explanation) and "vm-" not in repr(for_tenant(explanation))

@@ -127,3 +127,14 @@ def of(kind: type, commands: list[Any]) -> list[Any]:
 
 def closes(commands: list[Any]) -> list[int]:
     return [int(command.code) for command in of(events.Close, commands)]
+
+
+MINE = (Held(job_id=JOB, lease_epoch=1),)
+HEARTBEAT = messages.RunnerHeartbeat(free_slots=0, running=MINE)
+
+
+def with_session(idle_s=1800):
+    """Returns a gateway whose runner has accepted a long job, and the epoch and token for its messages."""
+    gateway = Harness()
+    gateway.connect()
+    return gateway, gateway.run(job_of(timeout_s=14_400, limits=Limits(max_output_bytes=1, idle_timeout_sec=idle_s)))

@@ -4,7 +4,14 @@ from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Lease
 from rota.runners.messages import Held
-from tests.unit.runners.gateway.core.harness import JOB, OTHER, Harness, messages_of
+from tests.unit.runners.gateway.core.harness import (
+    HEARTBEAT,
+    JOB,
+    OTHER,
+    Harness,
+    messages_of,
+    with_session,
+)
 
 
 def test_a_heartbeat_renews_held_leases_and_reports_lost_ones() -> None:
@@ -38,3 +45,11 @@ def test_an_unrenewed_lease_also_expires_at_the_gateway() -> None:
     commands = gateway.wait(16)
     assert [message.reason for message in messages_of(commands)] == ["lease_lost"]
     assert gateway.request_op() == [events.SeekOp(1, "op-1")]
+
+
+def test_every_heartbeat_is_answered_in_order_while_the_database_is_slow():
+    gateway, _ = with_session()
+    for _ in range(6):
+        gateway.receive(HEARTBEAT)
+    answers = [answer for _ in range(4) for answer in messages_of(gateway(events.Renewed(1, ())))]
+    assert [len(answer.leases) for answer in answers] == [1, 1, 1, 1, 0, 0]

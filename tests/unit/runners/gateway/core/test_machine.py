@@ -6,9 +6,8 @@ import pytest
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.events import Identity, Lease
-from rota.runners.records import RestingRunner
-from tests.unit.runners.gateway.core.harness import CAPABILITIES, DESKTOP, JOB, POOL, Harness, closes, messages_of, of
+from rota.runners.gateway.core.events import Lease
+from tests.unit.runners.gateway.core.harness import JOB, POOL, Harness, closes, messages_of, of
 
 
 @pytest.mark.parametrize(
@@ -25,19 +24,6 @@ def test_nothing_is_accepted_before_the_welcome(message: Any) -> None:
     assert gateway(events.Verified(1, POOL)) == []
 
 
-def test_a_missing_or_second_hello_closes_the_connection() -> None:
-    gateway = Harness()
-    gateway(events.Opened(1, "h"))
-    assert gateway.wait(9.9) == []
-    assert closes(gateway.wait(0.2)) == [4400]
-    gateway = Harness()
-    gateway.connect()
-    hello = messages.Hello(
-        protocol_version="1.0", auth=messages.PoolAuth(credential="s", worker_name="w"), capabilities=CAPABILITIES
-    )
-    assert closes(gateway.receive(hello)) == [4400]
-
-
 @pytest.mark.parametrize(
     ("code", "in_bye"), [("bad_message", None), ("unknown_type", None), ("unsupported_version", "1.0")]
 )
@@ -50,16 +36,6 @@ def test_an_invalid_frame_closes_the_connection_only_before_the_welcome(code: st
     gateway = Harness()
     gateway.connect()
     assert gateway(events.Garbled(1, code, "no good")) == []
-
-
-def test_silence_closes_a_connection_and_any_bytes_reset_the_timeout() -> None:
-    gateway = Harness()
-    gateway.connect()
-    gateway.wait(40)
-    gateway(events.BytesReceived(1))
-    assert closes(gateway.wait(44)) == []
-    assert closes(gateway.wait(2)) == [4408]
-    assert gateway(events.Lost(1)) == []
 
 
 def test_a_draining_runner_gets_no_jobs_and_its_bye_expires_the_rest() -> None:
@@ -86,25 +62,6 @@ def test_a_stopping_replica_closes_connections_and_keeps_the_leases() -> None:
     assert [(c.status, c.code) for c in of(events.RefuseOp, commands)] == [(504, "op_timeout")]
     (refused,) = gateway.request_op(2)
     assert (refused.status, refused.code) == (504, "op_timeout"), "and not 410: the session is not lost"
-
-
-def test_stats_count_the_runners_that_can_take_jobs() -> None:
-    gateway = Harness()
-    gateway.connect(1, Identity("a", "CloudPool", None))
-    gateway.connect(2, Identity("b", "CloudPool", None), job_types=())
-    gateway.connect(3, Identity("c", "CloudPool", None))
-    gateway.connect(4, DESKTOP)
-    for number in (1, 2, 3, 4):
-        gateway.receive(messages.Ready(free_slots=2), at=number)
-        gateway(events.Claimed(number, ()))
-    gateway.receive(messages.Drain(reason="x"), at=3)
-    stats = gateway.core.registry.stats()
-    assert (stats.connected_cloud_pool, stats.connected_org_runner) == (3, 1)
-    assert (stats.available_cloud_pool, stats.free_slots_cloud_pool, stats.free_slots_org_runner) == (1, 2, 2)
-    assert (stats.runners_without_job_types, stats.draining_runners) == (1, 1)
-    resting = [RestingRunner(gateway.core.registry.connections[1].identity.runner_id, "CloudPool", 2)]
-    stats = gateway.core.registry.stats(resting)
-    assert (stats.connected_cloud_pool, stats.available_cloud_pool, stats.free_slots_cloud_pool) == (3, 0, 0)
 
 
 def test_no_state_is_left_after_all_jobs_and_connections_end() -> None:

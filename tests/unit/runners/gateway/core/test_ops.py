@@ -5,7 +5,15 @@ from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Lease
 from rota.runners.gateway.core.ops import RECONNECT_WAIT_S
 from rota.runners.messages import Held, OpError
-from tests.unit.runners.gateway.core.harness import JOB, SESSION, Harness, job_of, messages_of, of
+from tests.unit.runners.gateway.core.harness import (
+    JOB,
+    SESSION,
+    Harness,
+    job_of,
+    messages_of,
+    of,
+    with_session,
+)
 
 
 def test_an_op_goes_to_the_runner_and_its_answer_back() -> None:
@@ -114,3 +122,21 @@ def test_waiting_requests_are_redirected_when_the_session_moves() -> None:
     assert gateway(events.RunnerReconnectedElsewhere(Lease(JOB, 1))) == [], "its runner is here"
     gateway(events.Lost(1))
     assert gateway(events.RunnerReconnectedElsewhere(Lease(JOB, 1))) == [events.SeekOp(1, "op-1")]
+
+
+def test_a_retry_of_a_sent_op_waits_for_a_disconnected_runner():
+    """A load balancer may cut the engine's request while the runner is asleep."""
+    gateway, _ = with_session()
+    gateway.request_op(1, timeout_s=600)
+    gateway(events.Lost(1))
+    gateway(events.OpRequestAbandoned(1))
+    assert gateway.wait(20) + gateway.request_op(2, timeout_s=600) + gateway.wait(20) == []
+    assert gateway.wait(6) == [events.SeekOp(2, "op-1")], "the lease has run out"
+
+
+def test_the_database_decides_about_an_op_whose_lease_ran_out_on_this_replica():
+    """The runner may have moved to another replica, whose notification was lost."""
+    gateway, _ = with_session()
+    gateway.request_op(timeout_s=600)
+    gateway(events.Lost(1))
+    assert gateway.wait(46) == [events.SeekOp(1, "op-1")]

@@ -7,7 +7,17 @@ from rota.runners.frames import Frame
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Identity, Lease
 from rota.runners.token import Claims
-from tests.unit.runners.gateway.core.harness import JOB, KEYS, OTHER, SESSION, WALL, Harness, messages_of, of
+from tests.unit.runners.gateway.core.harness import (
+    JOB,
+    KEYS,
+    OTHER,
+    SESSION,
+    WALL,
+    Harness,
+    messages_of,
+    of,
+    with_session,
+)
 
 
 def test_an_accept_that_crosses_a_cancel_gets_the_cancel_again() -> None:
@@ -103,3 +113,27 @@ def test_accept_and_reject_are_ignored_once_the_job_runs() -> None:
     assert gateway.receive(messages.Accept(**proof), job_id=JOB) == []
     assert gateway.receive(messages.Reject(**proof, reason="busy"), job_id=JOB) == []
     assert JOB in gateway.core.jobs
+
+
+def test_an_answer_that_is_read_before_the_timer_of_an_expired_lease_does_not_count():
+    gateway, proof = with_session()
+    gateway.request_op(timeout_s=600)
+    gateway.now += messages.LEASE_S
+    commands = gateway.answer(proof)
+    assert of(events.AnswerOp, commands) == [] and of(events.SeekOp, commands) == [events.SeekOp(1, "op-1")]
+    assert [message.reason for message in messages_of(commands)] == ["lease_lost"]
+
+
+def test_a_runner_that_gives_up_its_lease_expires_the_job():
+    gateway, proof = with_session()
+    gateway.request_op()
+    fail = messages.Fail(**proof, failure_class="runner", code="session_lost", message="m", retryable=True)
+    assert [type(command) for command in gateway.receive(fail, job_id=JOB)] == [events.Expire, events.RefuseOp]
+
+
+@pytest.mark.parametrize(("sent", "stored"), [(None, "op-1"), ("op-0", "op-0")])
+def test_progress_without_an_op_id_counts_for_the_op_in_flight(sent, stored):
+    gateway, proof = with_session()
+    gateway.request_op(op="ffmpeg")
+    commands = gateway.receive(messages.Progress(**proof, stage="ffmpeg", op_id=sent), job_id=JOB)
+    assert of(events.NoteProgress, commands)[0].progress.op_id == stored

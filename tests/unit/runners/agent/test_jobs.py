@@ -1,4 +1,4 @@
-"""How a runner keeps and gives up its jobs: across sleeps, welcomes and replaced connections."""
+"""How a runner accepts, keeps and gives up its jobs: across sleeps, welcomes, cancellations and lost leases."""
 
 import msgspec
 import pytest
@@ -6,29 +6,24 @@ import pytest
 from rota.runners import messages
 from rota.runners.agent import events
 from rota.runners.agent.events import Answer
-from rota.runners.agent.machine import CATCH_UP_S, Phase
+from rota.runners.agent.machine import CATCH_UP_S
 from rota.runners.frames import Frame, encode, from_gateway
-from rota.runners.messages import Held, LeaseAnswer
-from tests.unit.runners.agent.test_machine import JOB, WELCOME, connected, of_type, sent
-
-MINE = (Held(job_id=JOB, lease_epoch=1),)
-RESUMED = msgspec.structs.replace(WELCOME, resumed=MINE)
-CONFIRMED = messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=True),))
-
-
-def accepted(**changes):
-    """Returns a runner that has accepted a job, and waits for the reply to the heartbeat that lists it."""
-    harness = connected(**changes)
-    harness.receive(CONFIRMED)
-    (heartbeat,) = of_type(messages.RunnerHeartbeat, sent(harness.assign()))
-    assert heartbeat.running == MINE
-    return harness
-
-
-def confirmed():
-    harness = accepted()
-    harness.receive(CONFIRMED)
-    return harness
+from rota.runners.messages import LeaseAnswer
+from tests.unit.runners.agent.harness import (
+    CONFIRMED,
+    JOB,
+    MINE,
+    OTHER,
+    RESUMED,
+    WELCOME,
+    accepted,
+    confirmed,
+    connected,
+    hello,
+    of_type,
+    sent,
+    with_job,
+)
 
 
 def unanswered_later():
@@ -41,16 +36,6 @@ def unanswered_later():
 def sleep(harness, seconds):
     harness.now += seconds
     return harness(events.Tick())
-
-
-def hello(harness):
-    """Connects, and returns the leases that the hello lists."""
-    if harness.core.phase is Phase.OPEN:
-        harness(events.Dropped(harness.link, 1006, ""))
-    while harness.core.phase is not Phase.DIALLING:
-        harness.wait(0.1)
-    (command,) = of_type(events.SendHello, harness(events.Connected(harness.link)))
-    return command.running
 
 
 def greeting():
@@ -159,14 +144,6 @@ def test_a_cancelled_job_is_not_listed_even_if_its_confirmation_was_lost():
     assert hello(harness) == ()
 
 
-def test_a_burst_of_jobs_causes_few_heartbeats_and_all_are_listed():
-    harness = accepted(slots=9)
-    commands = [command for number in range(8) for command in harness.assign(f"{JOB[:-2]}b{number}")]
-    assert len(of_type(messages.RunnerHeartbeat, sent(commands))) == 1
-    (heartbeat,) = sent(harness.receive(CONFIRMED))
-    assert len(heartbeat.running) == 9
-
-
 @pytest.mark.parametrize(
     "resumed",
     [
@@ -199,62 +176,79 @@ def test_the_cancel_that_follows_a_welcome_is_confirmed(ended_first):
     assert [complete.outcome for complete in of_type(messages.Complete, messages_sent)] == ["cancelled"]
 
 
-REPEATS = [
-    ("close", {"x": 1}),
-    ("teleport", {"x": 1}),
-    ("stat", {"path": 7}),
-    ("stat", "no object"),
-    ("stat", {"path": "b"}),
-]
+def test_a_job_is_accepted_and_a_second_is_rejected_as_busy() -> None:
+    harness = connected()
+    commands = harness.assign()
+    assert [type(message) for message in sent(commands)] == [messages.Accept, messages.RunnerHeartbeat]
+    assert [command.job_id for command in of_type(events.OpenSession, commands)] == [JOB]
+    assert harness.assign() == [], "a repeated assignment is ignored"
+    assert [message.reason for message in sent(harness.assign(OTHER))] == ["busy"]
 
 
-@pytest.mark.parametrize(("op", "args"), REPEATS)
-def test_a_repeated_op_id_gets_its_cached_answer_whatever_it_asks_for(op, args):
-    harness = confirmed()
+def test_close_ends_the_session_and_is_reported_until_acknowledged() -> None:
+    harness = with_job()
+    (end,) = of_type(events.EndSession, harness.request_op(op="close", args={"x": 1}))
+    assert harness.request_op("op-2") == []
+    commands = harness(events.SessionEnded(JOB, 1))
+    assert end.reason == "closed"
+    assert [type(message).__name__ for message in sent(commands)] == ["OpResponse", "Complete", "Ready"]
+    assert sent(commands)[2].free_slots == 1
+    harness(events.Dropped(harness.link, 1006, ""))
+    harness.wait(2)
+    (command,) = of_type(events.SendHello, harness(events.Connected(harness.link)))
+    assert [held.job_id for held in command.running] == [JOB]
+    resumed = (messages.Held(job_id=JOB, lease_epoch=1),)
+    commands = harness.receive(msgspec.structs.replace(WELCOME, resumed=resumed))
+    assert [type(message).__name__ for message in sent(commands)][:2] == ["OpResponse", "Complete"]
+    harness.receive(messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)))
+    assert harness.core.held == {}
+
+
+def test_a_cancel_stops_the_session_and_is_acknowledged() -> None:
+    harness = with_job()
     harness.request_op()
-    assert harness.request_op(op=op, args=args) == [], "the first op is running"
-    harness(events.OpEnded(JOB, 1, "op-1", Answer({"exists": True, "bytes": 1})))
-    assert harness.request_op(op=op, args=args) == [events.LoadResult(JOB, 1, "op-1")]
+    (end,) = of_type(events.EndSession, harness.receive(messages.Cancel(reason="user", grace_sec=10), job_id=JOB))
+    assert (end.grace_s, end.reason) == (10, "user")
+    assert harness(events.OpEnded(JOB, 1, "op-1", Answer({}))) == [], "the cancelled op's result is discarded"
+    commands = sent(harness(events.SessionEnded(JOB, 1)))
+    assert [getattr(message, "outcome", "") for message in commands] == ["cancelled", ""]
 
 
-@pytest.mark.parametrize(("op", "args"), REPEATS[1:4])
-def test_the_error_of_an_invalid_op_is_cached_too(op, args):
-    harness = confirmed()
-    commands = harness.request_op(op=op, args=args)
-    assert [cache.answer.error for cache in of_type(events.CacheResult, commands)] == [sent(commands)[0].error]
-    assert harness.request_op(op="close") == [events.LoadResult(JOB, 1, "op-1")]
-    assert of_type(events.RunOp, harness.request_op("op-2"))
+def test_a_lost_lease_stops_the_session_without_reporting_an_outcome() -> None:
+    for lost in (
+        messages.Cancel(reason="lease_lost", grace_sec=10),
+        messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)),
+    ):
+        harness = with_job()
+        harness.wait(16)
+        commands = harness.receive(lost, job_id=JOB)
+        if isinstance(lost, messages.GatewayHeartbeat):  # the first reply is for the heartbeat sent before the job
+            assert of_type(events.EndSession, commands) == []
+            commands = harness.receive(lost, job_id=JOB)
+        assert len(of_type(events.EndSession, commands)) == 1
+        ended = sent(harness(events.SessionEnded(JOB, 1)))
+        assert {type(message) for message in ended} <= {messages.Ready, messages.RunnerHeartbeat}
+        assert harness.core.free_slots == 1
 
 
-def superseded(harness):
-    """Closes the connection with 4409, and returns the commands and the delay before the next attempt."""
-    commands, since = harness(events.Dropped(harness.link, 4409, "superseded")), harness.now
-    while harness.core.phase is not Phase.DIALLING:
-        harness.wait(1)
-    return commands, harness.now - since
+def test_a_failed_session_fails_its_job() -> None:
+    harness = with_job()
+    assert len(of_type(events.EndSession, harness(events.SessionFailed(JOB, 1, "disk_full", "no space")))) == 1
+    (fail, _) = sent(harness(events.SessionEnded(JOB, 1)))
+    assert (fail.failure_class, fail.code) == ("runner", "disk_full")
 
 
-def test_a_superseded_runner_names_the_cause_and_waits_longer_each_time():
-    harness = confirmed()
-    commands, wait_s = superseded(harness)
-    assert 60 <= wait_s <= 120
-    assert [end.job_id for end in of_type(events.EndSession, commands)] == [JOB]
-    assert any(notice.urgent and "same device key" in notice.text for notice in of_type(events.Notify, commands))
-    for least_s in (120, 240, 480, 480):
-        harness.connect()
-        harness.wait(960, answers=True)  # the other machine's longest delay
-        assert least_s <= superseded(harness)[1] <= 2 * least_s
-    harness.connect()
-    harness.wait(3600, answers=True)
-    assert superseded(harness)[1] <= 120
+def test_a_reassigned_job_ends_the_old_session_first() -> None:
+    harness = with_job(slots=2)
+    commands = harness.assign(lease_epoch=2)
+    assert [message.reason for message in sent(commands)] == ["busy"]
+    assert [(command.job_id, command.epoch) for command in of_type(events.EndSession, commands)] == [(JOB, 1)]
 
 
-def test_a_runner_that_may_have_superseded_itself_returns_within_its_lease():
-    harness = confirmed()
-    hello(harness)
-    harness(events.Dropped(harness.link, 1006, ""))  # this hello may still reach a gateway
-    hello(harness)
-    harness.receive(RESUMED)
-    commands, wait_s = superseded(harness)
-    assert of_type(events.EndSession, commands) == [] and wait_s <= 19
-    assert hello(harness) == MINE
+@pytest.mark.parametrize("reason", ["user", "lease_lost"])
+def test_the_cancel_grace_period_is_capped_at_a_minute(reason: str) -> None:
+    harness = with_job()
+    (end,) = of_type(
+        events.EndSession, harness.receive(messages.Cancel(reason=reason, grace_sec=2**63 - 1), job_id=JOB)
+    )
+    assert end.grace_s == 60

@@ -1,4 +1,4 @@
-"""The engine reads the error code of any gateway, although the protocol does not define the body of an error."""
+"""Parsing a gateway's responses, and the exception for each error."""
 
 import json
 
@@ -18,4 +18,5 @@ from rota.runners.client.responses import error_for_response
     ],
 )
 def test_a_disabled_api_is_recognised_in_each_layout(body):
+    """The protocol does not define the body of an error."""
     assert isinstance(error_for_response(503, json.dumps(body).encode()), rota.GatewayAbsent)

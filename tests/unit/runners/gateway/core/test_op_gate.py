@@ -1,23 +1,20 @@
-"""Sessions that end because of an unanswered op or an omitted job, and sessions that a cached answer must not end."""
+"""A session's op in flight: when an unanswered op ends the session, and which answer closes it."""
 
 import pytest
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.connections import ALIVE_S
-from rota.runners.gateway.core.events import Lease
-from rota.runners.gateway.core.omissions import OMITTED
-from rota.runners.messages import Held, Limits
-from tests.unit.runners.gateway.core.harness import JOB, OTHER, Harness, job_of, messages_of, of
-
-MINE = (Held(job_id=JOB, lease_epoch=1),)
-HEARTBEAT = messages.RunnerHeartbeat(free_slots=0, running=MINE)
-
-
-def running(idle_s=1800):
-    gateway = Harness()
-    gateway.connect()
-    return gateway, gateway.run(job_of(timeout_s=14_400, limits=Limits(max_output_bytes=1, idle_timeout_sec=idle_s)))
+from rota.runners.messages import Limits
+from tests.unit.runners.gateway.core.harness import (
+    HEARTBEAT,
+    JOB,
+    MINE,
+    Harness,
+    job_of,
+    messages_of,
+    of,
+    with_session,
+)
 
 
 def until_expired(gateway, each_second=lambda: None):
@@ -46,7 +43,7 @@ def until_expired(gateway, each_second=lambda: None):
     ],
 )
 def test_an_unanswered_op_ends_its_session(op, args, timeout_s, idle_s, ends_at):
-    gateway, _ = running(idle_s)
+    gateway, _ = with_session(idle_s)
     gateway(events.OpRequested(1, job_of().session_id, "op-1", op, args, timeout_s))
     commands = until_expired(gateway)
     assert gateway.now == ends_at
@@ -64,7 +61,7 @@ def test_a_render_without_a_timeout_may_use_the_sessions_lifetime(args):
 
 
 def test_retries_do_not_keep_an_unanswered_op_alive_and_are_told_why():
-    gateway, _ = running()
+    gateway, _ = with_session()
     gateway.request_op(0, timeout_s=5)
     commands = until_expired(gateway, lambda: gateway.request_op(int(gateway.now), timeout_s=5))
     assert gateway.now == 5 + 5 + 60
@@ -75,7 +72,7 @@ def test_retries_do_not_keep_an_unanswered_op_alive_and_are_told_why():
 
 @pytest.mark.parametrize("progress_until", [0, 300])
 def test_an_abandoned_op_ends_its_session_once_it_reports_no_progress(progress_until):
-    gateway, proof = running(idle_s=10)
+    gateway, proof = with_session(idle_s=10)
     gateway.request_op(op="render", timeout_s=None)
     gateway(events.OpRequestAbandoned(1))
 
@@ -88,7 +85,7 @@ def test_an_abandoned_op_ends_its_session_once_it_reports_no_progress(progress_u
 
 
 def test_progress_keeps_an_op_without_a_timeout_alive_and_retries_do_not():
-    gateway, proof = running(idle_s=10)
+    gateway, proof = with_session(idle_s=10)
     gateway.request_op(0, op="publish", timeout_s=None)
 
     def retry_and_report():
@@ -102,17 +99,8 @@ def test_progress_keeps_an_op_without_a_timeout_alive_and_retries_do_not():
     assert gateway.now == 300 + 10 + 60
 
 
-def test_an_answer_that_is_read_before_the_timer_of_an_expired_lease_does_not_count():
-    gateway, proof = running()
-    gateway.request_op(timeout_s=600)
-    gateway.now += messages.LEASE_S
-    commands = gateway.answer(proof)
-    assert of(events.AnswerOp, commands) == [] and of(events.SeekOp, commands) == [events.SeekOp(1, "op-1")]
-    assert [message.reason for message in messages_of(commands)] == ["lease_lost"]
-
-
 def test_a_late_answer_keeps_the_session():
-    gateway, proof = running(idle_s=100)
+    gateway, proof = with_session(idle_s=100)
     gateway.request_op(timeout_s=5)
     gateway.wait(40)
     gateway.answer(proof)
@@ -121,7 +109,7 @@ def test_a_late_answer_keeps_the_session():
 
 @pytest.mark.parametrize("result", [{"exists": True, "bytes": 1}, {}])
 def test_a_close_that_repeats_an_op_id_does_not_end_the_job(result):
-    gateway, proof = running()
+    gateway, proof = with_session()
     gateway.request_op(1)
     gateway.answer(proof, result=result)
     gateway.request_op(2, op="close")
@@ -132,7 +120,7 @@ def test_a_close_that_repeats_an_op_id_does_not_end_the_job(result):
 
 @pytest.mark.parametrize(("result", "succeeds"), [({"exists": True, "bytes": 1}, False), ({}, True)])
 def test_another_replica_recognises_a_cached_answer_by_its_result(result, succeeds):
-    _, proof = running()
+    _, proof = with_session()
     other = Harness()
     other.connect(running=MINE)
     other(events.Kept(1, (job_of(accepted=True),)))
@@ -141,90 +129,10 @@ def test_another_replica_recognises_a_cached_answer_by_its_result(result, succee
 
 
 def test_a_replica_that_the_runner_returns_to_recognises_a_cached_answer():
-    gateway, proof = running()
+    gateway, proof = with_session()
     gateway.connect(2, running=MINE)
     gateway(events.Kept(2, (job_of(accepted=True),)))
     gateway.request_op(op="close")
     answer = messages.OpResponse(op_id="op-1", ok=True, result={"exists": True}, **proof)
     commands = gateway.receive(answer, at=2, job_id=JOB, session_id=job_of().session_id)
     assert of(events.AnswerOp, commands) and not of(events.Succeed, commands)
-
-
-@pytest.mark.parametrize("sign_of_life", ["message", "time"])
-def test_a_job_that_the_hello_omits_ends_and_its_op_fails(sign_of_life):
-    gateway, _ = running()
-    gateway.request_op()
-    gateway.connect(2)
-    if sign_of_life == "message":
-        commands = gateway.receive(messages.Ready(free_slots=0), at=2)
-    else:
-        commands = gateway.wait(ALIVE_S)
-    assert of(events.Expire, commands) == [events.Expire(Lease(JOB, 1), OMITTED)]
-    assert of(events.RefuseOp, commands) == [events.RefuseOp(1, 410, "session_lost", OMITTED)]
-
-
-def test_an_abandoned_hello_ends_no_job():
-    gateway, _ = running()
-    commands = gateway.connect(2) + gateway(events.Lost(2)) + gateway.wait(5)
-    commands += gateway(events.LeasesFound(2, (Lease(JOB, 1),)))
-    assert of(events.Expire, commands) == [] and JOB in gateway.core.jobs
-
-
-def test_an_offer_that_the_hello_omits_is_queued_again():
-    gateway = Harness()
-    gateway.connect()
-    gateway.offer()
-    commands = gateway.connect(2) + gateway.wait(ALIVE_S)
-    assert [release.lease for release in of(events.Release, commands)] == [Lease(JOB, 1)]
-    assert of(events.Expire, commands) == []
-
-
-def test_omitted_jobs_of_other_replicas_end_and_resumed_ones_do_not():
-    gateway = Harness()
-    gateway.connect(running=MINE)
-    gateway(events.Kept(1, (job_of(accepted=True),)))
-    assert gateway.wait(ALIVE_S) == [events.FindLeases(1, "worker-1", before=0.0)]
-    found = events.LeasesFound(1, (Lease(JOB, 1), Lease(OTHER, 3)))
-    assert gateway(found) == [events.Expire(Lease(OTHER, 3), OMITTED)]
-    assert of(events.FindLeases, gateway.receive(HEARTBEAT)) == [], "once per connection"
-
-
-def test_a_runner_that_gives_up_its_lease_expires_the_job():
-    gateway, proof = running()
-    gateway.request_op()
-    fail = messages.Fail(**proof, failure_class="runner", code="session_lost", message="m", retryable=True)
-    assert [type(command) for command in gateway.receive(fail, job_id=JOB)] == [events.Expire, events.RefuseOp]
-
-
-def test_a_retry_of_a_sent_op_waits_for_a_disconnected_runner():
-    """A load balancer may cut the engine's request while the runner is asleep."""
-    gateway, _ = running()
-    gateway.request_op(1, timeout_s=600)
-    gateway(events.Lost(1))
-    gateway(events.OpRequestAbandoned(1))
-    assert gateway.wait(20) + gateway.request_op(2, timeout_s=600) + gateway.wait(20) == []
-    assert gateway.wait(6) == [events.SeekOp(2, "op-1")], "the lease has run out"
-
-
-def test_the_database_decides_about_an_op_whose_lease_ran_out_on_this_replica():
-    """The runner may have moved to another replica, whose notification was lost."""
-    gateway, _ = running()
-    gateway.request_op(timeout_s=600)
-    gateway(events.Lost(1))
-    assert gateway.wait(46) == [events.SeekOp(1, "op-1")]
-
-
-def test_every_heartbeat_is_answered_in_order_while_the_database_is_slow():
-    gateway, _ = running()
-    for _ in range(6):
-        gateway.receive(HEARTBEAT)
-    answers = [answer for _ in range(4) for answer in messages_of(gateway(events.Renewed(1, ())))]
-    assert [len(answer.leases) for answer in answers] == [1, 1, 1, 1, 0, 0]
-
-
-@pytest.mark.parametrize(("sent", "stored"), [(None, "op-1"), ("op-0", "op-0")])
-def test_progress_without_an_op_id_counts_for_the_op_in_flight(sent, stored):
-    gateway, proof = running()
-    gateway.request_op(op="ffmpeg")
-    commands = gateway.receive(messages.Progress(**proof, stage="ffmpeg", op_id=sent), job_id=JOB)
-    assert of(events.NoteProgress, commands)[0].progress.op_id == stored
