@@ -9,7 +9,7 @@ import pytest
 
 from rota.errors import ProtocolError
 from rota.runners import messages
-from rota.runners.frames import PAYLOAD_BYTES_MAX, READ_BYTES_MAX, Frame, encode, from_runner
+from rota.runners.frames import DEPTH_MAX, PAYLOAD_BYTES_MAX, READ_BYTES_MAX, Frame, encode, from_runner
 from rota.runners.messages import TEXT_MAX
 
 JOB = "0197c7a0-0000-7000-8000-0000000000a1"
@@ -131,3 +131,22 @@ def test_a_long_text_is_truncated_and_its_message_accepted(kind: str, field: str
     assert decoded("é" * TEXT_MAX) == "é" * TEXT_MAX
     assert decoded("é" * (TEXT_MAX + 1)) == "é" * (TEXT_MAX - 1) + "…"
     assert decoded("x" * 3_000_000) == "x" * (TEXT_MAX - 1) + "…"
+
+
+def complete_with(result, job_id=JOB):
+    payload = {"leaseEpoch": 1, "jobToken": "t", "outcome": "succeeded", "result": result}
+    return json.dumps({"v": 1, "type": "complete", "id": "1", "jobId": job_id, "payload": payload})
+
+
+def test_the_nesting_limit_is_exact_and_counts_lists_and_objects():
+    result = {}
+    for level in range(DEPTH_MAX - 1):
+        result = [result] if level % 2 else {"inner": result}
+    assert from_runner(complete_with(result)).message.result == result
+    with pytest.raises(ProtocolError, match="nested deeper than 200") as caught:
+        from_runner(complete_with({"outer": result}))
+    assert (caught.value.job_id, caught.value.type) == (JOB, "complete")
+
+
+def test_the_job_id_of_an_envelope_is_read_in_lower_case():
+    assert from_runner(complete_with({}, JOB.upper())).job_id == JOB

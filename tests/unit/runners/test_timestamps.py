@@ -19,3 +19,22 @@ def test_leap_seconds_and_long_fractions_are_parsed() -> None:
     assert timestamps.parse("2026-12-31t23:59:59.250000000000z") == last + 0.25
     for text in ("2026-12-31T23:58:60Z", "2026-12-31T23:59:61Z", "2026-12-31T24:00:00Z", "2026-12-31T23:59:59.Z"):
         assert timestamps.parse(text) is None, text
+
+
+def test_a_time_is_written_in_utc_with_milliseconds():
+    assert timestamps.stamp(86_400.5) == "1970-01-02T00:00:00.500Z"
+
+
+@pytest.mark.parametrize(
+    ("text", "wall"),
+    [
+        ("1970-01-01T00:01:00+00:00", 60),
+        ("1970-01-01T01:01:00+01:00", None),
+        ("1970-01-01T00:01:00", None),
+        ("1970-01-01 00:01:00Z", None),
+        ("1970-02-30T00:00:00Z", None),
+        ("1970-01-01T00:01:00Z\n", None),
+    ],
+)
+def test_only_an_existing_time_in_utc_is_parsed(text, wall):
+    assert timestamps.parse(text) == wall

@@ -1,12 +1,18 @@
 """When a runner sends heartbeats, and what their replies prove."""
 
+from random import Random
+
 import pytest
 
 from rota.runners import messages
 from rota.runners.agent import events
+from rota.runners.agent.heartbeats import Heartbeats
+from rota.runners.agent.jobs import HeldJobs
+from rota.runners.agent.outbox import Outbox, Phase
 from rota.runners.frames import Frame
 from rota.runners.messages import LeaseAnswer
 from tests.unit.runners.agent.harness import (
+    ASSIGN,
     CONFIRMED,
     JOB,
     Harness,
@@ -50,3 +56,38 @@ def test_a_burst_of_jobs_causes_few_heartbeats_and_all_are_listed():
     assert len(of_type(messages.RunnerHeartbeat, sent(commands))) == 1
     (heartbeat,) = sent(harness.receive(CONFIRMED))
     assert len(heartbeat.running) == 9
+
+
+def holding_a_job():
+    """Returns the parts of a connected runner that has accepted a job at time 0."""
+    outbox = Outbox(Random(1), Phase.OPEN)
+    jobs = HeldJobs(outbox)
+    jobs.take(Frame("assign", ASSIGN, JOB), ASSIGN, lambda: None)
+    return outbox, jobs.by_id[JOB], Heartbeats(outbox, jobs)
+
+
+def test_a_confirmed_lease_counts_from_the_oldest_unanswered_heartbeat():
+    outbox, held, heartbeats = holding_a_job()
+    for outbox.now in (5, 20):
+        heartbeats.send(0)
+    outbox.now = 25
+    heartbeats.answered(Frame("first", CONFIRMED), CONFIRMED)
+    assert held.deadline == 5 + 45
+    heartbeats.answered(Frame("second", CONFIRMED), CONFIRMED)
+    assert held.deadline == 20 + 45
+
+
+def test_a_reply_does_not_confirm_a_heartbeat_of_an_ended_connection():
+    _, held, heartbeats = holding_a_job()
+    heartbeats.send(0)
+    heartbeats.stop()
+    heartbeats.answered(Frame("late", CONFIRMED), CONFIRMED)
+    assert held.deadline == 30
+
+
+def test_no_heartbeat_is_sent_before_the_welcome():
+    outbox, _, heartbeats = holding_a_job()
+    outbox.phase = Phase.GREETING
+    heartbeats.start(15)
+    heartbeats.send_if_due(0)
+    assert not heartbeats.pending

@@ -6,6 +6,7 @@ import pytest
 from rota.runners import messages
 from rota.runners.agent import events
 from rota.runners.agent.events import Answer
+from rota.runners.agent.jobs import State
 from rota.runners.agent.machine import CATCH_UP_S
 from rota.runners.frames import Frame, encode, from_gateway
 from rota.runners.messages import LeaseAnswer
@@ -252,3 +253,29 @@ def test_the_cancel_grace_period_is_capped_at_a_minute(reason: str) -> None:
         events.EndSession, harness.receive(messages.Cancel(reason=reason, grace_sec=2**63 - 1), job_id=JOB)
     )
     assert end.grace_s == 60
+
+
+def test_events_of_an_earlier_epoch_do_not_affect_the_job():
+    harness = connected()
+    harness.assign(lease_epoch=2)
+    assert harness(events.SessionFailed(JOB, 1, "disk_full", "no space")) == []
+    harness(events.SessionFailed(JOB, 2, "disk_full", "no space"))
+    assert harness(events.SessionEnded(JOB, 1)) == []
+    assert (harness.core.held[JOB].state, harness.core.free_slots) == (State.ENDING, 0)
+
+
+def test_a_job_that_has_ended_is_accepted_again_under_a_new_epoch():
+    harness = with_job()
+    harness.request_op(op="close")
+    harness(events.SessionEnded(JOB, 1))
+    assert harness.core.held[JOB].state is State.DONE
+    assert [accept.lease_epoch for accept in of_type(messages.Accept, sent(harness.assign(lease_epoch=2)))] == [2]
+    assert harness.core.held[JOB].state is State.RUNNING
+
+
+def test_a_cancel_that_crosses_a_close_keeps_the_outcome():
+    harness = with_job()
+    harness.request_op(op="close")
+    assert harness.receive(messages.Cancel(reason="user", grace_sec=10), job_id=JOB) == []
+    (complete,) = of_type(messages.Complete, sent(harness(events.SessionEnded(JOB, 1))))
+    assert complete.outcome == "succeeded"

@@ -4,10 +4,13 @@ from typing import Any
 
 import pytest
 
+from rota.runners import messages
 from rota.runners.agent import events
 from rota.runners.agent.events import Answer
+from rota.runners.agent.ops import LARGE_RESULT_BYTES
 from tests.unit.runners.agent.harness import (
     JOB,
+    OTHER,
     confirmed,
     of_type,
     sent,
@@ -95,3 +98,39 @@ def test_the_error_of_an_invalid_op_is_cached_too(op, args):
     assert [cache.answer.error for cache in of_type(events.CacheResult, commands)] == [sent(commands)[0].error]
     assert harness.request_op(op="close") == [events.LoadResult(JOB, 1, "op-1")]
     assert of_type(events.RunOp, harness.request_op("op-2"))
+
+
+@pytest.mark.parametrize(
+    ("result", "code"),
+    [
+        ({"content": "\0" * LARGE_RESULT_BYTES}, None),
+        ({"entries": [{"path": "a" * 4096}] * 1000}, None),
+        ({"entries": [{"path": "a" * 4096}] * 1024}, "output_too_large"),
+    ],
+)
+def test_a_large_result_is_sent_only_if_it_fits_into_a_frame(result, code):
+    (response,) = sent(with_job().complete_op(answer=Answer(result)))
+    assert (response.error and response.error.code) == code
+
+
+def test_a_request_for_another_job_or_session_is_ignored():
+    harness = with_job()
+    request = messages.OpRequest(op_id="op-1", op="stat", args={"path": "a"}, timeout_sec=30)
+    assert harness.receive(request, job_id=OTHER, session_id=harness.core.held[JOB].session_id) == []
+    assert harness.receive(request, job_id=JOB, session_id=OTHER) == []
+
+
+def test_a_disconnected_runner_caches_a_result_and_sends_nothing():
+    harness = with_job()
+    harness.request_op()
+    harness(events.Dropped(harness.link, 1006, ""))
+    assert harness(events.OpProgressed(JOB, 1, "op-1", "stat", 10.0, "")) == []
+    assert harness(events.OpEnded(JOB, 1, "op-1", Answer({}))) == [events.CacheResult(JOB, 1, "op-1", Answer({}))]
+
+
+def test_a_repeated_close_gets_the_final_messages_again():
+    harness = with_job()
+    harness.request_op(op="close")
+    harness(events.SessionEnded(JOB, 1))
+    repeated = sent(harness.request_op(op="close"))
+    assert [type(message) for message in repeated] == [messages.OpResponse, messages.Complete]

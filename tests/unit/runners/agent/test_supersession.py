@@ -1,7 +1,12 @@
 """The backoff of a runner whose connection another with the same identity has replaced."""
 
+from random import Random
+
+import pytest
+
 from rota.runners.agent import events
 from rota.runners.agent.machine import Phase
+from rota.runners.agent.supersession import Supersession
 from tests.unit.runners.agent.harness import (
     JOB,
     MINE,
@@ -44,3 +49,17 @@ def test_a_runner_that_may_have_superseded_itself_returns_within_its_lease():
     commands, wait_s = superseded(harness)
     assert of_type(events.EndSession, commands) == [] and wait_s <= 19
     assert hello(harness) == MINE
+
+
+@pytest.mark.parametrize(("later_s", "least_s"), [(3599, 120), (3600, 60)])
+def test_the_delay_starts_over_after_an_hour_without_a_replacement(later_s, least_s):
+    supersession, jitter = Supersession(), 1 + Random(1).random()
+    assert supersession.next_wait_s(0, Random(1)) == 60 * jitter
+    assert supersession.next_wait_s(later_s, Random(1)) == least_s * jitter
+
+
+def test_an_unanswered_hello_explains_a_replacement_for_five_minutes():
+    assert not Supersession().may_be_own(0)
+    supersession = Supersession(unanswered_hello_at=1000)
+    assert supersession.may_be_own(1299.9)
+    assert not supersession.may_be_own(1300)

@@ -45,3 +45,25 @@ def test_an_op_that_cannot_be_forwarded_gets_the_matching_error(
 
 def test_an_op_is_forwarded_to_the_owner_of_its_session() -> None:
     assert routing.seek(session(gateway_instance="other"), instance="mine", forwarded=False) == "http://a"
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"closed_at": NOW, "held": False}, "closed: ended"),
+        ({"closed_at": NOW, "closed_reason": "failed", "error": "No space."}, "closed: failed (No space)"),
+        ({"closed_at": NOW, "error": "x" * 401}, f"closed: ended ({'x' * 400})"),
+        ({"held": False, "cancel_asked": True}, "its lease is gone"),
+        ({"cancel_asked": True}, "its job was cancelled"),
+        ({}, "its runner is not connected"),
+    ],
+    ids=range(6),
+)
+def test_a_lost_session_names_its_most_final_cause(changes, reason):
+    assert routing.seek(session(**changes), instance="mine", forwarded=False).reason == reason
+
+
+@pytest.mark.parametrize(("address", "problem"), [(None, "is not registered."), ("http://a", "is not this one, new.")])
+def test_an_unreachable_owner_is_named_with_the_cause(address, problem):
+    found = routing.seek(session(gateway_instance="old", address=address), instance="new", forwarded=True)
+    assert found.message == f"The gateway old that owns this session {problem}"

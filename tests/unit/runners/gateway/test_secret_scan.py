@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from rota.runners.gateway.secret_scan import find_credential
+from rota.runners.gateway.secret_scan import Finding, find_credential
 
 OWN = ("the token of the internal API", "k" * 32)
 URL = "https://s3.example/bucket/runner-staging/j/1?X-Amz-Credential=AKIAABCDEFGHIJKLMNOP&X-Amz-Signature=0123"
@@ -120,3 +120,23 @@ def test_long_texts_and_expanding_letters_do_not_hide_a_credential() -> None:
     assert find_credential({"content": "İ" * 50_000 + " Bearer " + "a1" * 20})
     assert find_credential({"content": "x" * 50_000 + " Bearer " + "a1" * 20 + " y" * 50_000})
     assert find_credential({"content": "bearer " * 1000 + "Bearer " + "a1" * 20})
+
+
+@pytest.mark.parametrize(("length", "found"), [(11, False), (12, True)])
+def test_the_gateways_own_secret_is_found_only_if_it_is_long(length, found):
+    assert bool(find_credential({"title": f"a{'k' * length}b"}, own=["k" * length])) is found
+
+
+@pytest.mark.parametrize(
+    ("value", "finding"),
+    [
+        ({"args": {"argv": ["-i", "AKIA" + "A1" * 8]}}, Finding("args.argv[1]", "an access key of AWS")),
+        ({"spec": {OWN[1]: 1}}, Finding("spec", "a secret of this gateway")),
+        ({"spec": {"API-Key": ["x"]}}, Finding("spec.API-Key[0]", "a field that is named as a credential")),
+        ({"spec": {"key": "env:STORE_KEY"}}, Finding("spec.key", "a reference to a secret")),
+        ({"spec": {"apiKey": "", "password": 5}}, None),
+        ({"args": {"encoding": "base64", "content": "not base64 é"}}, None),
+    ],
+)
+def test_a_finding_names_the_place_and_the_type_of_the_credential(value, finding):
+    assert find_credential(value, own=OWN) == finding

@@ -7,7 +7,7 @@ import pytest
 from rota.queue.monitor.health import Level
 from rota.runners.monitor.explain import GatewayStatus
 from rota.runners.monitor.health import RunnerHealth, examine_runners
-from rota.runners.records import POOL, QueuedGroup
+from rota.runners.records import DESKTOP, POOL, QueuedGroup
 from tests.unit.runners.monitor.samples import (
     BUBBLEWRAP,
     DESKTOP_RUNNER,
@@ -80,3 +80,21 @@ def test_doctor_reports_workspaces_where_they_are_in_use(runners, waiting, expec
     groups = [QueuedGroup(POOL, "acme", WORKSPACE, None, None, 1, 1)] if waiting else []
     checks = examine_runners(RunnerHealth(facts_with(*runners).gateways, asked=True, groups=groups))
     assert [check.words for check in checks if check.about == "workspaces"] == expected
+
+
+def test_the_doctor_names_the_runners_whose_last_jobs_have_all_failed():
+    health = RunnerHealth(facts_with(POOL_RUNNER, DESKTOP_RUNNER).gateways, asked=True, failing=["pool:vm-1", "desk-1"])
+    assert [(check.level, check.words) for check in examine_runners(health) if check.about == "runners"] == [
+        (Level.WARNING, "the last jobs have all failed on pool:vm-1, desk-1"),
+        (Level.NOTE, "2 connected, 2 slots free"),
+    ]
+
+
+def test_the_doctor_expects_a_device_of_the_same_organisation_with_the_required_fonts():
+    own = replace(GROUP, target=DESKTOP)
+    groups = [own, replace(own, org_id="other"), replace(own, fontset_version="2026.1", jobs=3)]
+    checks = examine_runners(RunnerHealth(facts_with(DESKTOP_RUNNER).gateways, asked=True, groups=groups))
+    assert [check.words for check in checks if check.level is Level.WARNING] == [
+        "12 video.compile jobs wait for devices of other, and no suitable runner is connected",
+        "3 video.compile jobs wait for devices of acme, and no suitable runner is connected",
+    ]

@@ -2,6 +2,7 @@
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
+from rota.runners.gateway.core.assignment import CLAIM_MAX
 from rota.runners.gateway.core.events import Identity, Lease
 from rota.runners.matching import Needs
 from rota.runners.messages import Requires
@@ -109,3 +110,12 @@ def test_a_rejected_job_is_released_and_withheld_from_that_runner() -> None:
     gateway.now += 61
     (claim,) = of(events.Claim, gateway.receive(messages.Ready(free_slots=1)))
     assert claim.without == ()
+
+
+def test_a_runner_with_many_free_slots_claims_in_batches():
+    gateway = Harness()
+    gateway.connect(slots=CLAIM_MAX + 3)
+    (claim,) = of(events.Claim, gateway.receive(messages.Ready(free_slots=CLAIM_MAX + 3)))
+    assert claim.slots == CLAIM_MAX
+    claimed = tuple(job_of(f"{JOB[:-2]}{number:02}") for number in range(CLAIM_MAX))
+    assert [claim.slots for claim in of(events.Claim, gateway(events.Claimed(1, claimed)))] == [3]

@@ -2,11 +2,12 @@
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.claim_coalescer import EMPTY_CACHE_S
+from rota.runners.gateway.core.claim_coalescer import EMPTY_CACHE_MAX, EMPTY_CACHE_S, ClaimCoalescer
 from rota.runners.gateway.core.events import Identity
 from rota.runners.matching import Needs
 from rota.runners.messages import Requires
 from tests.unit.runners.gateway.core.harness import (
+    CAPABILITIES,
     DESKTOP,
     JOB,
     OTHER,
@@ -85,3 +86,24 @@ def test_the_empty_claim_of_a_runner_that_declined_a_job_is_not_cached() -> None
     assert ready(gateway, 1) == [1]
     gateway(events.Claimed(1, ()))
     assert ready(gateway, 2) == [2]
+
+
+def test_the_cache_of_empty_results_starts_over_when_it_is_full():
+    coalescer = ClaimCoalescer()
+    *groups, extra = (("Desktop", f"org-{number}", CAPABILITIES) for number in range(EMPTY_CACHE_MAX + 1))
+    for group in groups:
+        coalescer.note_empty(group, 0)
+    assert coalescer.is_empty(groups[0], 0)
+    coalescer.note_empty(extra, 0)
+    assert not coalescer.is_empty(groups[0], 0)
+    assert coalescer.is_empty(extra, 0)
+
+
+def test_followers_wait_in_order_and_only_while_their_leader_claims():
+    coalescer, group = ClaimCoalescer(), ("CloudPool", None, CAPABILITIES)
+    coalescer.lead(group, 1)
+    assert coalescer.join(group, [3, 2]) and coalescer.join(group, [3])
+    assert coalescer.finish(2) is None
+    finished, followers = coalescer.finish(1)
+    assert (finished, list(followers)) == (group, [3, 2])
+    assert not coalescer.join(group, [4])

@@ -2,7 +2,8 @@
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
-from tests.unit.runners.gateway.core.harness import CAPABILITIES, Harness, closes
+from rota.runners.gateway.core.connections import HELLO_S
+from tests.unit.runners.gateway.core.harness import CAPABILITIES, DESKTOP, JOB, POOL, Harness, closes, of
 
 
 def test_a_missing_or_second_hello_closes_the_connection() -> None:
@@ -26,3 +27,44 @@ def test_silence_closes_a_connection_and_any_bytes_reset_the_timeout() -> None:
     assert closes(gateway.wait(44)) == []
     assert closes(gateway.wait(2)) == [4408]
     assert gateway(events.Lost(1)) == []
+
+
+def test_a_slow_authentication_does_not_count_as_a_missing_hello():
+    gateway = Harness()
+    gateway.hello()
+    assert gateway.wait(HELLO_S + 1) == []
+
+
+def test_a_drain_is_sent_once_to_each_runner_and_only_after_its_welcome():
+    gateway = Harness()
+    gateway.connect(1)
+    gateway.hello(2)
+    (send,) = gateway(events.Drain("deploy", 30))
+    assert (send.connection, send.frame.message) == (1, messages.Drain(reason="deploy", deadline_sec=30))
+    assert gateway(events.Drain("again", 5)) == []
+
+
+def test_a_stop_closes_only_the_connections_that_are_not_closing_yet():
+    gateway = Harness()
+    gateway.connect(1)
+    gateway.connect(2, DESKTOP)
+    gateway.hello(3)
+    gateway.receive(messages.Bye(reason="done"), at=1)
+    assert [close.connection for close in of(events.Close, gateway(events.Stop("deploy")))] == [2, 3]
+
+
+def test_a_long_reason_is_cut_for_the_close_frame_but_not_for_the_bye():
+    gateway = Harness()
+    gateway.hello()
+    bye, close = gateway(events.Refused(1, 4401, "x" * 200))
+    assert (bye.frame.message.reason, close.reason) == ("x" * 200, "x" * 120)
+
+
+def test_only_a_welcomed_runner_is_recorded_as_disconnected_and_its_job_stays_live():
+    gateway = Harness()
+    gateway.connect(1)
+    gateway.run()
+    gateway.hello(2)
+    assert gateway(events.Lost(2)) == []
+    assert gateway(events.Lost(1)) == [events.Seen(1, POOL, None, "the connection is gone")]
+    assert gateway.core.jobs[JOB].conn is None

@@ -3,6 +3,7 @@
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Lease
+from rota.runners.gateway.core.heartbeats import PENDING_HEARTBEATS_MAX, PENDING_RENEWALS_MAX
 from rota.runners.messages import Held
 from tests.unit.runners.gateway.core.harness import (
     HEARTBEAT,
@@ -53,3 +54,11 @@ def test_every_heartbeat_is_answered_in_order_while_the_database_is_slow():
         gateway.receive(HEARTBEAT)
     answers = [answer for _ in range(4) for answer in messages_of(gateway(events.Renewed(1, ())))]
     assert [len(answer.leases) for answer in answers] == [1, 1, 1, 1, 0, 0]
+
+
+def test_a_flood_of_heartbeats_is_dropped_while_the_database_is_slow():
+    gateway, _ = with_session()
+    for _ in range(PENDING_HEARTBEATS_MAX + 1):
+        gateway.receive(HEARTBEAT)
+    answers = [answer for _ in range(PENDING_RENEWALS_MAX) for answer in messages_of(gateway(events.Renewed(1, ())))]
+    assert len(answers) == PENDING_HEARTBEATS_MAX

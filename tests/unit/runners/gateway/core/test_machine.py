@@ -1,13 +1,16 @@
 """The gateway's state machine as a whole: connections, shutdown and cleanup."""
 
+from random import Random
 from typing import Any
 
 import pytest
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
+from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Lease
-from tests.unit.runners.gateway.core.harness import JOB, POOL, Harness, closes, messages_of, of
+from rota.runners.gateway.core.machine import Gateway
+from tests.unit.runners.gateway.core.harness import JOB, KEYS, POOL, WALL, Harness, closes, messages_of, of
 
 
 @pytest.mark.parametrize(
@@ -79,3 +82,21 @@ def test_no_state_is_left_after_all_jobs_and_connections_end() -> None:
     core, registry = gateway.core, gateway.core.registry
     assert not (core.jobs or core._jobs._sessions or core._ops._requests)
     assert not (registry.connections or registry.of_runner or registry.checking)
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        events.Garbled(1, "bad_message", "no good"),
+        events.Renewed(1, ()),
+        events.LeaseLost(Lease(JOB, 1)),
+        events.CancelJob(JOB, "user"),
+        events.Unsendable(JOB, "too large"),
+        events.OpRequestAbandoned(1),
+    ],
+    ids=lambda event: type(event).__name__,
+)
+def test_a_late_event_about_an_unknown_connection_or_job_is_ignored(event):
+    gateway = Gateway(Rules("gateway-0"), KEYS, Random(1))
+    assert gateway.handle(event, 0.0, WALL) == []
+    assert gateway.next_at() is None

@@ -8,6 +8,7 @@ from rota.runners.gateway.core.connections import ALIVE_S
 from rota.runners.gateway.core.events import Lease
 from rota.runners.gateway.core.omissions import OMITTED
 from tests.unit.runners.gateway.core.harness import (
+    DESKTOP,
     HEARTBEAT,
     JOB,
     MINE,
@@ -56,3 +57,15 @@ def test_omitted_jobs_of_other_replicas_end_and_resumed_ones_do_not():
     found = events.LeasesFound(1, (Lease(JOB, 1), Lease(OTHER, 3)))
     assert gateway(found) == [events.Expire(Lease(OTHER, 3), OMITTED)]
     assert of(events.FindLeases, gateway.receive(HEARTBEAT)) == [], "once per connection"
+
+
+def test_a_job_that_a_device_omits_is_the_runners_fault():
+    gateway = Harness()
+    gateway.connect(identity=DESKTOP)
+    assert gateway(events.LeasesFound(1, (Lease(JOB, 1),))) == [events.Expire(Lease(JOB, 1), OMITTED, "runner")]
+
+
+def test_a_job_that_its_runner_completed_during_the_query_is_not_omitted():
+    gateway, proof = with_session()
+    gateway.receive(messages.Complete(**proof, outcome="succeeded"), job_id=JOB)
+    assert gateway(events.LeasesFound(1, (Lease(JOB, 1),))) == []

@@ -4,6 +4,7 @@ import pytest
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
+from rota.runners.gateway.core.op_gate import InFlight, OpGate
 from rota.runners.messages import Limits
 from tests.unit.runners.gateway.core.harness import (
     HEARTBEAT,
@@ -136,3 +137,43 @@ def test_a_replica_that_the_runner_returns_to_recognises_a_cached_answer():
     answer = messages.OpResponse(op_id="op-1", ok=True, result={"exists": True}, **proof)
     commands = gateway.receive(answer, at=2, job_id=JOB, session_id=job_of().session_id)
     assert of(events.AnswerOp, commands) and not of(events.Succeed, commands)
+
+
+def new_gate():
+    return OpGate(ends_at=600, idle_s=100, used_at=0)
+
+
+def in_flight(op_id="op-1", op="stat"):
+    return InFlight(op_id, op, {}, timeout_s=20, job_timeout_s=600)
+
+
+def test_at_most_sixteen_requests_wait_for_one_op():
+    gate = new_gate()
+    assert [gate.request(waiter, in_flight(), 0) for waiter in range(17)] == [None] * 16 + ["op_in_flight"]
+    gate.remove_waiter(0, 0)
+    assert gate.request(17, in_flight(), 0) is None
+
+
+def test_each_request_has_its_own_deadline_and_the_op_outlasts_them():
+    gate = new_gate()
+    gate.request(1, in_flight(), 0)
+    gate.request(2, in_flight(), 10)
+    assert [gate.overdue(now) for now in (24.9, 25, 34.9, 35)] == [[], [1], [], [2]]
+    assert gate.answered("op-2", 36) is None
+    assert gate.answered("op-1", 36).waiters == {}
+
+
+def test_progress_without_an_op_does_not_keep_a_session_alive():
+    gate = new_gate()
+    gate.progressed(50)
+    assert [gate.expiry_reason(now) for now in (99.9, 100, 600)] == [None, "session_idle", "session_timeout"]
+
+
+@pytest.mark.parametrize(("later_ops", "closes"), [(255, False), (256, True)])
+def test_an_op_id_is_remembered_as_long_as_the_runner_caches_its_result(later_ops, closes):
+    gate, close = new_gate(), in_flight("op-0", "close")
+    for number in range(later_ops + 1):
+        gate.sending(in_flight(f"op-{number}"), 0)
+    gate.sending(close, 0)
+    assert gate.was_closed_by(close, {}) is closes
+    assert not gate.was_closed_by(close, None), "an error closes nothing"

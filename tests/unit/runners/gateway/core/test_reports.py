@@ -6,6 +6,7 @@ from rota.runners import messages
 from rota.runners.frames import Frame
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Identity, Lease
+from rota.runners.gateway.core.reports import PROGRESS_EVERY_S
 from rota.runners.token import Claims
 from tests.unit.runners.gateway.core.harness import (
     JOB,
@@ -137,3 +138,18 @@ def test_progress_without_an_op_id_counts_for_the_op_in_flight(sent, stored):
     gateway.request_op(op="ffmpeg")
     commands = gateway.receive(messages.Progress(**proof, stage="ffmpeg", op_id=sent), job_id=JOB)
     assert of(events.NoteProgress, commands)[0].progress.op_id == stored
+
+
+def test_progress_is_stored_at_most_once_per_interval():
+    gateway, proof = with_session()
+    stored = []
+    for gateway.now in (0, PROGRESS_EVERY_S * 0.9, PROGRESS_EVERY_S):
+        commands = gateway.receive(messages.Progress(**proof, stage="ffmpeg"), job_id=JOB)
+        stored.append(len(of(events.NoteProgress, commands)))
+    assert stored == [1, 0, 1]
+
+
+def test_an_unknown_outcome_fails_the_job_for_good():
+    gateway, proof = with_session()
+    (failed,) = gateway.receive(messages.Complete(**proof, outcome="postponed"), job_id=JOB)
+    assert (failed.failure_class, failed.code, failed.retryable) == ("runner", "unknown_outcome", False)

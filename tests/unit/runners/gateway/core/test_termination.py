@@ -1,8 +1,11 @@
 """Jobs that end for reasons that do not come from their runner."""
 
+import pytest
+
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Lease
+from rota.runners.gateway.core.termination import _class_of_expiry
 from rota.runners.messages import Limits
 from tests.unit.runners.gateway.core.harness import (
     DESKTOP,
@@ -110,3 +113,36 @@ def test_a_session_with_an_op_in_flight_is_not_idle() -> None:
     gateway.run(job_of(limits=Limits(max_output_bytes=1, idle_timeout_sec=30)))
     gateway.request_op(timeout_s=600)
     assert of(events.Expire, gateway.wait(40)) == []
+
+
+def test_an_offer_that_is_too_large_fails_the_job_and_keeps_the_slot_free():
+    gateway = Harness()
+    gateway.connect()
+    gateway.offer()
+    (failed,) = gateway(events.Unsendable(JOB, "5 MiB"))
+    assert (failed.failure_class, failed.code, failed.retryable) == ("input", "message_too_large", False)
+    assert (gateway.core.jobs, gateway.core.registry.connections[1].free) == ({}, 1)
+
+
+def test_an_op_that_is_too_large_is_refused_and_the_session_continues():
+    gateway = Harness()
+    gateway.connect()
+    gateway.run()
+    gateway.request_op()
+    assert gateway(events.Unsendable(JOB, "5 MiB")) == [events.RefuseOp(1, 413, "too_large", "5 MiB")]
+    assert [request.op_id for request in messages_of(gateway.request_op(2, "op-2"))] == ["op-2"]
+
+
+@pytest.mark.parametrize(
+    ("has_op", "connected", "now", "expected"),
+    [(True, True, 599, "runner"), (True, False, 599, "platform"), (True, True, 600, None), (False, True, 599, None)],
+)
+def test_a_devices_session_expires_as_a_failure_only_if_an_op_is_unanswered(has_op, connected, now, expected):
+    gateway = Harness()
+    gateway.connect(identity=DESKTOP)
+    gateway.run(job_of(target="OrgRunner", timeout_s=600))
+    if has_op:
+        gateway.request_op()
+    if not connected:
+        gateway(events.Lost(1))
+    assert _class_of_expiry(gateway.core.jobs[JOB], now) == expected
