@@ -84,10 +84,12 @@ def count_chart(title: str, timeline: Timeline, series: Sequence[Series], *, emp
     if any(totals):
         sums = ", ".join(f"{one.name}: {exact_count(sum(value or 0 for value in one.values))}" for one in series)
         summary = f"{sums}. The peak was {exact_count(max(totals))} on {timeline.period(totals.index(max(totals)))}."
+    bars = _bars(series, timeline.columns, ticks[-1])
+    y_labels = [short_count(tick) for tick in ticks]
+    notice = None if any(totals) else empty
     return _figure(
-        f"{title}. {summary}", timeline, series, marks=_bars(series, timeline.columns, ticks[-1]),
-        y_labels=[short_count(tick) for tick in ticks], show=exact_count, notice=None if any(totals) else empty,
-    )  # fmt: skip
+        f"{title}. {summary}", timeline, series, marks=bars, y_labels=y_labels, show=exact_count, notice=notice
+    )
 
 
 def duration_chart(title: str, timeline: Timeline, series: Sequence[Series], *, empty: str) -> Markup:
@@ -96,10 +98,12 @@ def duration_chart(title: str, timeline: Timeline, series: Sequence[Series], *, 
     highest, peak_column = max(measured, default=(1.0, 0))
     ticks = _y_ticks(highest, _round_durations())
     summary = f"The peak was {short_duration(highest)} on {timeline.period(peak_column)}." if measured else empty
+    lines = "".join(_line(one, ticks[-1]) for one in series)
+    y_labels = ["0", *map(short_duration, ticks[1:])]
+    notice = None if measured else empty
     return _figure(
-        f"{title}. {summary}", timeline, series, marks="".join(_line(one, ticks[-1]) for one in series),
-        y_labels=["0", *map(short_duration, ticks[1:])], show=short_duration, notice=None if measured else empty,
-    )  # fmt: skip
+        f"{title}. {summary}", timeline, series, marks=lines, y_labels=y_labels, show=short_duration, notice=notice
+    )
 
 
 def exact_count(value: float) -> str:

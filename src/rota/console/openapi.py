@@ -144,7 +144,11 @@ def _without_null(field: Mapping[str, Any]) -> dict[str, Any]:
     """A query string has no null: an optional parameter is left out instead."""
     rest = {key: value for key, value in field.items() if key != "anyOf" and (key, value) != ("default", None)}
     options = [option for option in field.get("anyOf", ()) if option != {"type": "null"}]
-    return {**rest, **(options[0] if len(options) == 1 else {"anyOf": options} if options else {})}
+    if not options:
+        return rest
+    if len(options) == 1:
+        return {**rest, **options[0]}
+    return {**rest, "anyOf": options}
 
 
 def _json(description: str, schema: Mapping[str, Any]) -> dict[str, Any]:

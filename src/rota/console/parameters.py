@@ -231,8 +231,11 @@ def _reason(error: Exception, info: inspect.Type | None = None) -> str:
     if text.startswith("Invalid enum") and (choices := _choices(info)):
         return f"use one of {', '.join(map(str, choices))}"
     if bound := re.match(r"Expected `(\w+)` (of length )?([<>])= (\S+)", text):
-        unit = "" if not bound[2] else " characters" if bound[1] == "str" else " items"
-        return f"use at {'most' if bound[3] == '<' else 'least'} {bound[4].removesuffix('.0')}{unit}"
+        type_name, of_length, comparison, limit = bound.groups()
+        advice = f"use at {'most' if comparison == '<' else 'least'} {limit.removesuffix('.0')}"
+        if not of_length:
+            return advice
+        return f"{advice} characters" if type_name == "str" else f"{advice} items"
     if type(info) in _EXPECTED and not text.startswith("use "):
         return f"expected {_EXPECTED[type(info)]}"
     return re.sub(r"^[A-Z](?=[a-z])", lambda first: first[0].lower(), text.replace("`", ""))[:200]

@@ -89,8 +89,13 @@ _CHOICES: Final = {
     "target_session_attrs": ("any", "read-write", "read-only", "primary", "standby", "prefer-standby"),
 }
 _INTEGERS: Final = (
-    "connect_timeout", "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval", "tcp_user_timeout",
-)  # fmt: skip
+    "connect_timeout",
+    "keepalives",
+    "keepalives_count",
+    "keepalives_idle",
+    "keepalives_interval",
+    "tcp_user_timeout",
+)
 _UNSUPPORTED: Final[Mapping[str, tuple[tuple[str, ...], str]]] = {
     "channel_binding": (("disable", "prefer"), "use sslmode=verify-full to authenticate the server"),
     "gssdelegation": (("0",), "credentials are not delegated"),

@@ -90,7 +90,11 @@ def _matching(pattern: str) -> Callable[[Any], str | None]:
 
 def _to_switch(value: Any) -> bool | None:
     word = str(value).strip().lower() if isinstance(value, int | str) else ""
-    return True if word in ("true", "yes", "on", "1") else False if word in ("false", "no", "off", "0") else None
+    if word in ("true", "yes", "on", "1"):
+        return True
+    if word in ("false", "no", "off", "0"):
+        return False
+    return None
 
 
 def _to_switch_or_always(value: Any) -> bool | str | None:

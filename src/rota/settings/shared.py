@@ -24,15 +24,19 @@ def shared_values(settings: Settings) -> dict[str, str]:
         if name in PER_SERVER:
             continue
         if name in LIMIT_TABLES:
-            # A limit is stored under its kind's name or under its variable's, which takes precedence.
-            found |= {limit_variable(kind, table=name): str(limit) for kind, limit in value.items()
-                      if not kind.startswith(LIMIT_TABLES[name])}  # fmt: skip
-            found |= {key: str(limit) for key, limit in value.items() if key.startswith(LIMIT_TABLES[name])}
+            found |= _limits_by_variable(value, table=name)
         elif isinstance(value, Mapping):
             found |= {f"{name}.{key}": _text(entry, secret=secret) for key, entry in value.items()}
         elif value != setting.default:
             found[name] = _text(value, secret=secret)
     return found
+
+
+def _limits_by_variable(limits: Mapping[str, int], *, table: str) -> dict[str, str]:
+    """A limit is stored under its kind's name or under its variable's, which takes precedence."""
+    variables = {key: str(limit) for key, limit in limits.items() if key.startswith(LIMIT_TABLES[table])}
+    kinds = {limit_variable(key, table=table): str(limit) for key, limit in limits.items() if key not in variables}
+    return kinds | variables
 
 
 def _text(value: object, *, secret: bool) -> str:

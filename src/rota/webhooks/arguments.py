@@ -79,11 +79,17 @@ def url(value: object, rule: AddressRule) -> str:
         host = ""
     if not re.fullmatch(r"[^/]*:.*|([\w-]{1,63}\.)*[\w-]{1,63}\.?", host):
         raise invalid("its host or port is missing or malformed")
-    addresses = [host] if is_literal(host) else ["127.0.0.1", "::1"] if host == "localhost" else []
-    refusals = [rule.refusal(address) for address in addresses]
+    refusals = [rule.refusal(address) for address in _known_addresses(host)]
     if refusals and all(refusals):
         raise invalid(f"{shortened(host)} is a {refusals[0]} address, and webhook_allow_private does not allow it")
     return given
+
+
+def _known_addresses(host: str) -> list[str]:
+    """Returns the addresses of a host, if they are known without resolving it."""
+    if is_literal(host):
+        return [host]
+    return ["127.0.0.1", "::1"] if host == "localhost" else []
 
 
 def has_same_origin(one: str, other: str) -> bool:

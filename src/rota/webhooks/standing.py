@@ -86,9 +86,12 @@ def after_try(standing: Standing, tried: Tried, rules: Rules, *, now: datetime, 
         return standing
     if is_current:
         standing = replace(
-            standing, failures=standing.failures + 1, failing_since=standing.failing_since or now, counted_at=now,
+            standing,
+            failures=standing.failures + 1,
+            failing_since=standing.failing_since or now,
+            counted_at=now,
             failed_delivery_id=standing.failed_delivery_id or tried.delivery_id,
-        )  # fmt: skip
+        )
     # Without failures, a success or an operator has reset the target since this request was sent.
     if not standing.enabled or not (standing.failures or response.asks_to_wait):
         return standing

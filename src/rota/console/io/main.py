@@ -140,7 +140,12 @@ class Console:
 
     async def _respond(self, visit: Visit) -> Response:
         request = visit.request
-        routes = self._named_routes if visit.base else self._root_routes if visit.databases.named else self._routes
+        if visit.base:
+            routes = self._named_routes
+        elif visit.databases.named:
+            routes = self._root_routes
+        else:
+            routes = self._routes
         found = routes.match(request.scope["path"].removeprefix(request.scope["root_path"] + visit.base))
         method = "GET" if request.method == "HEAD" else request.method
         route, request.scope["path_params"] = next((one for one in found if one[0].method == method), (None, {}))
@@ -218,7 +223,9 @@ class Console:
         """Returns the URL at which an anonymous browser can log in, and then return."""
         here = visit.base + (visit.here if visit.request.method == "GET" else "/")
         if self._login_url is None:
-            return visit.root_url("/login", next=None if here == "/" else here) if visit.own_login else None
+            if not visit.own_login:
+                return None
+            return visit.root_url("/login", next=None if here == "/" else here)
         query = path_with_query("", {"next": visit.prefix + here})
         return self._login_url + (query.replace("?", "&", 1) if "?" in self._login_url else query)
 

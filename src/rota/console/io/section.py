@@ -117,9 +117,15 @@ class Section:
         def declare(handler: Handler[P, R]) -> Handler[P, R]:
             _, params, result = typing.get_type_hints(handler, include_extras=True).values()
             signature = Signature(
-                handler.__name__, self.title, method, path, inspect.getdoc(handler) or "",
-                Requirement(role, payloads, deployment), params, result,
-            )  # fmt: skip
+                name=handler.__name__,
+                tag=self.title,
+                method=method,
+                path=path,
+                description=inspect.getdoc(handler) or "",
+                requirement=Requirement(role, payloads, deployment),
+                params=params,
+                result=result,
+            )
             self.operations.append(Operation(signature, handler, private))
             return handler
 

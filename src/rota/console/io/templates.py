@@ -69,10 +69,18 @@ def _environment() -> jinja2.Environment:
     environment.globals.update(version=__version__, zone=viewer_time.zone, static_files=static_files())
     environment.globals.update(rota=ROTA, start_worker=start_worker)
     environment.filters.update(
-        ago=_ago, duration=duration, json=formats.pretty_json, number=formats.number, seconds=formats.seconds,
-        short_digest=short_digest, time=formats.time, clock=formats.clock, visible=visible, waits=describe_waits,
+        ago=_ago,
+        duration=duration,
+        json=formats.pretty_json,
+        number=formats.number,
+        seconds=formats.seconds,
+        short_digest=short_digest,
+        time=formats.time,
+        clock=formats.clock,
+        visible=visible,
+        waits=describe_waits,
         label=label,
-    )  # fmt: skip
+    )
     return environment
 
 

@@ -154,17 +154,20 @@ def not_retried(dependents: Sequence[UUID]) -> str:
 
 def bulk_report(bulk: BulkAction, *, payloads: bool) -> BulkActionReport:
     """Converts a bulk action. Without `payloads`, the payload conditions of its filter are hidden."""
-    outcomes = [
-        OutcomeCount(
-            outcome, outcome in CHANGES, REFUSALS.get(outcome) or f"{CHANGES[outcome].capitalize()}.",
-            bulk.outcomes[outcome], [job_outcome(one) for one in bulk.skipped if one.outcome is outcome],
-        )
-        for outcome in ActionOutcome
-        if outcome in bulk.outcomes
-    ]  # fmt: skip
+    outcomes = [_outcome_count(bulk, outcome) for outcome in ActionOutcome if outcome in bulk.outcomes]
     values = {name: getattr(bulk, name) for name in BulkActionReport.__struct_fields__}
     values.update(filter=params_of(bulk.filter, payloads=payloads), outcomes=outcomes)
     return BulkActionReport(**values)
+
+
+def _outcome_count(bulk: BulkAction, outcome: ActionOutcome) -> OutcomeCount:
+    return OutcomeCount(
+        outcome=outcome,
+        changed=outcome in CHANGES,
+        message=REFUSALS.get(outcome) or f"{CHANGES[outcome].capitalize()}.",
+        jobs=bulk.outcomes[outcome],
+        examples=[job_outcome(one) for one in bulk.skipped if one.outcome is outcome],
+    )
 
 
 def _jobs_were(count: int) -> str:

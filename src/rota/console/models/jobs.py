@@ -151,7 +151,9 @@ def listed_job(job: JobRow, preview: StoredJson | None, waits: Sequence[Waiting]
     """Converts a job for a list. `preview` is None if the user may not see the job's contents."""
     values = fields_of(job, waits, contents=preview is not None)
     values.update(last_error=job.last_error and job.last_error[:ERROR_MAX])
-    text = None if preview is None else preview.text + ("" if preview.complete else "…")
+    text = None
+    if preview is not None:
+        text = preview.text if preview.complete else f"{preview.text}…"
     return ListedJob(**values, payload_preview=text, **fields)
 
 
@@ -162,18 +164,26 @@ def raw_json(value: StoredJson | None) -> Raw:
 
 def runs_of(job: JobRow, tries: Sequence[Try]) -> list[JobTry]:
     """Returns the stored tries, followed by the current run or an immediate success, which have no stored try."""
-    runs = [
-        JobTry(
-            one.epoch, one.holder, one.started_at, one.stopped_at or one.ended_at, one.ended.value, one.error,
-            one.error_class, one.fingerprint, one.traceback,
-        )
-        for one in tries
-    ]  # fmt: skip
+    runs = [_stored_run(one) for one in tries]
     stored = any(one.epoch >= job.lease_epoch for one in tries)
     if not stored and job.started_at is not None and job.state in (State.LEASED, State.DONE):
         outcome = "running" if job.state is State.LEASED else "done"
         runs.append(JobTry(job.lease_epoch, job.leased_by, job.started_at, job.finished_at, outcome))
     return runs
+
+
+def _stored_run(stored: Try) -> JobTry:
+    return JobTry(
+        epoch=stored.epoch,
+        worker=stored.holder,
+        started_at=stored.started_at,
+        ended_at=stored.stopped_at or stored.ended_at,
+        outcome=stored.ended.value,
+        error=stored.error,
+        error_class=stored.error_class,
+        fingerprint=stored.fingerprint,
+        traceback=stored.traceback,
+    )
 
 
 def actions_for(job: JobRow, batch: BatchSummary | None, waits: Sequence[Waiting], *, actor: Actor) -> list[Action]:

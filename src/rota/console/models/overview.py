@@ -161,17 +161,32 @@ def queue_overview(counts: Sequence[JobCount], failed: Sequence[Failure], orphan
 
 def worker_info(row: ServerRow) -> WorkerInfo:
     """Describes a registered worker."""
-    state = "unresponsive" if not row.live else "stopping" if row.draining else "live"
     shared = row.facts.sharing(row.kinds)
     kinds = [
         WorkerKind(kind, row.running.get(kind, 0), limit, kind in shared)
         for kind, limit in sorted(row.facts.reachable(row.kinds).items())
     ]
     return WorkerInfo(
-        row.holder, row.host, row.pid, row.version, row.role, state, kinds, row.started_at, row.seen_at,
-        running=sum(row.running.values()), capacity=row.facts.capacity(row.kinds),
-        concurrency=row.facts.concurrency or None, concurrency_used=row.facts.concurrency_used(row.running),
-    )  # fmt: skip
+        name=row.holder,
+        host=row.host,
+        pid=row.pid,
+        version=row.version,
+        role=row.role,
+        state=_worker_state(row),
+        kinds=kinds,
+        started_at=row.started_at,
+        seen_at=row.seen_at,
+        running=sum(row.running.values()),
+        capacity=row.facts.capacity(row.kinds),
+        concurrency=row.facts.concurrency or None,
+        concurrency_used=row.facts.concurrency_used(row.running),
+    )
+
+
+def _worker_state(row: ServerRow) -> str:
+    if not row.live:
+        return "unresponsive"
+    return "stopping" if row.draining else "live"
 
 
 def _add_up(counts: Sequence[JobCount]) -> StateCounts:

@@ -74,4 +74,6 @@ def _single(job: RelatedJob, relation: str) -> Node:
 
 
 def _word(state: State, is_waiting: bool) -> str:
-    return "waiting" if is_waiting else "running" if state is State.LEASED else state.value
+    if is_waiting:
+        return "waiting"
+    return "running" if state is State.LEASED else state.value

@@ -48,6 +48,13 @@ def job_credits(row: CreditsRow | None) -> RunnerJobCredits | None:
 def runner_job(job: ExecutionJob, cost: CreditsRow | None) -> RunnerJobInfo:
     """Describes a runner job."""
     return RunnerJobInfo(
-        job.id, job.job_type, job.state, job.org_id, job.runner_id, job.created_at, job.template_label, job.replaces,
-        job_credits(cost),
-    )  # fmt: skip
+        id=job.id,
+        job_type=job.job_type,
+        state=job.state,
+        tenant=job.org_id,
+        runner_id=job.runner_id,
+        created_at=job.created_at,
+        template=job.template_label,
+        replaces=job.replaces,
+        credits=job_credits(cost),
+    )

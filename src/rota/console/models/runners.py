@@ -162,10 +162,19 @@ def runner_session(
 ) -> RunnerSession:
     """Describes a session."""
     return RunnerSession(
-        row.session_id, row.job_id, row.job_type, row.job_state, row.org_id, row.runner_id, row.opened_at,
-        row.closed_at, row.closed_reason, job.template_label if job else None, job.replaces if job else None,
-        job_credits(cost),
-    )  # fmt: skip
+        id=row.session_id,
+        job_id=row.job_id,
+        job_type=row.job_type,
+        job_state=row.job_state,
+        tenant=row.org_id,
+        runner_id=row.runner_id,
+        opened_at=row.opened_at,
+        closed_at=row.closed_at,
+        closed_reason=row.closed_reason,
+        template=job.template_label if job else None,
+        replaces=job.replaces if job else None,
+        credits=job_credits(cost),
+    )
 
 
 def event_page(rows: Sequence[AuditRow], *, limit: int) -> RunnerEventPage:
@@ -187,9 +196,15 @@ def _device_info(device: Device, runner: RunnerBody | None, *, all_answered: boo
     elif state == "paired" and all_answered:
         state = "offline"
     return RunnerInfo(
-        device.device_id, device.name, device.org_id, state, runner.running if runner else 0,
-        _stored_capabilities(device.capabilities), device.created_at, device.seen_at,
-    )  # fmt: skip
+        id=device.device_id,
+        name=device.name,
+        tenant=device.org_id,
+        state=state,
+        running=runner.running if runner else 0,
+        capabilities=_stored_capabilities(device.capabilities),
+        paired_at=device.created_at,
+        connected_at=device.seen_at,
+    )
 
 
 def _pool_info(runner: RunnerBody) -> RunnerInfo:
@@ -208,15 +223,24 @@ def _stored_capabilities(stored: Mapping[str, Any] | None) -> RunnerCapabilities
         return None  # The device has never connected, or another version of Rota stored them.
     reported = msgspec.convert(stored, Capabilities)
     capabilities = RunnerCapabilities(
-        reported.agent_version, reported.slots, list(reported.job_types), f"{reported.os}/{reported.arch}",
-        reported.ffmpeg_version, list(reported.isolation), labels=reported.labels,
-    )  # fmt: skip
+        version=reported.agent_version,
+        slots=reported.slots,
+        job_types=list(reported.job_types),
+        platform=f"{reported.os}/{reported.arch}",
+        ffmpeg_version=reported.ffmpeg_version,
+        sandbox=list(reported.isolation),
+        labels=reported.labels,
+    )
     return _with_container(capabilities, support)
 
 
 def _with_container(capabilities: RunnerCapabilities, support: ContainerSupport) -> RunnerCapabilities:
     obstacle = support.obstacle()
     return msgspec.structs.replace(
-        capabilities, container=support.runtime, container_mode=support.mode, image_digest=support.image_digest,
-        workspaces=obstacle is None, workspace_refusal=None if obstacle is None else obstacle.words,
-    )  # fmt: skip
+        capabilities,
+        container=support.runtime,
+        container_mode=support.mode,
+        image_digest=support.image_digest,
+        workspaces=obstacle is None,
+        workspace_refusal=None if obstacle is None else obstacle.words,
+    )

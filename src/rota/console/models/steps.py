@@ -17,10 +17,18 @@ from rota.queue.steps import StepState, StepType
 BAR_WIDTH_MIN: Final = 0.8
 """The width of the shortest bar, in percent."""
 TONES: Final = {
-    "done": "success", "failed": "danger", "timed out": "warning", "waiting": "info", "retrying": "warning",
-    "unfinished": "neutral", "abandoned": "neutral", "postponed": "info", "cancelled": "neutral",
-    "running": "info", "interrupted": "warning",
-}  # fmt: skip
+    "done": "success",
+    "failed": "danger",
+    "timed out": "warning",
+    "waiting": "info",
+    "retrying": "warning",
+    "unfinished": "neutral",
+    "abandoned": "neutral",
+    "postponed": "info",
+    "cancelled": "neutral",
+    "running": "info",
+    "interrupted": "warning",
+}
 
 
 class JobStep(Struct, frozen=True, kw_only=True):

@@ -151,13 +151,15 @@ class Webhooks:
         secret = signing.secret_of(_key(secret))
         home = self._of_tenant(arguments.tenant(tenant))
         values = (
-            self._url(url), arguments.event_types(event_types), arguments.tenant(tenant), secret,
-            arguments.text("description", description), arguments.owners(owners),
-        )  # fmt: skip
-        own, rate_per_second = (
-            checked_headers({} if headers is None else headers),
-            arguments.rate_per_second(rate_per_second),
+            self._url(url),
+            arguments.event_types(event_types),
+            arguments.tenant(tenant),
+            secret,
+            arguments.text("description", description),
+            arguments.owners(owners),
         )
+        own = checked_headers({} if headers is None else headers)
+        rate_per_second = arguments.rate_per_second(rate_per_second)
         async with (await home._database()).transaction() as conn:
             ((added,),) = await home._fetch("add_target.sql", *values, conn=conn)
             if own:

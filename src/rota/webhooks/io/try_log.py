@@ -117,5 +117,7 @@ class TryLog:
         for target in turned_off:
             log.warning(
                 "webhook target turned off",
-                target_id=str(target["id"]), tenant=target["tenant"], failures=target["failures"],
-            )  # fmt: skip
+                target_id=str(target["id"]),
+                tenant=target["tenant"],
+                failures=target["failures"],
+            )

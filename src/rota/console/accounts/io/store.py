@@ -113,9 +113,15 @@ class Accounts:
                 rights.check_grant(self._by, after.user)
                 rights.check_admin_remains(self._by, before, after, admins)
             await self._sql.fetch(
-                "update_account.sql", after.id, after.role, after.tenant, after.payloads, after.sso, after.sso_subject,
+                "update_account.sql",
+                after.id,
+                after.role,
+                after.tenant,
+                after.payloads,
+                after.sso,
+                after.sso_subject,
                 conn=conn,
-            )  # fmt: skip
+            )
             if before.sso and login_changes:
                 await self._sql.fetch("end_sessions.sql", after.id, None, conn=conn)
         return after

@@ -57,9 +57,17 @@ class Tokens:
         rights.check_grant(creator, wanted)
         secret = credentials.TOKEN_PREFIX + secrets.token_urlsafe(SECRET_BYTES)
         rows = await self._sql.fetch(
-            "add_token.sql", credentials.digest(secret), account.id, name, wanted.role, wanted.tenant, wanted.payloads,
-            valid_s, TOKENS_MAX, account.name,
-        )  # fmt: skip
+            "add_token.sql",
+            credentials.digest(secret),
+            account.id,
+            name,
+            wanted.role,
+            wanted.tenant,
+            wanted.payloads,
+            valid_s,
+            TOKENS_MAX,
+            account.name,
+        )
         if not rows:
             raise AccountError(
                 f"An account can have at most {TOKENS_MAX} tokens. Revoke one first.", status=HTTPStatus.CONFLICT

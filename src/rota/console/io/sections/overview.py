@@ -78,11 +78,17 @@ class OverviewParams(Params, frozen=True):
 
     def table(self, kinds: Sequence[KindCounts], troubles: Collection["Troubles"]) -> KindTable:
         """Returns the table of kinds, given the troubles of each database that it covers."""
+        failing = {kind for one in troubles for kind in one.failing}
+        paused = {kind for one in troubles for kind in one.pauses.kinds}
         return kind_table(
-            kinds, failing={kind for one in troubles for kind in one.failing},
-            paused={kind for one in troubles for kind in one.pauses.kinds},
-            search=self.q, sort=self.sort, reverse=self.reverse, show_all=self.all_kinds,
-        )  # fmt: skip
+            kinds,
+            failing=failing,
+            paused=paused,
+            search=self.q,
+            sort=self.sort,
+            reverse=self.reverse,
+            show_all=self.all_kinds,
+        )
 
 
 @dataclass(frozen=True, slots=True)

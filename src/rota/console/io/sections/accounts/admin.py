@@ -98,9 +98,14 @@ async def add_account(call: Call, params: NewAccount) -> Account:
     if params.password is None and not params.sso and params.sso_subject is None:
         raise Problem(400, "Give the account a password, or turn on single sign-on.", field="password")
     return await _accounts(call).add(
-        params.name, password=params.password, role=params.role, tenant=params.tenant or call.user.tenant,
-        payloads=params.payloads, sso=params.sso, sso_subject=params.sso_subject,
-    )  # fmt: skip
+        params.name,
+        password=params.password,
+        role=params.role,
+        tenant=params.tenant or call.user.tenant,
+        payloads=params.payloads,
+        sso=params.sso,
+        sso_subject=params.sso_subject,
+    )
 
 
 @section.form(add_account)
@@ -115,9 +120,13 @@ async def change_account(call: Call, params: AccountChange) -> Account:
         raise Problem(400, "Either give a tenant or choose all tenants.", field="tenant")
     tenant = None if params.all_tenants else params.tenant or ...
     return await _accounts(call).change(
-        params.name, role=params.role, tenant=tenant, payloads=params.payloads, sso=params.sso,
+        params.name,
+        role=params.role,
+        tenant=tenant,
+        payloads=params.payloads,
+        sso=params.sso,
         sso_subject=params.sso_subject,
-    )  # fmt: skip
+    )
 
 
 @section.form(change_account)

@@ -102,9 +102,13 @@ async def create_token(call: Call, params: TokenRequest) -> NewToken:
     user, days = _identity(call), params.expires_in_days
     _require_session_or_admin(user)
     token, secret = await Tokens(call.database, by=user).create(
-        user.name, params.name, role=params.role, tenant=params.tenant, payloads=params.payloads,
+        user.name,
+        params.name,
+        role=params.role,
+        tenant=params.tenant,
+        payloads=params.payloads,
         valid_s=days and days * DAY_S,
-    )  # fmt: skip
+    )
     call.audit["id"] = token.id
     return NewToken(token, secret)
 

@@ -40,9 +40,14 @@ async def find_webhook_deliveries(call: Call, params: DeliverySearch) -> Webhook
 
 async def _page_of(call: Call, params: DeliveryFilter | DeliverySearch, target: UUID | None) -> WebhookDeliveries:
     page = await call.app.webhooks.deliveries(
-        target, state=params.state, event_id=params.event_id, event_type=params.event_type, cursor=params.cursor,
-        limit=params.limit, viewer=call.user.viewer,
-    )  # fmt: skip
+        target,
+        state=params.state,
+        event_id=params.event_id,
+        event_type=params.event_type,
+        cursor=params.cursor,
+        limit=params.limit,
+        viewer=call.user.viewer,
+    )
     return WebhookDeliveries(list(page), page.next)
 
 

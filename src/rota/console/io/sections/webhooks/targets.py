@@ -53,10 +53,15 @@ async def get_webhook_target(call: Call, params: WebhookRef) -> WebhookTarget:
 async def add_webhook_target(call: Call, params: TargetToAdd) -> WebhookSecret:
     """Add a webhook target, and get its secret."""
     added = await call.app.webhooks.add(
-        params.url, event_types="*" if params.event_types is None else ",".join(params.event_types),
-        tenant=_own_tenant(call, params.tenant), secret=params.secret, description=params.description,
-        owners=joined(params.owners) or (), headers=params.headers, rate_per_second=params.rate_per_second or 0,
-    )  # fmt: skip
+        params.url,
+        event_types="*" if params.event_types is None else ",".join(params.event_types),
+        tenant=_own_tenant(call, params.tenant),
+        secret=params.secret,
+        description=params.description,
+        owners=joined(params.owners) or (),
+        headers=params.headers,
+        rate_per_second=params.rate_per_second or 0,
+    )
     call.audit.update(id=str(added.id), url=origin_of(added.url))
     return WebhookSecret(await call.app.webhooks.get(added.id), added.secret)
 
@@ -73,10 +78,15 @@ async def change_webhook_target(call: Call, params: TargetChange) -> Target:
             if value is not None:
                 raise Problem(403, f"{refusal} A target receives the bodies of events.", field=field)
     target = await call.app.webhooks.update(
-        params.id, url=params.url, event_types=joined(params.event_types), description=params.description,
-        owners=joined(params.owners), headers={} if params.remove_headers else params.headers,
-        rate_per_second=params.rate_per_second, viewer=call.user.viewer,
-    )  # fmt: skip
+        params.id,
+        url=params.url,
+        event_types=joined(params.event_types),
+        description=params.description,
+        owners=joined(params.owners),
+        headers={} if params.remove_headers else params.headers,
+        rate_per_second=params.rate_per_second,
+        viewer=call.user.viewer,
+    )
     if params.url is not None:
         call.audit["url"] = origin_of(target.url)
     return target
