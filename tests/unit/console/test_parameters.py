@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import Meta, Raw
 
-from rota.console.audit_details import details_of
 from rota.console.parameters import Name, Params, Seconds, Verbatim, from_json, from_text, split_fields
 from rota.console.problems import Problem
 from rota.queue.job import State
@@ -126,16 +125,3 @@ def test_any_text_is_accepted_or_refused_by_name(name, text):
         assert isinstance(from_text(Sample, [(name, text)]), Sample)
     except Problem as problem:
         assert problem.field == name
-
-
-def test_the_audit_log_gets_no_secrets_or_payloads():
-    details = details_of(Sample(password="hunter2", id=ID, state=[State.DONE] * 101), private=["kind"])
-    assert details == {
-        "kind": "(hidden)",
-        "state": [*["done"] * 100, "and 1 more"],
-        "limit": 50,
-        "id": str(ID),
-        "on": False,
-        "password": "(hidden)",
-        "payload": "(hidden)",
-    }

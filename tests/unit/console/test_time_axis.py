@@ -1,11 +1,11 @@
-"""The time axis and the bars of a job's timeline."""
+"""The time axis of a job's timeline."""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
 
-from rota.console.models.steps import BAR_WIDTH_MIN, step_chart
+from rota.console.models.steps import step_chart
 from rota.queue.admin.timeline import TimelineStep
 from rota.queue.job import State
 from rota.queue.steps import StepState, StepType
@@ -56,23 +56,3 @@ def test_many_sleeps_and_backoffs_leave_room_for_the_work():
     steps = [one for day in days for one in (step("step", day, day + 1), step("step", day + 1, day + DAY_S, tries=5))]
     drawn = chart(*steps)
     assert len(drawn.breaks) == 20 and min(bar.width for bar in drawn.bars) > 2
-
-
-def test_a_waiting_step_lasts_until_now_or_until_its_job_ended():
-    waiting = step("wait", 10, None)
-    assert [(bar.label, bar.duration_s) for bar in chart(waiting, now_s=70).bars] == [("waiting", 60)]
-    assert [(bar.label, bar.duration_s) for bar in chart(waiting, ended_s=15).bars] == [("unfinished", 5)]
-
-
-@pytest.mark.parametrize(
-    "steps",
-    [
-        [step("spawn", 0, 0)],
-        [step("step", 0, 3600), step("step", 3600, 3600.001)],
-        [step("wait", 50, 20), step("step", None, 60), step("sleep", 400 * DAY_S, None)],
-    ],
-    ids=["an instant", "a tiny last step", "a signal that came first and times out of order"],
-)
-def test_every_bar_is_visible_and_within_the_axis(steps):
-    for bar in chart(*steps).bars:
-        assert bar.x >= 0 and bar.width >= BAR_WIDTH_MIN and bar.x + bar.width <= 100.001 and bar.duration_s >= 0

@@ -1,3 +1,5 @@
+"""A target's own request headers, whose values are secret."""
+
 import pytest
 
 from rota.errors import WebhookError

@@ -1,3 +1,5 @@
+"""How a worker shares its concurrent requests among targets."""
+
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,3 +1,5 @@
+"""How each try changes a target's backoff, and when the target is turned off."""
+
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from random import Random

@@ -1,4 +1,4 @@
-"""Merging the job lists of several databases."""
+"""Merging the job lists and the overviews of several databases."""
 
 import random
 from datetime import UTC, datetime

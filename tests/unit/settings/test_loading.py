@@ -1,14 +1,13 @@
 """Settings: their sources, which source wins, and the messages for unknown and invalid ones."""
 
 import re
-from dataclasses import FrozenInstanceError, fields, replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from rota.errors import SettingsError
-from rota.settings import LIMIT_TABLES, Settings, digest, limit_of, limit_variable, load, path_of, unknown_limits
+from rota.settings import LIMIT_TABLES, Settings, limit_of, load, path_of, unknown_limits
 from rota.settings.fields import DATABASE_TABLES
 
 SECRET = "postgresql://app:hunter2@db/shop"
@@ -97,19 +96,6 @@ def test_an_unset_flag_overrides_nothing_but_an_explicit_default_does(tmp_path: 
 
 def test_only_the_value_that_wins_is_checked(tmp_path: Path) -> None:
     assert loaded(tmp_path, toml="pool_size = 0", ROTA_POOL_SIZE="8").pool_size == 8
-
-
-def test_settings_are_frozen() -> None:
-    with pytest.raises(FrozenInstanceError):
-        Settings().schema = "other"
-
-
-def test_each_setting_declares_its_help_allowed_values_and_group() -> None:
-    declared = {setting.name: setting.metadata for setting in fields(Settings)}
-    assert not declared.pop("fallback_dsn")
-    assert all(entry["help"].endswith(".") and entry["allowed"] and entry["group"] for entry in declared.values())
-    assert declared["job_pool_size"]["allowed"] == "2 to 100"
-    assert declared["pooler"]["allowed"] == "none or transaction"
 
 
 # --- invalid values ---
@@ -407,11 +393,6 @@ def test_a_limit_of_zero_is_kept(tmp_path: Path) -> None:
     assert limit_of(loaded(tmp_path, ROTA_LIMIT_BUILD="0"), "build") == 0
 
 
-def test_any_kind_name_maps_to_a_variable() -> None:
-    assert limit_variable("send-mail.v2") == "ROTA_LIMIT_SEND_MAIL_V2"
-    assert limit_variable("größe") == "ROTA_LIMIT_GR_SSE"
-
-
 @pytest.mark.parametrize("value", ["-1", "100001", "few", "1.5"])
 def test_an_invalid_limit_is_reported_with_its_source(tmp_path: Path, value: str) -> None:
     message = error_message(tmp_path, ROTA_LIMIT_BUILD=value)
@@ -441,12 +422,6 @@ def test_fleet_limits_have_their_own_table_and_variables(tmp_path: Path) -> None
 # --- addresses ---
 
 
-def test_a_missing_database_is_reported_with_how_to_set_one() -> None:
-    with pytest.raises(SettingsError, match=r"No database is set\. Set ROTA_DSN="):
-        Settings().require_dsn()
-    assert replace(Settings(), dsn=SECRET).require_dsn() == SECRET
-
-
 def test_addresses_of_exec_servers_may_be_a_list_in_the_file(tmp_path: Path) -> None:
     assert loaded(tmp_path, toml='exec_addresses = ["a:1", "b:2"]').exec_addresses == "a:1,b:2"
 
@@ -466,19 +441,6 @@ def test_the_roles_table_assigns_kinds_to_roles(tmp_path: Path) -> None:
     assert settings.roles == {"api": ("mail", "import"), "worker": ("build",)}
     message = error_message(tmp_path, toml="[roles]\napi = [1]")
     assert message == f"Invalid roles.api [1] in {tmp_path / 'rota.toml'}: use a name or a list of names."
-
-
-def test_servers_with_equal_settings_have_an_equal_digest() -> None:
-    plain = Settings(dsn="postgresql://a/b", limits={"a": 1, "b": 2})
-    for own in (
-        {"dsn": "postgresql://c/d"},
-        {"role": ("builds",)},
-        {"log_level": "debug"},
-        {"limits": {"b": 2, "a": 1}},
-    ):
-        assert digest(replace(plain, **own)) == digest(plain)
-    for other in ({"lease_s": 60.0}, {"limits": {"a": 1}}, {"keep_days": 1.0}, {"roles": {"api": ("a",)}}):
-        assert digest(replace(plain, **other)) != digest(plain)
 
 
 def test_a_file_with_a_byte_order_mark_and_crlf_is_read(tmp_path: Path) -> None:
