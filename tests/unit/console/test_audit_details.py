@@ -4,7 +4,7 @@ from datetime import datetime
 from typing import Annotated
 from uuid import UUID
 
-from msgspec import Meta, Raw
+from msgspec import UNSET, Meta, Raw, defstruct
 
 from rota.console.audit_details import details_of
 from rota.console.parameters import Name, Params, Seconds, Verbatim
@@ -36,3 +36,36 @@ def test_the_audit_log_gets_no_secrets_or_payloads():
         "password": "(hidden)",
         "payload": "(hidden)",
     }
+
+
+def params(**values):
+    return defstruct("Given", list(values), bases=(Params,))(**values)
+
+
+def test_unset_and_empty_parameters_are_left_out_but_zero_and_false_are_kept():
+    given = params(none=None, unset=UNSET, text="", items=[], pair=(), token="", zero=0, off=False)
+    assert details_of(given) == {"zero": 0, "off": False}
+
+
+def test_a_private_word_hides_a_parameter_only_as_a_whole_part_of_its_name():
+    given = params(new_password="a", event_data="b", payloads=True, database="eu")
+    assert details_of(given) == {
+        "new_password": "(hidden)",
+        "event_data": "(hidden)",
+        "payloads": True,
+        "database": "eu",
+    }
+
+
+def test_raw_json_is_hidden_under_any_name():
+    assert details_of(params(value=Raw(b"1"))) == {"value": "(hidden)"}
+
+
+def test_nested_parameters_follow_the_same_rules():
+    given = params(filter=params(kind="mail", url="https://example.com/key", payload=["a=1"], tenant=None))
+    assert details_of(given, private=["url"]) == {"filter": {"kind": "mail", "url": "(hidden)", "payload": "(hidden)"}}
+
+
+def test_texts_are_cut_also_inside_a_list_and_a_full_list_has_no_note():
+    details = details_of(params(reason="r" * 501, names=("n" * 501,) * 100))
+    assert details == {"reason": "r" * 500, "names": ["n" * 500] * 100}

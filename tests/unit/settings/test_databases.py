@@ -4,6 +4,7 @@ import pytest
 
 from rota.errors import SettingsError
 from rota.settings import Settings, digest, load, secrets_of
+from rota.settings.databases import check_distinct, check_name, database_name, selected
 
 EU, US = "postgresql://app:hunter2@eu/shop", "postgresql://app:hunter2@us/shop"
 TOML = f'[databases]\nus = "{US}"\neu = "{EU}"\n'
@@ -73,3 +74,56 @@ def test_addresses_are_secret_and_may_differ_between_servers(loaded):
     assert "hunter2" not in repr(settings)
     assert "hunter2" in secrets_of(settings)
     assert digest(settings) == digest(Settings())
+
+
+@pytest.mark.parametrize(
+    ("name", "names", "chosen"),
+    [("us", ["eu", "us"], "us"), (None, ["eu"], "eu"), (None, ["eu", "us"], None), (None, [], None)],
+)
+def test_without_a_name_only_a_single_database_is_selected(name, names, chosen):
+    assert selected(name, dict.fromkeys(names, EU)) == chosen
+
+
+def test_a_name_can_end_an_environment_variable():
+    assert database_name("1_" + "A" * 38) == "1_" + "a" * 38
+    for name in ("_eu", "a" * 41, "é"):
+        with pytest.raises(ValueError, match="up to 40 lower-case letters"):
+            database_name(name)
+
+
+@pytest.mark.parametrize(
+    ("name", "shown"), [("eu-west", " 'eu-west'"), (None, " None"), (EU, ""), ("password=hunter2", ""), (["eu"], "")]
+)
+def test_an_unknown_name_is_repeated_only_if_it_cannot_be_a_dsn(name, shown):
+    with pytest.raises(SettingsError) as caught:
+        check_name(name, {"eu": EU, "us": US}, source=" in the URL")
+    assert str(caught.value) == f"Unknown database{shown} in the URL. The databases are: eu, us."
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("host=a,b dbname=shop", "host=b,a dbname=shop sslmode=require"),
+        ("host=a user=shop", "host=a user=admin dbname=shop"),
+        ("embedded:./data", "embedded:./data"),
+    ],
+)
+def test_two_names_cannot_have_the_same_database(one, other):
+    with pytest.raises(SettingsError, match="eu and us have the same address"):
+        check_distinct({"eu": one, "us": other})
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("host=a port=5432", "host=a port=5433"),
+        ("host=a dbname=one", "host=a dbname=two"),
+        ("host=a user=one", "host=a user=two"),
+        ("dbname=shop user=app@one", "dbname=shop user=app@two"),
+        ("dbname=shop options=project=one", "dbname=shop options=project=two"),
+        ("service=one", "service=two"),
+        ("embedded:./one", "embedded:./two"),
+    ],
+)
+def test_anything_that_selects_another_database_makes_them_distinct(one, other):
+    check_distinct({"eu": one, "us": other})

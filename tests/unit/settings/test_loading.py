@@ -9,6 +9,7 @@ import pytest
 from rota.errors import SettingsError
 from rota.settings import LIMIT_TABLES, Settings, limit_of, load, path_of, unknown_limits
 from rota.settings.fields import DATABASE_TABLES
+from rota.settings.loading import broker_address, dsn_source, load_only, missing_secret
 
 SECRET = "postgresql://app:hunter2@db/shop"
 
@@ -487,3 +488,65 @@ def test_a_setting_with_several_values_takes_a_list_or_text(name: str, tmp_path:
     for wrong in (8080, [8080], b"host"):
         with pytest.raises(SettingsError, match=f"Invalid {name} in Settings"):
             Settings(**{name: wrong})
+
+
+# --- other readers of the sources ---
+
+
+def test_concurrency_from_the_environment_or_a_flag_replaces_that_of_the_queues(tmp_path):
+    toml = "concurrency = 2\n[role_concurrency]\nmail = 5"
+    assert loaded(tmp_path, toml=toml).role_concurrency == {"mail": 5}
+    assert loaded(tmp_path, ROTA_CONCURRENCY="3").role_concurrency == {}
+    assert loaded(tmp_path, flags={"concurrency": 3}).role_concurrency == {}
+
+
+@pytest.mark.parametrize(
+    ("url", "address"),
+    [
+        ("rota://", (None, None)),
+        ("rota://?schema=jobs", (None, "jobs")),
+        ("rota://db/shop", ("rota://db/shop", "rota")),
+        ("rota://db/shop?schema=jobs", ("rota://db/shop?schema=jobs", "jobs")),
+    ],
+)
+def test_a_broker_url_that_names_a_database_leaves_nothing_to_the_settings(url, address):
+    assert broker_address(url) == address
+
+
+def test_only_a_flag_overrides_the_schema_of_a_broker_url(tmp_path):
+    environ = {"ROTA_DSN": "rota://db/shop?schema=of_url", "ROTA_SCHEMA": "of_variable"}
+    assert loaded(tmp_path, **environ).schema == "of_url"
+    assert loaded(tmp_path, flags={"schema": "of_flag"}, **environ).schema == "of_flag"
+
+
+def test_loading_some_settings_ignores_the_mistakes_in_other_variables(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "rota.toml").write_text("health_host = 'a'\npool_size = 0")
+    for name, value in {"ROTA_HEALTH_PORT": "81", "ROTA_LIMIT": "many", "ROTA_UNKNOWN": "1"}.items():
+        monkeypatch.setenv(name, value)
+    assert load_only("health_host", "health_port") == Settings(health_host="a", health_port=81)
+
+
+@pytest.mark.parametrize(
+    ("environ", "dsn", "source"),
+    [
+        ({"ROTA_DSN": SECRET, "DATABASE_URL": SECRET}, SECRET, "ROTA_DSN"),
+        ({"DATABASE_URL": SECRET}, SECRET, "DATABASE_URL"),
+        ({"DATABASE_URL": SECRET}, "host=from_file", "ROTA_DSN"),
+        ({"PGHOST": "db"}, "postgresql://", "the PG* variables"),
+        ({}, "rota://db/shop", "the rota:// URL"),
+    ],
+)
+def test_a_message_names_the_variable_that_a_dsn_came_from(monkeypatch, environ, dsn, source):
+    for name, value in ({"ROTA_DSN": ""} | environ).items():
+        monkeypatch.setenv(name, value)
+    assert dsn_source(dsn) == source
+
+
+@pytest.mark.parametrize("variable", ["ROTA_EXEC_TOKEN", "ROTA_DSN_EU"])
+def test_an_empty_secret_is_told_from_other_mistakes(tmp_path, monkeypatch, variable):
+    monkeypatch.setenv(variable, "")
+    with pytest.raises(SettingsError) as caught:
+        load(folder=tmp_path)
+    assert missing_secret(caught.value) == variable
+    assert missing_secret(SettingsError(f"Invalid {variable}.")) is None

@@ -4,7 +4,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rota.console.accounts.credentials import check_new_password, checked_name, lookup_name
+from rota.console.accounts.credentials import (
+    api_token,
+    check_new_password,
+    checked_label,
+    checked_name,
+    lookup_name,
+    normal_password,
+)
 from rota.console.accounts.errors import AccountError
 
 
@@ -43,3 +50,47 @@ def test_an_unusable_password_is_refused_without_quoting_it(typed, problem):
     with pytest.raises(AccountError, match=problem) as caught:
         check_new_password(typed, name="operations")
     assert typed.strip() not in str(caught.value)
+
+
+def test_the_longest_name_and_the_shortest_and_longest_passwords_are_accepted():
+    assert checked_name("x" * 254) == "x" * 254
+    for password in ("x" * 8, f" {'x' * 1024}\n"):
+        check_new_password(password, name="ann")
+
+
+def test_a_password_keeps_its_case_and_inner_spaces():
+    assert normal_password("\ufeff Cafe\u0301  au\u200b Lait\r\n") == "Caf\u00e9  au Lait"
+
+
+def test_a_label_loses_the_characters_that_come_with_pasting():
+    assert checked_label("\ufeff CI  token\u200b\n", field="name") == "CI  token"
+    assert checked_label("x" * 255, field="name") == "x" * 255
+
+
+@pytest.mark.parametrize("typed", ["", " \u200b", "x" * 256, "two\nlines", "\ud800"], ids=ascii)
+def test_a_label_is_one_line_of_limited_length(typed):
+    with pytest.raises(AccountError, match="use 1 to 255 characters") as raised:
+        checked_label(typed, field="subject")
+    assert raised.value.field == "subject"
+
+
+@pytest.mark.parametrize("typed", ["acme ", " acme", "ac\u200bme"])
+def test_a_tenant_is_never_trimmed_into_another(typed):
+    assert checked_label("acme", field="tenant") == "acme"
+    with pytest.raises(AccountError, match="surrounding spaces or invisible characters"):
+        checked_label(typed, field="tenant")
+
+
+@pytest.mark.parametrize(
+    ("header", "token"),
+    [
+        ("Bearer rota_Ab", "rota_Ab"),
+        (" bEARER   rota_Ab ", "rota_Ab"),
+        ("Bearer eyJhbG", None),
+        ("Basic rota_Ab", None),
+        ("rota_Ab", None),
+        ("", None),
+    ],
+)
+def test_only_a_bearer_token_with_the_prefix_is_an_api_token(header, token):
+    assert api_token(header) == token

@@ -1,6 +1,7 @@
 """A job's related jobs as the nodes of its graph."""
 
 from collections import Counter
+from dataclasses import replace
 from itertools import count
 from types import SimpleNamespace
 from uuid import UUID
@@ -8,6 +9,7 @@ from uuid import UUID
 from rota.console.models.related_jobs import nodes_of
 from rota.queue.admin.related import Related, RelatedGroup, RelatedJob
 from rota.queue.job import State
+from rota.queue.monitor.waits import Waiting, WaitType
 
 JOB = SimpleNamespace(id=UUID(int=0), kind="film", state=State.QUEUED)
 IDS = count(1)
@@ -45,3 +47,36 @@ def test_a_job_with_several_relations_is_drawn_once():
 def test_a_deleted_job_has_no_link():
     (node,), _, _ = nodes_of(JOB, Related(predecessors=group(job("scan", exists=False))), is_waiting=False)
     assert (node.path, node.note) == (None, "predecessor · done · deleted")
+
+
+def titles(children):
+    return [title for title, _ in drawn(children=children)[1]]
+
+
+def test_up_to_six_jobs_are_drawn_singly():
+    jobs = [job("encode") for _ in range(7)]
+    assert (titles(group(*jobs[:6])), titles(group(*jobs))) == (["encode"] * 6, ["7 children"])
+
+
+def test_a_large_group_keeps_three_unfinished_jobs_of_a_state_or_one_that_is_done():
+    def of(state, number):
+        return titles(group(*(job("encode", state) for _ in range(number)), queued=50))[1:]
+
+    assert (of("failed", 3), of("failed", 4)) == (["encode"] * 3, ["4 children"])
+    assert (of("done", 1), of("done", 2)) == (["encode"], ["2 children"])
+
+
+def test_a_group_links_to_its_jobs_and_marks_a_count_that_is_a_lower_bound():
+    _, _, (node,) = nodes_of(JOB, Related(children=replace(group(failed=1), exact=False)), is_waiting=False)
+    assert (node.title, node.path, node.is_group) == ("1+ child", f"/jobs?parent={JOB.id}&state=failed", True)
+
+
+def test_only_a_child_is_named_after_its_step_and_only_if_that_adds_something():
+    related = drawn(children=group(job("encode", step="encode")), dependents=group(job("scan", step="first")))
+    assert [title for title, _ in related[1]] == ["encode", "scan"]
+
+
+def test_a_queued_job_that_waits_for_something_is_shown_as_waiting():
+    parent = job("album", "queued", waits=[Waiting(WaitType.JOIN)])
+    (before,), own, _ = nodes_of(JOB, Related(parent=parent), is_waiting=True)
+    assert (before.note, own.note, own.is_current) == ("parent · waiting", "this job · waiting", True)

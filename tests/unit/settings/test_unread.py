@@ -1,0 +1,48 @@
+"""Advice about settings in the files that Rota does not read."""
+
+import pytest
+
+from rota.settings.unread import unread_settings
+
+
+@pytest.fixture
+def advice(tmp_path):
+    def given(files, *variables, **options):
+        for name, content in files.items():
+            (tmp_path / name).write_bytes(content)
+        return unread_settings(*variables, folder=tmp_path, **options)
+
+    return given
+
+
+@pytest.mark.parametrize("line", [b"ROTA_ONE=hunter2", b"\texport  ROTA_ONE = hunter2\r", b"ROTA_ONE=hunter2\xff"])
+def test_the_first_variable_of_an_env_file_is_named_without_its_value(advice, tmp_path, line):
+    (text,) = advice({".env": b"OTHER=1\n" + line + b"\nROTA_TWO=1\n"})
+    assert text.startswith(f"ROTA_ONE is in {tmp_path / '.env'}, which is not loaded: pass --env-file")
+    assert "hunter2" not in text
+
+
+def test_comments_and_the_variables_of_other_programs_need_no_advice(advice):
+    assert advice({".env": b"# ROTA_ONE=1\nMY_ROTA_ONE=1\nSHOP_URL=ROTA_ONE=1"}) == []
+    assert advice({}, "SHOP_URL")[0].startswith("SHOP_URL is in ")
+
+
+def test_a_variable_that_is_set_or_passed_on_needs_no_advice(advice, monkeypatch):
+    monkeypatch.setenv("ROTA_ONE", "")
+    assert advice({".env": b"ROTA_ONE=1\nROTA_TWO=2"}, passed_on=["ROTA_TWO"]) == []
+
+
+def test_a_table_in_pyproject_toml_is_named_before_the_env_file(advice, tmp_path):
+    first, second = advice({"pyproject.toml": b"[tool.rota]", ".env": b"ROTA_ONE=1"})
+    assert first.startswith(f"Rota does not read [tool.rota] in {tmp_path / 'pyproject.toml'}")
+    assert second.startswith("ROTA_ONE is in ")
+
+
+@pytest.mark.parametrize("content", [b"[tool.ruff]", b"tool = 'rota'", b"[rota]", b"[tool.rota"])
+def test_any_other_project_file_needs_no_advice(advice, content):
+    assert advice({"pyproject.toml": content}) == []
+
+
+def test_a_virtual_environment_named_env_is_not_read(advice, tmp_path):
+    (tmp_path / ".env").mkdir()
+    assert advice({}) == []
