@@ -4,8 +4,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from rota.console import viewer_time
-from rota.console.charts import Timeline
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import check_page, text_of
 
@@ -45,11 +43,3 @@ async def test_a_typed_time_is_in_the_viewers_zone_unless_it_names_its_own(site,
     for zone, shown in {"America/New_York": "America/New_York", "Mars/Olympus": "UTC", "Europe": "UTC"}.items():
         client.cookies.set("rota_zone", zone)
         assert f"Times in {shown}" in text_of(await client.get("/"))
-
-
-def test_a_charts_labels_are_round_on_the_viewers_clock_also_when_it_changes():
-    with viewer_time.using("Europe/Berlin"):
-        day = Timeline(datetime(2026, 3, 28, 12, tzinfo=UTC), 3600, 24)
-        hours = {label: round(x * 24 / 100) for x, label in day.ticks()}
-        assert (hours["18:00"], hours["00:00"], hours["06:00"]) == (5, 11, 16)
-        assert day.period(23) == "Mar 29, 13:00 to 14:00 UTC+02:00"

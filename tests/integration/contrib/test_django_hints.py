@@ -10,7 +10,6 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 from rota.contrib.django.management.launch import split_argv
-from rota.formats import hints
 from tests.integration.programs import ROTA, run
 
 MANAGE = (sys.executable, "manage.py")
@@ -115,10 +114,3 @@ def test_an_environment_that_is_not_activated_is_named_by_its_path(tmp_path, mon
         (tmp_path / "python").touch(mode=0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     assert split_argv(["manage.py", "rota"])[0] == shlex.join([sys.executable, "manage.py", "rota"])
-
-
-def test_help_keeps_the_commands_that_need_rota_itself(monkeypatch):
-    monkeypatch.setattr(hints.ROTA, "text", hints.MANAGE_PY)
-    kept = "rota completion bash > ~/.rota.bash, rota runner pair CODE, rota.toml, /rota or "
-    once = hints.in_help(kept + "`rota doctor`")
-    assert once == hints.in_help(once) == kept + "`python manage.py rota doctor`"

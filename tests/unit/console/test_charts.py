@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rota.console import viewer_time
 from rota.console.charts import Series, Timeline, count_chart, duration_chart
 
 START = datetime(2031, 3, 4, 9, 7, tzinfo=UTC)
@@ -98,3 +99,11 @@ def test_names_stay_text_and_nothing_has_a_style_attribute():
 def test_a_line_stays_inside_the_plot(values):
     for path in durations(*values).iter("path"):
         assert all(0 <= float(number) <= 100 for number in re.findall(r"-?[\d.]+", path.get("d")))
+
+
+def test_a_charts_labels_are_round_on_the_viewers_clock_also_when_it_changes():
+    with viewer_time.using("Europe/Berlin"):
+        day = Timeline(datetime(2026, 3, 28, 12, tzinfo=UTC), 3600, 24)
+        hours = {label: round(x * 24 / 100) for x, label in day.ticks()}
+        assert (hours["18:00"], hours["00:00"], hours["06:00"]) == (5, 11, 16)
+        assert day.period(23) == "Mar 29, 13:00 to 14:00 UTC+02:00"

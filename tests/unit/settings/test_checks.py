@@ -36,7 +36,7 @@ DIGEST = "sha256:" + "0f" * 32
         ("proxies", "None", "none"),
         ("proxies", "*", "*"),
         ("proxies", "10.0.0.1 10.1.2.3/16", "10.0.0.1/32,10.1.0.0/16"),
-        ("url_prefix", "ops//rota.v2/", "/ops/rota.v2"),
+        ("url_prefix", " ops//Rota.v2/ ", "/ops/Rota.v2"),
         ("url_prefix", "/", ""),
         ("version", 4, "4"),
         ("version", "4.10.1", "4.10.1"),

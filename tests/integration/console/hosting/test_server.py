@@ -76,11 +76,6 @@ async def test_only_a_trusted_proxy_may_forward_headers(app, proxies, trusted):
         assert (seen["path"], seen["client"]) == ("/jobs", "127.0.0.1")
 
 
-@pytest.mark.parametrize(("typed", "prefix"), [("rota", "/rota"), (" /ops/Rota/ ", "/ops/Rota"), ("/", "")])
-def test_a_prefix_is_accepted_with_or_without_slashes(typed, prefix):
-    assert checks.url_prefix(typed) == prefix
-
-
 @pytest.mark.parametrize(
     ("options", "message"),
     [
