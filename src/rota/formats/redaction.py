@@ -33,6 +33,7 @@ def redact_whole(text: str) -> str:
     if len(text) <= CHARS_MAX:
         return redact(text)
     # Redact more of each end than is kept, and drop partial words: half a secret would not be recognised.
-    head, tail = text[:CHARS_MAX].rsplit(None, 1), text[-CHARS_MAX:].split(None, 1)
+    head = text[:CHARS_MAX].rsplit(None, 1) or [""]  # Whitespace alone splits into nothing.
+    tail = text[-CHARS_MAX:].split(None, 1)
     half = CHARS_MAX // 2 - 32  # Leave room for the note, so that a second pass changes nothing.
     return f"{redact(head[0])[:half]} … of {len(text):,} characters … {redact(''.join(tail[1:]))[-half:]}"

@@ -49,3 +49,7 @@ def test_a_longer_text_keeps_both_ends_and_a_second_pass_changes_nothing():
 def test_the_end_of_a_secret_whose_start_was_cut_off_is_dropped():
     cut = redact_whole("https://example.com/?key=" + "7" * CHARS_MAX + " failed")
     assert cut.startswith("https://example.com/?… … of ") and cut.endswith(" characters … failed")
+
+
+def test_a_long_text_may_start_with_nothing_but_whitespace():
+    assert redact_whole(" " * CHARS_MAX + "the end") == " … of 65,543 characters … end"
