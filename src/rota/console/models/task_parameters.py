@@ -40,7 +40,10 @@ def of_class(payload_type: Any) -> list[TaskParameter] | None:
     """Lists the fields of a payload's class by their names in JSON. Returns None if they are not known."""
     if hasattr(payload_type, "model_fields"):
         return of_signature(signature_of(payload_type))
-    if needs_adapter(payload_type) or not (fields := getattr(msgspec.inspect.type_info(payload_type), "fields", ())):
+    # Rota decodes unions of classes that msgspec refuses to inspect.
+    if len(annotations.members(payload_type)) > 1 or needs_adapter(payload_type):
+        return None
+    if not (fields := getattr(msgspec.inspect.type_info(payload_type), "fields", ())):
         return None
     types, fields = annotations.of_fields(payload_type), [one for one in fields if one.encode_name != SEALED]
     return [TaskParameter(one.encode_name, _text(types.get(one.name, Any)), one.required) for one in fields]

@@ -62,6 +62,6 @@ def test_the_field_that_only_the_application_sets_is_left_out():
     assert of_class(Sealed) == [("user_id", "int", True)]
 
 
-@pytest.mark.parametrize("payload_type", [dict, list[int], Custom])
+@pytest.mark.parametrize("payload_type", [dict, list[int], Custom, Renamed | Plain, Plain | None])
 def test_other_types_have_no_known_fields(payload_type):
     assert of_class(payload_type) is None
