@@ -145,14 +145,18 @@ def _row(line: Line, median_by_key: Mapping[str, float], samples: Iterable[Sampl
     value, base, multiple = median_by_key[line.key], median_by_key.get(line.base or ""), ratio(line, median_by_key)
     target = line.target
     result = multiple if target is not None and target.of_ratio else value
+    bound = verdict = ""
+    if target is not None and result is not None:
+        bound = f"{'<' if target.below else '≥'} {target.bound:g}"
+        verdict = "yes" if target.ok(result) else "NO"
     return [
         line.workload,
         line.label,
         f"{value:,.{line.digits}f} {line.unit}",
         "" if base is None else f"{base:,.{line.digits}f}",
         "" if multiple is None else f"{multiple:.2f}",
-        "" if target is None or result is None else f"{'<' if target.below else '≥'} {target.bound:g}",
-        "" if target is None or result is None else ("yes" if target.ok(result) else "NO"),
+        bound,
+        verdict,
         f"{statistics.median(sample.others for sample in samples if sample.key in (line.key, line.base)):.0%}",
     ]
 

@@ -195,15 +195,14 @@ def parse(args: Sequence[str]) -> Options:
         add(f"--{name}", type=int, metavar="N", help=f"{SIZE_HELP[name]} (default: {size:,})")
     parsed = parser.parse_args(args)
     sizes = QUICK if parsed.quick else FULL
+    default_patience = 1.0 if parsed.quick else 20.0
     return Options(
         sizes=replace(sizes, **{name: value for name in asdict(sizes) if (value := getattr(parsed, name)) is not None}),
         rounds=parsed.rounds or (1 if parsed.quick else 5),
         only=tuple(parsed.only),
         tries=parsed.tries or (1 if parsed.quick else 3),
         timeout_s=parsed.timeout,
-        load=BackgroundLoad(
-            parsed.quiet, (1.0 if parsed.quick else 20.0) if parsed.patience is None else parsed.patience
-        ),
+        load=BackgroundLoad(parsed.quiet, default_patience if parsed.patience is None else parsed.patience),
         json=parsed.json,
         place=parsed.place,
         peers=() if parsed.peers is None else tuple(parsed.peers or PEERS),
@@ -351,9 +350,15 @@ def peer_table(samples: Sequence[Sample], peers: Sequence[str]) -> str:
     for name in ("rota", "rota_alone", "raw", "raw_alone", "notify", *peers):
         values = [median_by_key.get(key.format(name)) for key in keys.values()]
         if any(value is not None for value in values):
-            rows.append([name, *("" if v is None else f"{v:,.2f}" if v < 100 else f"{v:,.0f}" for v in values)])
+            rows.append([name, *map(_cell, values)])
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+
+
+def _cell(value: float | None) -> str:
+    if value is None:
+        return ""
+    return f"{value:,.2f}" if value < 100 else f"{value:,.0f}"
 
 
 def _print_progress(line: str) -> None:

@@ -359,13 +359,21 @@ class App(Declarations):
 
         # A new iteration keeps a restarted program from getting the ended job of its earlier workspace.
         request = session_request(
-            WORKSPACE_JOB_TYPE, target, tenant, execution_id=execution_id or str(uuid4()), iteration=uuid4().hex,
+            WORKSPACE_JOB_TYPE,
+            target,
+            tenant,
+            execution_id=execution_id or str(uuid4()),
+            iteration=uuid4().hex,
             **options,
-        )  # fmt: skip
+        )
         return enter_workspace(
-            self.sessions, request, project=project, template=template, template_version=template_version,
+            self.sessions,
+            request,
+            project=project,
+            template=template,
+            template_version=template_version,
             keep_journal=keep_journal,
-        )  # fmt: skip
+        )
 
     # The queue: one database, one of several, or a replacement in tests
 
@@ -631,10 +639,24 @@ class App(Declarations):
             DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
         """
         job = self.new(
-            kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
-            max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
-            metadata=metadata, queue=queue, expires=expires, order_key=order_key, key_limit=key_limit,
-        )  # fmt: skip
+            kind,
+            payload,
+            priority=priority,
+            tenant=tenant,
+            dedupe=dedupe,
+            run_after=run_after,
+            delay_s=delay_s,
+            max_tries=max_tries,
+            timeout_s=timeout_s,
+            parent=parent,
+            after=after,
+            if_failed=if_failed,
+            metadata=metadata,
+            queue=queue,
+            expires=expires,
+            order_key=order_key,
+            key_limit=key_limit,
+        )
         backend, (job,) = self._prepare([job])
         return await backend.enqueue(job, conn=conn)
 
@@ -1336,10 +1358,24 @@ class SyncApp:
     ) -> Enqueued:
         """Adds one job to the queue. See `App.enqueue`."""
         job = self._app.new(
-            kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
-            max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
-            metadata=metadata, queue=queue, expires=expires, order_key=order_key, key_limit=key_limit,
-        )  # fmt: skip
+            kind,
+            payload,
+            priority=priority,
+            tenant=tenant,
+            dedupe=dedupe,
+            run_after=run_after,
+            delay_s=delay_s,
+            max_tries=max_tries,
+            timeout_s=timeout_s,
+            parent=parent,
+            after=after,
+            if_failed=if_failed,
+            metadata=metadata,
+            queue=queue,
+            expires=expires,
+            order_key=order_key,
+            key_limit=key_limit,
+        )
         backend, (job,) = self._app._prepare([job])
         return backend.enqueue_sync(job, conn=conn)
 

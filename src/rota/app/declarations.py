@@ -207,18 +207,34 @@ class TaskDecorators:
                 raise _two_handlers(kind, self._functions[kind][0], function, is_periodic=kind in self._passes)
             if None not in (queue, role) and queue != role:
                 raise SettingsError(f"Task {kind!r} has queue={queue!r} and role={role!r}: give only queue.")
+            exec_services: object = exec
+            if isinstance(exec, str):
+                exec_services = (exec,)
+            elif isinstance(exec, Iterable):
+                exec_services = tuple(exec)
             options = {
-                "limit": limit, "max_tries": max_tries,
-                "lease_s": to_seconds(lease_s), "heartbeat_s": to_seconds(heartbeat_s),
-                "retry": retry, "isolation": isolation, "ends_alone": ends_alone, "payload_type": payload,
-                "keep_s": to_seconds(keep_s), "keep_failed_s": to_seconds(keep_failed_s),
-                "retry_on": as_tuple(retry_on), "fail_on": as_tuple(fail_on),
-                "limits": Limits(fleet_limit, tenant_limit, fair, rate), "urgent_priority": urgent_priority,
-                "exec": (exec,) if isinstance(exec, str) else tuple(exec) if isinstance(exec, Iterable) else exec,
-                "queue": role if queue is None else queue, "on_failure": self._on_failure_kind(kind, on_failure),
-                "timeout_s": to_seconds(timeout_s), "at_most_once": at_most_once, "compensate": compensate,
+                "limit": limit,
+                "max_tries": max_tries,
+                "lease_s": to_seconds(lease_s),
+                "heartbeat_s": to_seconds(heartbeat_s),
+                "retry": retry,
+                "isolation": isolation,
+                "ends_alone": ends_alone,
+                "payload_type": payload,
+                "keep_s": to_seconds(keep_s),
+                "keep_failed_s": to_seconds(keep_failed_s),
+                "retry_on": as_tuple(retry_on),
+                "fail_on": as_tuple(fail_on),
+                "limits": Limits(fleet_limit, tenant_limit, fair, rate),
+                "urgent_priority": urgent_priority,
+                "exec": exec_services,
+                "queue": role if queue is None else queue,
+                "on_failure": self._on_failure_kind(kind, on_failure),
+                "timeout_s": to_seconds(timeout_s),
+                "at_most_once": at_most_once,
+                "compensate": compensate,
                 "step_threads": step_threads,
-            }  # fmt: skip
+            }
             _check_options(kind, options)
             if at_most_once:
                 options["max_tries"] = None  # The start sets it to 1. Until then, a lost claim may be repeated.
@@ -597,11 +613,25 @@ class Declarations(TaskDecorators, HookDecorators):
         The arguments are those of `enqueue`.
         """
         return build_job(
-            self._registry.resolve(kind), payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
-            delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
-            metadata=metadata, queue=queue, expires=expires, order_key=order_key, key_limit=key_limit,
+            self._registry.resolve(kind),
+            payload,
+            priority=priority,
+            tenant=tenant,
+            dedupe=dedupe,
+            run_after=run_after,
+            delay_s=delay_s,
+            max_tries=max_tries,
+            timeout_s=timeout_s,
+            parent=parent,
+            after=after,
+            if_failed=if_failed,
+            metadata=metadata,
+            queue=queue,
+            expires=expires,
+            order_key=order_key,
+            key_limit=key_limit,
             trace=tracing.current() if tracing.API in sys.modules else None,
-        )  # fmt: skip
+        )
 
     def _follow_up(self, then: NewJob | tuple[KindOrHandler, Any]) -> NewJob:
         if not isinstance(then, NewJob) and not (isinstance(then, tuple | list) and len(then) in (1, 2)):

@@ -72,9 +72,15 @@ def console(  # noqa: PLR0917 - the options of a command
     shows them all unless one is selected.
     """
     flags = {
-        "dsn": dsn, "schema": schema, "console_host": host, "console_port": port, "console_prefix": prefix,
-        "console_cert": cert, "console_cert_key": cert_key, "console_trusted_proxies": trusted_proxies,
-    }  # fmt: skip
+        "dsn": dsn,
+        "schema": schema,
+        "console_host": host,
+        "console_port": port,
+        "console_prefix": prefix,
+        "console_cert": cert,
+        "console_cert_key": cert_key,
+        "console_trusted_proxies": trusted_proxies,
+    }
     health = ServiceHealth()
     with health.opening():
         program = program_name(program)

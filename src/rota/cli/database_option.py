@@ -17,7 +17,10 @@ def _remember(name: str | None) -> None:
 DatabaseName = Annotated[
     str | None,
     typer.Option(
-        "--database", callback=_remember, expose_value=False, metavar="NAME",
+        "--database",
+        callback=_remember,
+        expose_value=False,
+        metavar="NAME",
         help="One of several named databases. Default: ROTA_DATABASE.",
     ),
-]  # fmt: skip
+]

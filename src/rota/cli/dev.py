@@ -91,7 +91,8 @@ def dev(  # noqa: PLR0917 - the options of a command
         configured = django_project.development_settings(read_settings(dsn=dsn))
     # This reports errors in the program before a database is started.
     loaded = None if name is None else DevProgram(name, is_from_settings=program is None, dsn=address, fixed=fixed)
-    app = App(dsn=address, settings=None if address else configured) if loaded is None else loaded.app
+    app_settings = None if address else configured
+    app = App(dsn=address, settings=app_settings) if loaded is None else loaded.app
     setup_logging(app, name)
     data_folder = Path(address.removeprefix(EMBEDDED)) if address and address.startswith(EMBEDDED) else None
     # A stop signal interrupts the blocking part of the startup, and cancels the rest.

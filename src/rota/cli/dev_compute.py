@@ -51,10 +51,14 @@ class DevCompute:
         self._services = ", ".join(sorted(dev_config().services))
         objects = settings.objects or f"{FOLDER}{self._folder / 'objects'}"
         self.environ = {
-            "ROTA_GATEWAY_URL": self._url, "ROTA_GATEWAY_TOKEN": secrets.token_hex(16), "ROTA_OBJECTS": objects,
-            "ROTA_EXEC_ADDRESSES": f"127.0.0.1:{self._exec_port}", "ROTA_EXEC_TOKEN": secrets.token_hex(16),
-            **({"ROTA_OBJECTS_URL": self._url + MOUNT_PATH} if objects.startswith(FOLDER) else {}),
-        }  # fmt: skip
+            "ROTA_GATEWAY_URL": self._url,
+            "ROTA_GATEWAY_TOKEN": secrets.token_hex(16),
+            "ROTA_OBJECTS": objects,
+            "ROTA_EXEC_ADDRESSES": f"127.0.0.1:{self._exec_port}",
+            "ROTA_EXEC_TOKEN": secrets.token_hex(16),
+        }
+        if objects.startswith(FOLDER):
+            self.environ["ROTA_OBJECTS_URL"] = self._url + MOUNT_PATH
 
     def prepare(self, settings: Settings) -> None:
         """Builds the runtime image unless there is one. If workspaces cannot run, prints what is missing."""
@@ -91,14 +95,17 @@ class DevCompute:
             home = app.on(names[0]) if (names := covered(app.settings)) else app
             database = {"ROTA_DATABASE": home.target.name} if home.target.name else {"ROTA_DSN": home.target.dsn}
             gateway = database | {
-                "ROTA_SCHEMA": app.settings.schema, "ROTA_GATEWAY_KEY": secrets.token_hex(32),
-                "ROTA_GATEWAY_NAMES": "127.0.0.1,localhost", "ROTA_GATEWAY_ADDRESS": self._url,
-            }  # fmt: skip
+                "ROTA_SCHEMA": app.settings.schema,
+                "ROTA_GATEWAY_KEY": secrets.token_hex(32),
+                "ROTA_GATEWAY_NAMES": "127.0.0.1,localhost",
+                "ROTA_GATEWAY_ADDRESS": self._url,
+            }
             runner = {
                 "ROTA_RUNNER_CREDENTIAL": await self._credential(Devices(await home.database())),
-                "ROTA_RUNNER_STATE": str(self._folder / "runner"), "ROTA_RUNNER_NAME": "dev",
+                "ROTA_RUNNER_STATE": str(self._folder / "runner"),
+                "ROTA_RUNNER_NAME": "dev",
                 "ROTA_RUNNER_GATEWAY": self._url.replace("http", "ws"),
-            }  # fmt: skip
+            }
             client = client_of(app.settings)
             stack.push_async_callback(client.close)
 
@@ -106,13 +113,13 @@ class DevCompute:
                 return bool((await client.runners())["runners"])
 
             port, exec_port = self._gateway_port, self._exec_port
+            gateway_argv = [*ROTA, "gateway", "--host=127.0.0.1", f"--port={port}"]
+            exec_argv = [sys.executable, "-P", "-m", "rota.cli.dev_execserver", str(exec_port)]
             for name, argv, environ, is_ready in (
-                ("gateway", [*ROTA, "gateway", "--host=127.0.0.1", f"--port={port}"], gateway,
-                 partial(is_listening, port)),
+                ("gateway", gateway_argv, gateway, partial(is_listening, port)),
                 ("runner", [*ROTA, "runner", "run", "--pool"], runner, has_runner),
-                ("execserver", [sys.executable, "-P", "-m", "rota.cli.dev_execserver", str(exec_port)], {},
-                 partial(is_listening, exec_port)),
-            ):  # fmt: skip
+                ("execserver", exec_argv, {}, partial(is_listening, exec_port)),
+            ):
                 variables = {"ROTA_LOG_FORMAT": "text", "ROTA_HEALTH_PORT": ""} | self._sandbox | environ
                 command = Command(name, argv, variables, log=self._folder / f"{name}.log")
                 await stack.enter_async_context(_service(command, is_ready))

@@ -27,9 +27,17 @@ def main(port: int) -> int:
     settings, config = read_settings(), dev_config()
     log.setup(settings)
     server = replace(
-        config.server, host="127.0.0.1", port=port, token=settings.exec_token, tls_cert=None, tls_key=None,
-        scratch=None, state=None, pipe_hosts=(), drain_s=0,
-    )  # fmt: skip
+        config.server,
+        host="127.0.0.1",
+        port=port,
+        token=settings.exec_token,
+        tls_cert=None,
+        tls_key=None,
+        scratch=None,
+        state=None,
+        pipe_hosts=(),
+        drain_s=0,
+    )
     return run(run_exec_server(replace(config, server=server), started=lambda _: None, on_signals=on_signals))
 
 

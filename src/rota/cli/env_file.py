@@ -119,7 +119,10 @@ def _load(paths: list[Path] | None) -> None:
 EnvFile = Annotated[
     list[Path] | None,
     typer.Option(
-        "--env-file", callback=_load, expose_value=False, metavar="FILE",
+        "--env-file",
+        callback=_load,
+        expose_value=False,
+        metavar="FILE",
         help="Read environment variables from this file. May be repeated.",
     ),
-]  # fmt: skip
+]

@@ -30,7 +30,9 @@ COMMANDS: Final = {
     ),
     "dev": Entry("dev", "dev", "Start a database, a worker and the console for development.", needs_posix=True),
     "jobs": Entry(
-        "queue.jobs", "app", "Add, list, inspect, retry, cancel and delete jobs.",
+        "queue.jobs",
+        "app",
+        "Add, list, inspect, retry, cancel and delete jobs.",
         adds={
             "add": Entry("queue.add", "add", "Enqueue one job, or many from JSON lines."),
             "cancel": Entry("queue.removal", "cancel", "Cancel queued or running jobs."),
@@ -68,15 +70,21 @@ COMMANDS: Final = {
     "config": Entry("slots.execserver", "config_app", "Check an exec server's configuration file.", needs_posix=True),
     "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners.", needs_posix=True),
     "runner": Entry(
-        "runners.runner", "app", "Run this machine as a runner, or manage runners.",
+        "runners.runner",
+        "app",
+        "Run this machine as a runner, or manage runners.",
         adds={
             "build-image": Entry(
-                "runners.image", "build_image", "Build the runtime image for workspaces, and print its digest.",
+                "runners.image",
+                "build_image",
+                "Build the runtime image for workspaces, and print its digest.",
                 needs_posix=True,
             ),
             "prune-images": Entry("runners.image", "prune_images", "Delete old runtime images.", needs_posix=True),
             "check-argv": Entry(
-                "runners.check_argv", "check_argv", "Check whether runners allow an ffmpeg command.",
+                "runners.check_argv",
+                "check_argv",
+                "Check whether runners allow an ffmpeg command.",
                 takes_unknown_options=True,
             ),
             "code": Entry("runners.devices", "code", "Create a one-time code that pairs one device."),
@@ -92,7 +100,7 @@ COMMANDS: Final = {
     ),
     "demo": Entry("demo", "app", "Try Rota with sample jobs.", needs_posix=True),
     "completion": Entry("completion", "completion", "Print a completion script for bash, zsh or fish."),
-}  # fmt: skip
+}
 """The commands. Each is imported only when it is run."""
 
 SECTIONS: Final = {

@@ -28,10 +28,13 @@ Program = Annotated[
 Queues = Annotated[
     list[str] | None,
     typer.Option(
-        "--queue", "--queues", "-Q", metavar="NAMES",
+        "--queue",
+        "--queues",
+        "-Q",
+        metavar="NAMES",
         help="Only these queues, separated by commas. Default: all, and on RabbitMQ those of the app.",
     ),
-]  # fmt: skip
+]
 Unacknowledged = Annotated[
     bool, typer.Option("--unacknowledged", help="Also move the tasks that Redis holds for workers that were killed.")
 ]

@@ -95,9 +95,12 @@ async def serve_metrics(
 
     server = MetricsServer(
         families,
-        prefix=settings.metrics_prefix, host=settings.metrics_host, port=settings.metrics_port or 0,
-        token=settings.metrics_token, health=health,
-    )  # fmt: skip
+        prefix=settings.metrics_prefix,
+        host=settings.metrics_host,
+        port=settings.metrics_port or 0,
+        token=settings.metrics_token,
+        health=health,
+    )
     await server.start()
     log.get_logger("rota.metrics").info("metrics are served", port=server.port)
     try:

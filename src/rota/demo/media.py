@@ -89,7 +89,12 @@ async def contact_sheet(
             raise MediaError(f"ffmpeg found no picture in {printable_path(source)}.")
         cells.append(picture)
         await _report(progress, done / (len(at_s) + 1))
-    grid = (1, 1) if len(cells) == 1 else (4, 3) if cell[0] >= cell[1] else (6, 2)
+    if len(cells) == 1:
+        grid = (1, 1)
+    elif cell[0] >= cell[1]:
+        grid = (4, 3)
+    else:
+        grid = (6, 2)
     with writing(out) as part, writing(out) as raw:
         await asyncio.to_thread(write_part, raw, b"".join(cells))
         await run_tool(

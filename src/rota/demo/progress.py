@@ -16,9 +16,12 @@ class ProgressLine:
     def __init__(self, console: Console) -> None:
         self._console = console
         self._bar = Progress(
-            BarColumn(bar_width=24), TextColumn("{task.description}"), console=console, transient=True,
+            BarColumn(bar_width=24),
+            TextColumn("{task.description}"),
+            console=console,
+            transient=True,
             redirect_stderr=False,
-        )  # fmt: skip
+        )
         self._task = self._bar.add_task("", total=1, visible=False)
         self._printed_at = lease_clock()
 

@@ -5,11 +5,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-lease_clock: Final[Callable[[], float]] = (
-    partial(time.clock_gettime, time.CLOCK_BOOTTIME if hasattr(time, "CLOCK_BOOTTIME") else time.CLOCK_MONOTONIC)
-    if hasattr(time, "clock_gettime")
-    else partial(time.monotonic)
-)
+
+def _best_clock() -> Callable[[], float]:
+    if not hasattr(time, "clock_gettime"):
+        return partial(time.monotonic)
+    return partial(time.clock_gettime, time.CLOCK_BOOTTIME if hasattr(time, "CLOCK_BOOTTIME") else time.CLOCK_MONOTONIC)
+
+
+lease_clock: Final[Callable[[], float]] = _best_clock()
 """Returns the seconds since boot. Suspended time must count, because a lease expires while a laptop sleeps. macOS has
 no such clock, and its monotonic clock stops during sleep. This is called several times per job, so keep it cheap.
 """

@@ -64,9 +64,13 @@ class _Out(Console):
 
 
 out = _Out(
-    highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else UNLIMITED_WIDTH,
-    soft_wrap=not sys.stdout.isatty(), legacy_windows=None if sys.stdout.isatty() else False,
-)  # fmt: skip
+    highlight=False,
+    markup=False,
+    emoji=False,
+    width=None if sys.stdout.isatty() else UNLIMITED_WIDTH,
+    soft_wrap=not sys.stdout.isatty(),
+    legacy_windows=None if sys.stdout.isatty() else False,
+)
 
 
 def is_piped() -> bool:

@@ -127,13 +127,20 @@ class Tracer:
             baggage: The baggage that was stored with the job.
         """
         attributes = {
-            **_SYSTEM, "messaging.destination.name": kind, "messaging.operation.name": "process",
-            "messaging.operation.type": "process", "rota.tries": tries, **facts,
-        }  # fmt: skip
+            **_SYSTEM,
+            "messaging.destination.name": kind,
+            "messaging.operation.name": "process",
+            "messaging.operation.type": "process",
+            "rota.tries": tries,
+            **facts,
+        }
         span = self._tracer.start_span(
-            f"{kind} run", context=_with_baggage(_extracted(trace), baggage), kind=self._trace.SpanKind.CONSUMER,
-            links=self._links([trace] if tries > 1 else []), attributes=attributes,
-        )  # fmt: skip
+            f"{kind} run",
+            context=_with_baggage(_extracted(trace), baggage),
+            kind=self._trace.SpanKind.CONSUMER,
+            links=self._links([trace] if tries > 1 else []),
+            attributes=attributes,
+        )
         return Span(span, self._trace, baggage)
 
     def begin_enqueue(self, kind: str | None, *, facts: Attributes, created_in: Iterable[str | None]) -> "Span":
@@ -148,9 +155,11 @@ class Tracer:
         if kind is not None:
             attributes["messaging.destination.name"] = kind
         span = self._tracer.start_span(
-            "enqueue" if kind is None else f"{kind} enqueue", kind=self._trace.SpanKind.PRODUCER,
-            links=self._links(created_in), attributes=attributes,
-        )  # fmt: skip
+            "enqueue" if kind is None else f"{kind} enqueue",
+            kind=self._trace.SpanKind.PRODUCER,
+            links=self._links(created_in),
+            attributes=attributes,
+        )
         return Span(span, self._trace).enter()
 
     def begin_step(self, kind: str, name: str, *, tries: int) -> "Span":

@@ -86,7 +86,9 @@ def checked_hold(key: Any, for_s: Any) -> tuple[str, float]:
 def describe_limit(concurrency: int | None, rate_count: int | None, rate_s: float | None) -> str:
     """Formats the limits of a key: `3 at once and 10 starts in 60 s`."""
     parts = [f"{concurrency:,} at once"] if concurrency else []
-    parts += [f"{rate_count:,} {'start' if rate_count == 1 else 'starts'} in {rate_s:g} s"] if rate_count else []
+    if rate_count:
+        starts = "start" if rate_count == 1 else "starts"
+        parts.append(f"{rate_count:,} {starts} in {rate_s:g} s")
     return " and ".join(parts)
 
 

@@ -76,10 +76,12 @@ class Limits:
     def as_dict(self) -> dict[str, int | float | bool]:
         """Returns the limits that are set, as JSON values for the worker's row in the table `servers`."""
         values: dict[str, int | float | bool | None] = {
-            "fleet": self.fleet, "tenant": self.tenant, "fair": self.fair or None,
+            "fleet": self.fleet,
+            "tenant": self.tenant,
+            "fair": self.fair or None,
             "rate_count": None if self.rate is None else self.rate.count,
             "rate_s": None if self.rate is None else self.rate.per_s,
-        }  # fmt: skip
+        }
         return {name: value for name, value in values.items() if value is not None}
 
     @property

@@ -159,9 +159,22 @@ def build_job(
         trace = with_metadata(trace, metadata)
     is_plain = queue is None and expires is None and order_key is None and key_limit is None
     job = NewJob(
-        kind, text, priority, tenant, dedupe, start, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
-        runs_anyway, None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
-    )  # fmt: skip
+        kind,
+        text,
+        priority,
+        tenant,
+        dedupe,
+        start,
+        seconds,
+        max_tries,
+        trace,
+        parent_id,
+        None,
+        limit_s,
+        awaited,
+        runs_anyway,
+        None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
+    )
     if type(text) is not str:
         job = with_payload(job, text)
     return job if dedupe is None else with_merge_rules(job, payload_type, payload)

@@ -228,11 +228,16 @@ def define(
     options: dict[str, Any] = {field: values.get(field) for field in SCHEDULE_FIELDS}
     options.update(tenant=str(job.tenant or ""), priority=job.priority or 0, expires_s=expires_s, metadata=metadata)
     return SetSchedule(
-        name=name, kind=job.kind, payload=job.payload, payload_notes=job._payload_notes, cron=to_builtin(cron),
+        name=name,
+        kind=job.kind,
+        payload=job.payload,
+        payload_notes=job._payload_notes,
+        cron=to_builtin(cron),
         tz=to_builtin(timing.tz) if isinstance(timing, Cron) else None,
         every_s=timing.interval_s if isinstance(timing, Every) else None,
-        paused=paused, **options,
-    )  # fmt: skip
+        paused=paused,
+        **options,
+    )
 
 
 def checked_name(name: Any) -> str:
@@ -277,9 +282,12 @@ def describe(row: ScheduleRow) -> Schedule:
     last_run_at = max(filter(None, (row.last_due_at, row.manual_run_at)), default=None)
     values = structs.asdict(row) | as_options(given_fields(row))
     values.update(
-        tenant=row.tenant or None, payload=_decoded(row.payload), metadata=_decoded(row.metadata) or {},
-        next_run_at=next_run_at, last_run_at=last_run_at and last_run_at.astimezone(UTC),
-    )  # fmt: skip
+        tenant=row.tenant or None,
+        payload=_decoded(row.payload),
+        metadata=_decoded(row.metadata) or {},
+        next_run_at=next_run_at,
+        last_run_at=last_run_at and last_run_at.astimezone(UTC),
+    )
     return Schedule(**{name: values[name] for name in values.keys() & Schedule.__annotations__})
 
 
@@ -306,9 +314,11 @@ def run_of(row: ScheduleRow, due_at: datetime) -> NewJob:
     """Returns the job for a due time. The SQL function `add_manual_run` builds the same one."""
     options = as_options(given_fields(row))
     options.update(
-        tenant=row.tenant or None, dedupe=open_key(row.key), expires=periodic.deadline(due_at, row.expires_s),
+        tenant=row.tenant or None,
+        dedupe=open_key(row.key),
+        expires=periodic.deadline(due_at, row.expires_s),
         metadata={**msgspec.json.decode(row.metadata), "schedule": {"name": row.name, "due_at": due_at.isoformat()}},
-    )  # fmt: skip
+    )
     return structs.replace(build_job(row.kind, **options), payload=row.payload, _payload_notes=row.payload_notes)
 
 

@@ -87,7 +87,7 @@ def check_enqueued(
     if (count is None and found) or count == len(found):
         return found
     expected = "a job" if count is None else f"{count} jobs"
-    found_count = "no such job was" if not found else "1 was" if len(found) == 1 else f"{len(found)} were"
+    found_count = {0: "no such job was", 1: "1 was"}.get(len(found), f"{len(found)} were")
     raise AssertionError(
         f"Expected {expected} of task {name!r}{_describe(wanted)}, but {found_count} added. {_list_jobs(jobs, name)}"
     )

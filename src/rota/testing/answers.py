@@ -107,9 +107,14 @@ class Answers:
                 For a folder or pattern, give a mapping of file names to their content.
         """
         report = Report(
-            ended_by=ended_by, exit=exit if ended_by == EndedBy.EXIT else None, stderr_line=stderr_line,
-            duration_s=to_seconds(duration_s), retryable=retryable, stderr=stderr or stderr_line or "", success=success,
-        )  # fmt: skip
+            ended_by=ended_by,
+            exit=exit if ended_by == EndedBy.EXIT else None,
+            stderr_line=stderr_line,
+            duration_s=to_seconds(duration_s),
+            retryable=retryable,
+            stderr=stderr or stderr_line or "",
+            success=success,
+        )
         self._answers.setdefault(service, []).append(_Answer(output, report, error, outputs or {}))
 
     @asynccontextmanager
@@ -220,9 +225,13 @@ class AnsweredRun:
     def _receipt(self) -> Report:
         ended_by = EndedBy.CANCELLED if self._cancelled else self._report.ended_by
         return structs.replace(
-            self._report, ended_by=ended_by, exit=None if self._cancelled else self._report.exit,
-            bytes_in=self._bytes_in, bytes_out=len(self._output), digest=digest_of(self._output),
-        )  # fmt: skip
+            self._report,
+            ended_by=ended_by,
+            exit=None if self._cancelled else self._report.exit,
+            bytes_in=self._bytes_in,
+            bytes_out=len(self._output),
+            digest=digest_of(self._output),
+        )
 
     async def started(self) -> None:
         """Returns immediately: a faked command never waits for a slot."""

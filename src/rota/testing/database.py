@@ -197,7 +197,15 @@ def _statement(schema: str) -> str:
 
 def _added(row: adapters.Row) -> Added:
     return Added(
-        JobId(row["id"]), row["kind"], row["tenant"], row["priority"], State(row["state"]),
-        json.loads(row["payload"]), row["dedupe_key"], row["run_after"], row["created_at"], row["queue"],
+        JobId(row["id"]),
+        row["kind"],
+        row["tenant"],
+        row["priority"],
+        State(row["state"]),
+        json.loads(row["payload"]),
+        row["dedupe_key"],
+        row["run_after"],
+        row["created_at"],
+        row["queue"],
         row["order_key"],
-    )  # fmt: skip
+    )

@@ -154,9 +154,17 @@ class Memory:
             PayloadError: The payload cannot be stored.
         """
         return await self._run_one(
-            _awaited, handler, payload, tenant=tenant, priority=priority, tries=tries, progress=progress,
-            yield_asked=yield_asked, stop_asked=stop_asked, reraise=reraise,
-        )  # fmt: skip
+            _awaited,
+            handler,
+            payload,
+            tenant=tenant,
+            priority=priority,
+            tries=tries,
+            progress=progress,
+            yield_asked=yield_asked,
+            stop_asked=stop_asked,
+            reraise=reraise,
+        )
 
     def retry(
         self,
@@ -253,11 +261,20 @@ class Memory:
         by_role = {kind: queue for kind, declared in self._picker.declared.items() if queue in declared.roles}
         return [
             Added(
-                row.id, row.kind, row.tenant, row.priority, row.state, json.loads(row.payload or "{}"), row.dedupe_key,
-                row.run_after, row.created_at, row.queue or by_role.get(row.kind), row.order_key,
+                row.id,
+                row.kind,
+                row.tenant,
+                row.priority,
+                row.state,
+                json.loads(row.payload or "{}"),
+                row.dedupe_key,
+                row.run_after,
+                row.created_at,
+                row.queue or by_role.get(row.kind),
+                row.order_key,
             )
             for row in self.jobs
-        ]  # fmt: skip
+        ]
 
     # Exec calls
 
@@ -285,9 +302,11 @@ class Memory:
     async def _hooks(self, call: Call) -> AsyncIterator[tuple[MemoryHooks, Call]]:
         """Runs the lifespan hooks around a block, and provides the way to run async handlers on their loop."""
         hooks = MemoryHooks(
-            self._app._hooks, state=self.state, timeout_s=self._app.settings.lifespan_timeout_s,
+            self._app._hooks,
+            state=self.state,
+            timeout_s=self._app.settings.lifespan_timeout_s,
             blocking=call is not _awaited,
-        )  # fmt: skip
+        )
         async with hooks.running():
             yield hooks, hooks.run_on_own_loop if hooks.has_own_loop else call
 
@@ -382,10 +401,20 @@ class Memory:
         new = with_tenant(self._app.new(kind, payload, tenant=tenant, priority=priority), None)
         now = self.clock()
         job = ClaimedJob(
-            Lease(JobId(UUID(int=len(self.ran) + 1)), tries), new.kind, new.tenant, new.payload, priority, tries,
-            new.max_tries or handler.kind.max_tries, now.timestamp(), now.timestamp(), None,
-            None if progress is None else encode(progress), new.trace, _payload_notes=new._payload_notes,
-        )  # fmt: skip
+            Lease(JobId(UUID(int=len(self.ran) + 1)), tries),
+            new.kind,
+            new.tenant,
+            new.payload,
+            priority,
+            tries,
+            new.max_tries or handler.kind.max_tries,
+            now.timestamp(),
+            now.timestamp(),
+            None,
+            None if progress is None else encode(progress),
+            new.trace,
+            _payload_notes=new._payload_notes,
+        )
         job = transitions.as_started(job, kind=handler.kind)
         async with self._hooks(call) as (hooks, on_loop):
             host = self._host(

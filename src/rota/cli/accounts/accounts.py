@@ -85,18 +85,20 @@ def list_accounts(
         empty = f"There is no account. Add one: {first_account_command()}"
         print_result(accounts, empty if tenant is None else "That tenant has no account.", as_json=as_json)
         return
-    terminal.print_table(
-        ("name", "role", "tenant", "payloads", "login", "last login (UTC)", "locked until"),
-        [
-            (
-                account.name, account.role, account.tenant or "(all)", "yes" if account.payloads else "no",
-                account.login_methods, when(account.last_login_at),
-                when(account.locked_until) if account.locked_until else "",
-            )
-            for account in accounts
-        ],
-        whole=("name",),
-    )  # fmt: skip
+    rows = [
+        (
+            account.name,
+            account.role,
+            account.tenant or "(all)",
+            "yes" if account.payloads else "no",
+            account.login_methods,
+            when(account.last_login_at),
+            when(account.locked_until) if account.locked_until else "",
+        )
+        for account in accounts
+    ]
+    columns = ("name", "role", "tenant", "payloads", "login", "last login (UTC)", "locked until")
+    terminal.print_table(columns, rows, whole=("name",))
 
 
 @app.command("set", short_help="Change an account.")
@@ -216,7 +218,10 @@ def _describe(account: Account) -> str:
 
 def _local_url(settings: Settings) -> str:
     host = settings.console_host.strip("[]")
-    host = "localhost" if host in ("0.0.0.0", "::") else f"[{host}]" if ":" in host else host  # noqa: S104 - no bind
+    if host in ("0.0.0.0", "::"):  # noqa: S104 - no bind
+        host = "localhost"
+    elif ":" in host:
+        host = f"[{host}]"
     scheme = "https" if settings.console_cert else "http"
     return f"{scheme}://{host}:{settings.console_port}/{settings.console_prefix.strip('/')}"
 

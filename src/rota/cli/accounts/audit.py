@@ -33,17 +33,19 @@ def audit(  # noqa: PLR0917 - the options of a command
     if as_json or not page.entries:
         print_result(page, "No entry was found.", as_json=as_json)
     else:
-        terminal.print_table(
-            ("time (UTC)", "who", "tenant", "action", "outcome", "from", "details"),
-            [
-                (
-                    f"{entry.at:%Y-%m-%d %H:%M:%S}", entry.actor + (f" (token {entry.token})" if entry.token else ""),
-                    entry.tenant or "", entry.action, entry.outcome, entry.address or "",
-                    describe_details(entry.details),
-                )
-                for entry in page.entries
-            ],
-            whole=("time (UTC)",),
-        )  # fmt: skip
+        rows = [
+            (
+                f"{entry.at:%Y-%m-%d %H:%M:%S}",
+                entry.actor + (f" (token {entry.token})" if entry.token else ""),
+                entry.tenant or "",
+                entry.action,
+                entry.outcome,
+                entry.address or "",
+                describe_details(entry.details),
+            )
+            for entry in page.entries
+        ]
+        columns = ("time (UTC)", "who", "tenant", "action", "outcome", "from", "details")
+        terminal.print_table(columns, rows, whole=("time (UTC)",))
     if page.next is not None and not as_json:
         terminal.write(f"For older entries, add: --before {page.next}\n")

@@ -28,14 +28,17 @@ def create(  # noqa: PLR0917 - the options of a command
     days: Annotated[
         float | None,
         duration_option(
-            "--expires", low=1 / DAY_S, high=VALID_DAYS_MAX, unit_s=DAY_S,
+            "--expires",
+            low=1 / DAY_S,
+            high=VALID_DAYS_MAX,
+            unit_s=DAY_S,
             help="How long it is valid: days, or a duration such as 12h. Default: until it is revoked.",
         ),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
-) -> None:  # fmt: skip
+) -> None:
     """Create an API token and print it. It cannot be shown again. Send it as: Authorization: Bearer TOKEN."""
 
     async def work(command: Command) -> NewToken:
@@ -61,18 +64,21 @@ def list_tokens(
     if as_json or not tokens:
         print_result(tokens, f"There is no token. Create one: {ROTA} accounts token create ACCOUNT", as_json=as_json)
         return
-    terminal.print_table(
-        ("id", "account", "name", "role", "tenant", "payloads", "last used (UTC)", "expires"),
-        [
-            (
-                str(token.id), token.account, token.name, token.role, token.tenant or "(all)",
-                "yes" if token.payloads else "no", when(token.used_at),
-                "expired" if token.expired else when(token.expires_at),
-            )
-            for token in tokens
-        ],
-        whole=("id",),
-    )  # fmt: skip
+    rows = [
+        (
+            str(token.id),
+            token.account,
+            token.name,
+            token.role,
+            token.tenant or "(all)",
+            "yes" if token.payloads else "no",
+            when(token.used_at),
+            "expired" if token.expired else when(token.expires_at),
+        )
+        for token in tokens
+    ]
+    columns = ("id", "account", "name", "role", "tenant", "payloads", "last used (UTC)", "expires")
+    terminal.print_table(columns, rows, whole=("id",))
 
 
 @app.command("revoke")

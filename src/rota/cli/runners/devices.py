@@ -50,19 +50,21 @@ def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None
     paired = _run(lambda devices: devices.devices(org), dsn, schema)
     labels = {device.device_id: (device.capabilities or {}).get("labels", []) for device in paired}
     if as_json:
-        terminal.print_json(
-            [
-                {
-                    "device_id": device.device_id, "org_id": device.org_id, "name": device.name,
-                    "created_at": device.created_at.isoformat(),
-                    "seen_at": None if device.seen_at is None else device.seen_at.isoformat(),
-                    "revoked_at": None if device.revoked_at is None else device.revoked_at.isoformat(),
-                    "org_disabled": device.org_disabled, **_container_fields(stored_support(device.capabilities)),
-                    "labels": labels[device.device_id],
-                }
-                for device in paired
-            ]
-        )  # fmt: skip
+        listed = [
+            {
+                "device_id": device.device_id,
+                "org_id": device.org_id,
+                "name": device.name,
+                "created_at": device.created_at.isoformat(),
+                "seen_at": None if device.seen_at is None else device.seen_at.isoformat(),
+                "revoked_at": None if device.revoked_at is None else device.revoked_at.isoformat(),
+                "org_disabled": device.org_disabled,
+                **_container_fields(stored_support(device.capabilities)),
+                "labels": labels[device.device_id],
+            }
+            for device in paired
+        ]
+        terminal.print_json(listed)
         return
     if not paired:
         terminal.write(f"No device is paired. Create a pairing code with: {ROTA} runner code --org ORG\n")
@@ -71,22 +73,26 @@ def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None
         ("device", "organisation", "name", "last connected", "state", "container", "image", "workspaces"),
         [
             (
-                device.device_id, terminal.plain(device.org_id),
+                device.device_id,
+                terminal.plain(device.org_id),
                 terminal.plain(" ".join([device.name, *(f"[{label}]" for label in labels[device.device_id])])),
                 "never" if device.seen_at is None else f"{device.seen_at:%Y-%m-%d %H:%M}",
-                device.state, *map(terminal.plain, _container_cells(stored_support(device.capabilities))),
+                device.state,
+                *map(terminal.plain, _container_cells(stored_support(device.capabilities))),
             )
             for device in paired
         ],
         whole=("device",),
-    )  # fmt: skip
+    )
 
 
 def _container_fields(support: ContainerSupport | None) -> dict[str, object]:
     return {
-        "container": support and support.runtime, "container_mode": support and support.mode,
-        "image_digest": support and support.image_digest, "workspaces": support and support.obstacle() is None,
-    }  # fmt: skip
+        "container": support and support.runtime,
+        "container_mode": support and support.mode,
+        "image_digest": support and support.image_digest,
+        "workspaces": support and support.obstacle() is None,
+    }
 
 
 def _container_cells(support: ContainerSupport | None) -> tuple[str, str, str]:
@@ -170,30 +176,32 @@ def audit(
     """Show the audit trail of an organisation's devices and jobs, or of the pool without --org."""
     rows = _run(lambda devices: devices.audit(org, limit=limit), dsn, schema)
     if as_json:
-        terminal.print_json(
-            [
-                {
-                    "at": row.at.isoformat(), "event": row.event, "runner_id": row.runner_id,
-                    "job_id": None if row.job_id is None else str(row.job_id), "detail": row.detail,
-                }
-                for row in rows
-            ]
-        )  # fmt: skip
+        events = [
+            {
+                "at": row.at.isoformat(),
+                "event": row.event,
+                "runner_id": row.runner_id,
+                "job_id": None if row.job_id is None else str(row.job_id),
+                "detail": row.detail,
+            }
+            for row in rows
+        ]
+        terminal.print_json(events)
         return
     if not rows:
         terminal.write("No audit events for " + (terminal.plain(org).plain if org else "the pool") + ".\n")
         return
-    terminal.print_table(
-        ("at", "event", "runner", "job", "detail"),
-        [
-            (
-                f"{row.at:%Y-%m-%d %H:%M:%S}", row.event, terminal.plain(row.runner_id or ""), str(row.job_id or ""),
-                terminal.plain(row.detail or ""),
-            )
-            for row in rows
-        ],
-        whole=("job",),
-    )  # fmt: skip
+    cells = [
+        (
+            f"{row.at:%Y-%m-%d %H:%M:%S}",
+            row.event,
+            terminal.plain(row.runner_id or ""),
+            str(row.job_id or ""),
+            terminal.plain(row.detail or ""),
+        )
+        for row in rows
+    ]
+    terminal.print_table(("at", "event", "runner", "job", "detail"), cells, whole=("job",))
 
 
 def _print_result(text: str, as_json: bool, fields: dict[str, object]) -> None:

@@ -76,9 +76,14 @@ def pair(
     path = folder / FILE_NAME
     if as_json:
         terminal.print_json(
-            {"device_id": identity.device_id, "org_id": identity.org_id, "name": identity.name,
-             "gateway": identity.gateway, "file": str(path)}
-        )  # fmt: skip
+            {
+                "device_id": identity.device_id,
+                "org_id": identity.org_id,
+                "name": identity.name,
+                "gateway": identity.gateway,
+                "file": str(path),
+            }
+        )
         return
     terminal.write(
         f"paired as {identity.name} (device {identity.device_id}) of {identity.org_id}; its key is in {path}\n"

@@ -98,10 +98,18 @@ def exec_command(  # noqa: PLR0917 - the options of a command
         source = arguments.pop()
     count_unclaimed = _unclaimed_counter(settings)
     call = Call(
-        service, arguments, stdin=_input(source), env=_variables(env or []), priority=priority, timeout_s=timeout_s,
-        wait_s=wait_s, check=False, unclaimed=lambda: count_unclaimed(call),
-        inputs=_files("--file-in", files_in or []), outputs=_files("--file-out", files_out or []),
-    )  # fmt: skip
+        service,
+        arguments,
+        stdin=_input(source),
+        env=_variables(env or []),
+        priority=priority,
+        timeout_s=timeout_s,
+        wait_s=wait_s,
+        check=False,
+        unclaimed=lambda: count_unclaimed(call),
+        inputs=_files("--file-in", files_in or []),
+        outputs=_files("--file-out", files_out or []),
+    )
     status = run_loop(_exec(client_of(settings), call, _target(target)))
     flush.flush()
     # A normal exit would wait for the thread that reads the input, which may block forever.

@@ -84,18 +84,15 @@ def _show(servers: list[ServerStatus], job: str | None, unclaimed: Unclaimed | N
         name = server.overview.instance_id[:INSTANCE_SHOWN] + (" (draining)" if server.overview.draining else "")
         for waitgroup, view in sorted(server.overview.waitgroups.items()):
             services = services_of(server.overview, waitgroup)
-            rows.append(
-                (
-                    server.address.shown, name, waitgroup, f"{view.running + view.offered} of {view.processes}",
-                    str(view.waiting), *([] if unclaimed is None else [str(unclaimed(services))]),
-                    str(server.overview.clients), ", ".join(services),
-                )
-            )  # fmt: skip
+            taken = f"{view.running + view.offered} of {view.processes}"
+            row = [server.address.shown, name, waitgroup, taken, str(view.waiting)]
+            if unclaimed is not None:
+                row.append(str(unclaimed(services)))
+            rows.append((*row, str(server.overview.clients), ", ".join(services)))
     if rows:
-        terminal.print_table(
-            ("address", "instance", "waitgroup", "taken", "waiting", *(() if unclaimed is None else ("unclaimed",)),
-             "clients", "services"), rows, right=("taken", "waiting", "unclaimed", "clients"),
-        )  # fmt: skip
+        optional = () if unclaimed is None else ("unclaimed",)
+        columns = ("address", "instance", "waitgroup", "taken", "waiting", *optional, "clients", "services")
+        terminal.print_table(columns, rows, right=("taken", "waiting", "unclaimed", "clients"))
     for server in servers:
         if server.overview is None:
             terminal.out.print(Text(visible(f"{server.address.shown}: {server.error}"), style="red"), soft_wrap=True)
@@ -106,18 +103,26 @@ def _show(servers: list[ServerStatus], job: str | None, unclaimed: Unclaimed | N
         terminal.out.print()
         terminal.print_table(
             ("call", "service", "state", "for", "ahead", "turn in", "priority", "client", "instance"),
-            [
-                (
-                    view.job_id, view.service, Text(view.state, style=_STYLES.get(view.state, '')),
-                    measured(view.for_s), "" if view.ahead is None else str(view.ahead), _eta(view),
-                    str(view.priority), view.client, overview.instance_id[:INSTANCE_SHOWN],
-                )
-                for overview, view in calls
-            ],
-            right=("for", "ahead", "turn in", "priority"), whole=("call",),
-        )  # fmt: skip
+            [_call_row(overview, view) for overview, view in calls],
+            right=("for", "ahead", "turn in", "priority"),
+            whole=("call",),
+        )
     if any(server.overview and server.overview.truncated for server in servers):
         terminal.out.print("Not all calls are shown.", style="dim")
+
+
+def _call_row(overview: Overview, view: JobView) -> tuple[str | Text, ...]:
+    return (
+        view.job_id,
+        view.service,
+        Text(view.state, style=_STYLES.get(view.state, "")),
+        measured(view.for_s),
+        "" if view.ahead is None else str(view.ahead),
+        _eta(view),
+        str(view.priority),
+        view.client,
+        overview.instance_id[:INSTANCE_SHOWN],
+    )
 
 
 def _eta(view: JobView) -> str:

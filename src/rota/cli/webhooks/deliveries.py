@@ -95,11 +95,16 @@ def deliveries(  # noqa: PLR0917 - the options of a command
     """List the deliveries of a target or of an event, newest first."""
     page = inputs.run(
         lambda webhooks: webhooks.deliveries(
-            target and unquoted(target), state=state, event_id=event_id and unquoted(event_id), event_type=event_type,
-            cursor=after, limit=limit,
+            target and unquoted(target),
+            state=state,
+            event_id=event_id and unquoted(event_id),
+            event_type=event_type,
+            cursor=after,
+            limit=limit,
         ),
-        dsn, schema,
-    )  # fmt: skip
+        dsn,
+        schema,
+    )
     if as_json:
         output.print_json({"deliveries": page.items, "next": page.next})
     elif page.items:
@@ -191,8 +196,9 @@ def replay(  # noqa: PLR0917 - the options of a command
         lambda webhooks: webhooks.replay_all(
             found, state=state, since=first, until=last, progress=None if as_json else _print_progress
         ),
-        dsn, schema,
-    )  # fmt: skip
+        dsn,
+        schema,
+    )
     text = {0: "No delivery matches.", 1: "1 delivery is queued."}.get(count, f"{count:,} deliveries are queued.")
     output.print_result(text, {"replayed": count}, as_json=as_json)
 

@@ -28,10 +28,11 @@ TargetId = Annotated[str, typer.Argument(help="The target's id, as shown by rota
 SecretFile = Annotated[
     str | None,
     typer.Option(
-        "--secret-file", help="Read the secret from a file, or from standard input with -. Default: generate one.",
+        "--secret-file",
+        help="Read the secret from a file, or from standard input with -. Default: generate one.",
         metavar="FILE",
     ),
-]  # fmt: skip
+]
 Limit = Annotated[int, typer.Option("--limit", min=1, max=1000, help="The page size.", metavar="N")]
 After = Annotated[str | None, typer.Option("--after", help="Show the next page, from this cursor.", metavar="CURSOR")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]

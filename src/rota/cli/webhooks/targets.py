@@ -23,10 +23,12 @@ app = typer.Typer(
 EventTypes = Annotated[
     list[str] | None,
     typer.Option(
-        "--event", "--events", metavar="TYPE",
+        "--event",
+        "--events",
+        metavar="TYPE",
         help="An event type to receive: order.paid, 'order.*' or '*'. May be repeated or comma-separated.",
     ),
-]  # fmt: skip
+]
 Description = Annotated[str | None, typer.Option("--description", help="A note for people.", metavar="TEXT")]
 Owners = Annotated[
     list[str] | None,
@@ -35,10 +37,11 @@ Owners = Annotated[
 HeadersFile = Annotated[
     str | None,
     typer.Option(
-        "--headers-file", metavar="FILE",
+        "--headers-file",
+        metavar="FILE",
         help="Read secret request headers, one 'Name: value' on each line, from a file or from standard input with -.",
     ),
-]  # fmt: skip
+]
 RatePerSecond = Annotated[
     float | None,
     typer.Option("--rate", help="The most requests a second, across all workers. 0 is no limit.", metavar="N"),
@@ -71,11 +74,18 @@ def add(  # noqa: PLR0917 - the options of a command
     secret, headers = inputs.read_secret(secret_file), inputs.read_headers(headers_file)
     added = inputs.run(
         lambda webhooks: webhooks.add(
-            url, event_types=",".join(events or ["*"]), tenant=tenant, secret=secret, description=description or "",
-            owners=_joined(owners) or (), headers=headers, rate_per_second=rate_per_second or 0,
+            url,
+            event_types=",".join(events or ["*"]),
+            tenant=tenant,
+            secret=secret,
+            description=description or "",
+            owners=_joined(owners) or (),
+            headers=headers,
+            rate_per_second=rate_per_second or 0,
         ),
-        dsn, schema,
-    )  # fmt: skip
+        dsn,
+        schema,
+    )
     if as_json:
         output.print_json(added)
         return
@@ -151,11 +161,17 @@ def change(  # noqa: PLR0917 - the options of a command
         raise SettingsError("Nothing to change: give --url, --event, --description, --owner, --headers-file or --rate.")
     changed = inputs.run(
         lambda webhooks: webhooks.update(
-            unquoted(target), url=url, event_types=_joined(events), description=description, owners=_joined(owners),
-            headers=headers, rate_per_second=rate_per_second,
+            unquoted(target),
+            url=url,
+            event_types=_joined(events),
+            description=description,
+            owners=_joined(owners),
+            headers=headers,
+            rate_per_second=rate_per_second,
         ),
-        dsn, schema,
-    )  # fmt: skip
+        dsn,
+        schema,
+    )
     if as_json:
         output.print_json(changed)
     else:

@@ -29,12 +29,27 @@ LOG_SETTINGS: Final = tuple(name for name in DEFAULTS if name.startswith(("worke
 _OF_CELERYS_WORKER: Final = ("worker_", "broker_", "beat_", "event_", "control_", "task_send_sent_event")
 """Celery's own code applies all other settings."""
 _HONOURED: Final = {
-    *LOG_SETTINGS, "worker_hijack_root_logger", "worker_concurrency", "worker_max_tasks_per_child",
-    "worker_max_memory_per_child", "worker_disable_rate_limits", "worker_deduplicate_successful_tasks",
-    "worker_redirect_stdouts", "broker_url", "broker_write_url", "broker_transport", "broker_transport_options",
-    "broker_pool_limit", "broker_pool_acquire_timeout", "beat_schedule", "beat_scheduler", "beat_max_loop_interval",
-    "beat_cron_starting_deadline", "control_exchange", "broker_read_url",
-}  # fmt: skip
+    *LOG_SETTINGS,
+    "worker_hijack_root_logger",
+    "worker_concurrency",
+    "worker_max_tasks_per_child",
+    "worker_max_memory_per_child",
+    "worker_disable_rate_limits",
+    "worker_deduplicate_successful_tasks",
+    "worker_redirect_stdouts",
+    "broker_url",
+    "broker_write_url",
+    "broker_transport",
+    "broker_transport_options",
+    "broker_pool_limit",
+    "broker_pool_acquire_timeout",
+    "beat_schedule",
+    "beat_scheduler",
+    "beat_max_loop_interval",
+    "beat_cron_starting_deadline",
+    "control_exchange",
+    "broker_read_url",
+}
 _OF_OTHER_BROKERS: Final = (
     "worker_detect_quorum_queues",
     "broker_",
@@ -218,10 +233,13 @@ def kind_options(task: Any) -> dict[str, Any]:
     """Returns the options of a task's kind. Celery decides on retries, so Rota's own tries are only for crashes."""
     role = queue_name(default_queue(task))
     options = {
-        "isolation": "process", "at_most_once": not task.acks_late, "timeout_s": hard_limit(task),
-        "rate": _rate(task), "role": role if _OWN_ROLE.fullmatch(role) else "celery",
+        "isolation": "process",
+        "at_most_once": not task.acks_late,
+        "timeout_s": hard_limit(task),
+        "rate": _rate(task),
+        "role": role if _OWN_ROLE.fullmatch(role) else "celery",
         **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
-    }  # fmt: skip
+    }
     if not task.acks_late:
         return options
     return options | {"retry": Fixed(1), "fail_on": Exception if acks_on_timeout(task) else None}

@@ -45,7 +45,12 @@ def dsn_of(params: Mapping[str, Any]) -> str:
     """Returns the URL for these libpq parameters; other keys are left out."""
     given = {name: str(value) for name, value in params.items() if value not in (None, "")}
     user, password, database = (quote(given.get(name, ""), safe="") for name in ("user", "password", "dbname"))
-    credentials = f"{user}:{password}@" if password else f"{user}@" if user else ""
+    if password:
+        credentials = f"{user}:{password}@"
+    elif user:
+        credentials = f"{user}@"
+    else:
+        credentials = ""
     query: dict[str, str] = {name: given[name] for name in OPTIONS if name in given}
     address = given.get("host", "")
     if not address or address.startswith("/") or "," in address:

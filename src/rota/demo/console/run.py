@@ -96,11 +96,21 @@ def _settings(dsn: str, folder: Path, tools: Tools) -> Settings:
     port = free_port()
     url = f"http://127.0.0.1:{port}"
     return Settings(
-        dsn=dsn, log_format="text", stop_grace_s=0, cancel_grace_s=2, ffmpeg=str(tools.ffmpeg),
-        exec_addresses=f"127.0.0.1:{free_port()}", gateway_port=port, gateway_url=url,
-        gateway_token=secrets.token_hex(16), gateway_key=secrets.token_hex(32), objects=f"folder:{folder / 'objects'}",
-        objects_url=f"{url}/objects", runner_gateway=f"ws://127.0.0.1:{port}", webhook_allow_private="127.0.0.1",
-    )  # fmt: skip
+        dsn=dsn,
+        log_format="text",
+        stop_grace_s=0,
+        cancel_grace_s=2,
+        ffmpeg=str(tools.ffmpeg),
+        exec_addresses=f"127.0.0.1:{free_port()}",
+        gateway_port=port,
+        gateway_url=url,
+        gateway_token=secrets.token_hex(16),
+        gateway_key=secrets.token_hex(32),
+        objects=f"folder:{folder / 'objects'}",
+        objects_url=f"{url}/objects",
+        runner_gateway=f"ws://127.0.0.1:{port}",
+        webhook_allow_private="127.0.0.1",
+    )
 
 
 @contextlib.asynccontextmanager

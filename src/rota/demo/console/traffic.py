@@ -30,9 +30,16 @@ class Traffic:
         """Runs until cancelled."""
         await self._enqueue_waiting_jobs()
         activities = {
-            self._order: 1.2, self._shipment: 3, self._upload: 20, self._inventory: 7, self._invoices: 60,
-            self._search_index: 30, self._audio: 40, self._preview: 15, self._return: 25,
-        }  # fmt: skip
+            self._order: 1.2,
+            self._shipment: 3,
+            self._upload: 20,
+            self._inventory: 7,
+            self._invoices: 60,
+            self._search_index: 30,
+            self._audio: 40,
+            self._preview: 15,
+            self._return: 25,
+        }
         async with asyncio.TaskGroup() as group:
             for activity, interval_s in activities.items():
                 group.create_task(self._repeat(activity, interval_s))
@@ -97,11 +104,10 @@ class Traffic:
 
     async def _invoices(self, number: int) -> None:
         app, tenant = self._app, self._tenant()
-        invoices = [
-            app.new("render_invoice", {"invoice": f"{number + 1}-{row:02}", "amounts": [self._price(), self._price()]},
-                    tenant=tenant)
-            for row in range(1, 25)
-        ]  # fmt: skip
+        invoices = []
+        for row in range(1, 25):
+            invoice = {"invoice": f"{number + 1}-{row:02}", "amounts": [self._price(), self._price()]}
+            invoices.append(app.new("render_invoice", invoice, tenant=tenant))
         await app.enqueue_batch(invoices, then=app.new("send_statement", {"run": number + 1}, tenant=tenant))
 
     async def _search_index(self, _number: int) -> None:

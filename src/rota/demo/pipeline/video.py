@@ -81,10 +81,16 @@ class Editor:
         cuts = [f"{source.duration_s * n / PARTS:.3f}" for n in range(1, PARTS)]
         args = [
             "-fflags", "+genpts",  # AVI and MPEG files lack some presentation times, which Matroska needs.
-            *input_args(files.path_from_json(source.path)), "-map", f"0:{source.stream}", "-c", "copy",
-            "-f", "segment", "-segment_format", muxer, "-segment_times", ",".join(cuts),
-            "-segment_time_delta", "0.1", "-reset_timestamps", "1",
-            "-segment_start_number", "1", "-segment_list", file_url(work / "parts.csv"),
+            *input_args(files.path_from_json(source.path)),
+            "-map", f"0:{source.stream}",
+            "-c", "copy",
+            "-f", "segment",
+            "-segment_format", muxer,
+            "-segment_times", ",".join(cuts),
+            "-segment_time_delta", "0.1",
+            "-reset_timestamps", "1",
+            "-segment_start_number", "1",
+            "-segment_list", file_url(work / "parts.csv"),
             file_url(work).replace("%", "%%") + "/part-%d",
         ]  # fmt: skip
         await self._ffmpeg(args, source.duration_s, progress)

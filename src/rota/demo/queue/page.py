@@ -147,7 +147,8 @@ def _card(card: MediaCard, results: DemoPage) -> str:
     error = f'<p class="error">{_text(card.error)}</p>' if card.error else ""
     left = _picture(card) + _waveform(card) + _loudness(card.loudness)
     right = _player(card) + _jobs(card.jobs, results)
-    columns = f'<div class="stack{"" if card.sheet else " only"}">{left}</div>' if left else ""
+    left_class = "stack" if card.sheet else "stack only"
+    columns = f'<div class="{left_class}">{left}</div>' if left else ""
     return (
         f'<article class="card"><h2>{_text(card.name)}</h2>{_chips(card.probe)}{error}'
         f'<div class="halves{"" if left else " alone"}">{columns}<div class="stack">{right}</div></div></article>\n'
@@ -232,7 +233,7 @@ def _jobs(jobs: Sequence[JobLine], results: DemoPage) -> str:
 
 
 def _job(job: JobLine, results: DemoPage) -> str:
-    css_class = "done" if job.state == "done" else "open" if job.state in ("queued", "leased") else "failed"
+    css_class = {"done": "done", "queued": "open", "leased": "open"}.get(job.state, "failed")
     note = f'<tr class="why"><td colspan="5">{_text(job.note)}</td></tr>' if job.note else ""
     tries = f'<span class="again">{job.tries}</span>' if job.tries > 1 else str(job.tries)
     worker = f"{_dot(job.worker, results)}{_text(job.worker)}" if job.worker else "–"

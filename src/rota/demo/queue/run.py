@@ -109,9 +109,13 @@ def _check_input(file: Path) -> Path:
 
 async def _samples(folder: Path, *, tools: Tools, console: Console) -> list[Path]:
     with Progress(
-        TextColumn("Creating sample files"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"), console=console,
-        transient=True, disable=not console.is_terminal,
-    ) as bar:  # fmt: skip
+        TextColumn("Creating sample files"),
+        BarColumn(),
+        TextColumn("{task.percentage:>3.0f} %"),
+        console=console,
+        transient=True,
+        disable=not console.is_terminal,
+    ) as bar:
         task = bar.add_task("samples", total=1.0)
 
         async def report(fraction: float) -> None:
@@ -264,9 +268,14 @@ def _note(row: JobRow, result: Any) -> str | None:
 
 
 def _report(
-    planned: Mapping[JobId, Planned], rows: Sequence[JobRow], *, workers: Mapping[str, str], elapsed_s: float,
-    folder: Path, console: Console,
-) -> None:  # fmt: skip
+    planned: Mapping[JobId, Planned],
+    rows: Sequence[JobRow],
+    *,
+    workers: Mapping[str, str],
+    elapsed_s: float,
+    folder: Path,
+    console: Console,
+) -> None:
     console.print()
     # The jobs were enqueued together, so truncated ids would all look the same.
     ids = console.width >= IDS_WIDTH

@@ -49,10 +49,12 @@ class Deployment:
         """Returns the command for the gateway, which also serves the object store."""
         settings = self.settings
         environ = {
-            "ROTA_DSN": settings.require_dsn(), "ROTA_GATEWAY_TOKEN": settings.gateway_token or "",
-            "ROTA_GATEWAY_KEY": self.key, "ROTA_OBJECTS": settings.objects or "",
+            "ROTA_DSN": settings.require_dsn(),
+            "ROTA_GATEWAY_TOKEN": settings.gateway_token or "",
+            "ROTA_GATEWAY_KEY": self.key,
+            "ROTA_OBJECTS": settings.objects or "",
             "ROTA_OBJECTS_URL": settings.objects_url or "",
-        }  # fmt: skip
+        }
         return self._command("gateway", ["gateway", "--port", self.port], environ)
 
     def pool_runner(self, name: str, credential: str) -> Command:
@@ -68,9 +70,11 @@ class Deployment:
     def runner(self, name: str) -> dict[str, str]:
         """Returns the settings of a runner, which has no database access."""
         return {
-            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.port}", "ROTA_RUNNER_NAME": name,
-            "ROTA_RUNNER_STATE": str(self.folder / name), "ROTA_RUNNER_FLOOR_MIB": "64",
-        }  # fmt: skip
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.port}",
+            "ROTA_RUNNER_NAME": name,
+            "ROTA_RUNNER_STATE": str(self.folder / name),
+            "ROTA_RUNNER_FLOOR_MIB": "64",
+        }
 
     @property
     def port(self) -> str:
@@ -91,9 +95,13 @@ async def deploy(
     with EmbeddedPostgres(folder / "postgres") as server, _log_to(folder / "worker.log"):
         url = f"http://127.0.0.1:{free_port()}"
         settings = Settings(
-            dsn=server.dsn, gateway_url=url, gateway_token=secrets.token_hex(16), gateway_wait_s=TIMEOUT_S,
-            objects=f"folder:{folder / 'objects'}", objects_url=f"{url}/objects",
-        )  # fmt: skip
+            dsn=server.dsn,
+            gateway_url=url,
+            gateway_token=secrets.token_hex(16),
+            gateway_wait_s=TIMEOUT_S,
+            objects=f"folder:{folder / 'objects'}",
+            objects_url=f"{url}/objects",
+        )
         await migrate.up(App(settings=settings).target)
         yield Deployment(folder, settings, secrets.token_hex(32), tools, shared or {})
 
@@ -147,9 +155,15 @@ class Processes:
         path = self._deployment.folder / f"{name}.log"
         with path.open("ab") as log:
             pairing = await asyncio.create_subprocess_exec(
-                *ROTA, "runner", "pair", code, stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log,
+                *ROTA,
+                "runner",
+                "pair",
+                code,
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
                 env={**os.environ, **self._deployment.environ(self._deployment.runner(name))},
-            )  # fmt: skip
+            )
             if await pairing.wait() != 0:
                 raise MediaError(f"The desktop could not be paired. See {path}.")
 

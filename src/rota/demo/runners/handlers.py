@@ -44,10 +44,9 @@ def make_app(settings: Settings) -> App:
             probed = await session.ffprobe(["-v", "error", "-show_format", "-of", "json", "in.mp4"])
             length_s = float(json.loads(probed.stdout)["format"]["duration"])
             pace = ["-re"] if job.slowly else []
-            run = session.ffmpeg(
-                [*pace, "-ss", "1", "-i", "in.mp4", "-t", str(CUT_S), "-vf", "scale=640:-2", "-preset", "veryfast",
-                 "-an", "out.mp4"]
-            )  # fmt: skip
+            cut = ["-ss", "1", "-i", "in.mp4", "-t", str(CUT_S)]
+            encoding = ["-vf", "scale=640:-2", "-preset", "veryfast", "-an"]
+            run = session.ffmpeg([*pace, *cut, *encoding, "out.mp4"])
             async for step in run:
                 ctx.progress(step.fraction, step.detail)
             published = await session.publish(

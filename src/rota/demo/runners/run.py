@@ -148,10 +148,9 @@ class _Scenario:
             took_s = None
             if row.started_at and row.finished_at:
                 took_s = (row.finished_at - row.started_at).total_seconds()
-            lines.append(
-                (target, state(row.state), str(row.tries), str(result.get("key", "")), str(result.get("bytes", "")),
-                 "" if took_s is None else measured(took_s))
-            )  # fmt: skip
+            key, size = str(result.get("key", "")), str(result.get("bytes", ""))
+            took = "" if took_s is None else measured(took_s)
+            lines.append((target, state(row.state), str(row.tries), key, size, took))
         print_table(("target", "state", "tries", "output", "bytes", "last try"), lines)
         leftovers = [key async for key in self._objects.keys("runner-")]
         self._print(f"Leftover staged objects: {len(leftovers)}. Logs of all processes: {self._deployment.folder}")

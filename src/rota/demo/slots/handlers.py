@@ -37,8 +37,10 @@ INPUT: Final = ("-protocol_whitelist", "file", "-format_whitelist", PROBED, "-i"
 MediaType = Literal["video", "audio", "photo"]
 _CONVERSIONS: Final = {"video": ("film", ".mp4"), "audio": ("sound", ".aac"), "photo": ("photo", ".jpg")}
 _PREVIEWS: Final[Mapping[MediaType, tuple[str, dict[str, int]]]] = {
-    "video": ("thumbnail", {}), "audio": ("waveform", {}), "photo": ("photo", {"height": 180}),
-}  # fmt: skip
+    "video": ("thumbnail", {}),
+    "audio": ("waveform", {}),
+    "photo": ("photo", {"height": 180}),
+}
 
 
 async def exec_toml(tools: Tools, *, scratch: Path) -> str:
@@ -153,4 +155,6 @@ async def type_of(source: Path, tools: Tools) -> MediaType:
         MediaError: It is not a media file.
     """
     info = await probe(source, tools=tools)
-    return "photo" if info["still"] else "audio" if info["width"] is None else "video"
+    if info["still"]:
+        return "photo"
+    return "audio" if info["width"] is None else "video"

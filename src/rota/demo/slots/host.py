@@ -35,7 +35,7 @@ async def worker(dsn: str, addresses: str) -> None:
     """Runs jobs until SIGTERM."""
     settings = Settings(
         dsn=dsn, poll_s=0.5, stop_grace_s=5, log_format="text", exec_addresses=addresses, exec_wait_s=600
-    )  # fmt: skip
+    )
     log.setup(settings)
     job_worker = make_app(settings).worker(ends_process=True)
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, job_worker.stop)

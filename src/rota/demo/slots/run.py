@@ -69,6 +69,12 @@ class Killed:
     label: str
 
 
+def _view_for(console: Console | None) -> View:
+    if console is None:
+        return NoView()
+    return LiveView(console) if console.is_terminal else PlainView(console)
+
+
 async def run(files: Sequence[Path], *, folder: Path, console: Console | None, ffmpeg: str | None) -> dict[str, Any]:
     """Runs the demo.
 
@@ -95,7 +101,7 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console | None, f
     types = {source: await type_of(source, tools) for source in sources}
     background, previews = plan(types, results, conversions=CONVERSIONS_MIN)
     (demo_folder / "exec.toml").write_text(await exec_toml(tools, scratch=demo_folder / "scratch"), encoding="utf-8")
-    view: View = NoView() if console is None else (LiveView if console.is_terminal else PlainView)(console)
+    view = _view_for(console)
     with ExitStack() as stack:
         stack.callback(view.close)
         server = stack.enter_context(EmbeddedPostgres(folder / "postgres"))

@@ -98,12 +98,8 @@ class Fleet:
                 self._known.add(view.job_id)
                 plan = self.plan_of(view)
                 if plan is not None:
-                    self.grants.append(
-                        Grant(
-                            view.job_id, plan.label, plan.kind, name, holders.get(job_of(view), ""),
-                            self._waited.get(view.job_id),
-                        )
-                    )  # fmt: skip
+                    holder, waited_s = holders.get(job_of(view), ""), self._waited.get(view.job_id)
+                    self.grants.append(Grant(view.job_id, plan.label, plan.kind, name, holder, waited_s))
 
 
 def job_of(view: JobView) -> str:

@@ -89,11 +89,14 @@ def _servers_table(fleet: Fleet) -> Table:
         first = running[0] if running else None
         plan = fleet.plan_of(first) if first is not None else None
         table.add_row(
-            name, f"{len(running)} of {slots}",
+            name,
+            f"{len(running)} of {slots}",
             Text("") if plan is None else Text(f"{plan.kind} {plan.label}", style=KIND_STYLES.get(plan.kind, "")),
-            "" if first is None else measured(first.for_s), str(waiting), str(overview.clients),
+            "" if first is None else measured(first.for_s),
+            str(waiting),
+            str(overview.clients),
             str(fleet.succeeded(name)),
-        )  # fmt: skip
+        )
     return table
 
 
@@ -104,10 +107,8 @@ def _waiting_table(fleet: Fleet) -> Table:
     for view in waiting[:WAITING_SHOWN]:
         plan = fleet.plan_of(view)
         if plan is not None:
-            table.add_row(
-                Text(plan.kind, style=KIND_STYLES.get(plan.kind, "")), plain(plan.label), str(view.priority),
-                measured(view.for_s),
-            )  # fmt: skip
+            kind = Text(plan.kind, style=KIND_STYLES.get(plan.kind, ""))
+            table.add_row(kind, plain(plan.label), str(view.priority), measured(view.for_s))
     if len(waiting) > WAITING_SHOWN:
         table.add_row(Text(f"and {len(waiting) - WAITING_SHOWN} more", style="dim"), "", "", "")
     return table

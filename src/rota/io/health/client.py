@@ -49,7 +49,9 @@ def parse_address(text: str) -> Address:
         host, port, tls = parts.hostname, parts.port, parts.scheme == "https"
         if host and (port or "://" in text) and parts.scheme in ("http", "https") and "@" not in parts.netloc:
             prefix = quote(re.sub(r"/(healthz|readyz)$", "", parts.path.rstrip("/")), safe="/%")
-            return Address(local_address(host, 0).host, (443 if tls else 80) if port is None else port, tls, prefix)
+            if port is None:
+                port = 443 if tls else 80
+            return Address(local_address(host, 0).host, port, tls, prefix)
     except ValueError:
         pass
     raise SettingsError("Invalid URL: use http://host:port or https://host:port, without a user or a password.")

@@ -114,9 +114,12 @@ class HealthServer:
                 status, text = self._route(request)
                 body = text.encode()
                 headers = [
-                    ("Content-Type", "text/plain; charset=utf-8"), ("Content-Length", str(len(body))),
-                    ("Allow", "GET, HEAD"), ("Cache-Control", "no-store"), ("Connection", "close"),
-                ]  # fmt: skip
+                    ("Content-Type", "text/plain; charset=utf-8"),
+                    ("Content-Length", str(len(body))),
+                    ("Allow", "GET, HEAD"),
+                    ("Cache-Control", "no-store"),
+                    ("Connection", "close"),
+                ]
                 head = http.send(h11.Response(status_code=status, reason=HTTPStatus(status).phrase, headers=headers))
                 writer.write((head or b"") + (b"" if request.method == b"HEAD" else body))
 

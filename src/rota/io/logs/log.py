@@ -27,9 +27,19 @@ from rota.io.logs.redaction import CHARS_MAX, redact, redact_whole, redacted
 from rota.settings import Settings
 
 __all__ = [
-    "CHARS_MAX", "SILENT", "Events", "get_logger", "log_settings", "redact", "redact_whole", "redacted", "setup",
-    "setup_as", "setup_for_program", "show",
-]  # fmt: skip
+    "CHARS_MAX",
+    "SILENT",
+    "Events",
+    "get_logger",
+    "log_settings",
+    "redact",
+    "redact_whole",
+    "redacted",
+    "setup",
+    "setup_as",
+    "setup_for_program",
+    "show",
+]
 
 SILENT: Final = logging.Logger("rota.silent", level=logging.CRITICAL + 1)
 """A logger that discards everything, for libraries whose debug logs would leak secrets. For example, websockets logs

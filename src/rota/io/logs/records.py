@@ -106,7 +106,11 @@ def exc_info_of(given: Any) -> ExcInfo | None:
     """Resolves an `exc_info` argument, which is an exception, a tuple, or true for the current exception."""
     if isinstance(given, tuple) and len(given) == 3 and isinstance(given[1], BaseException):
         return type(given[1]), given[1], given[2]
-    error = given if isinstance(given, BaseException) else sys.exc_info()[1] if given else None
+    error: BaseException | None = None
+    if isinstance(given, BaseException):
+        error = given
+    elif given:
+        error = sys.exc_info()[1]
     return None if error is None else (type(error), error, traceback_of(error))
 
 

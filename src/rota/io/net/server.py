@@ -57,9 +57,15 @@ FRAMES_IN_A_ROW: Final = 64
 """After this many consecutive frames from one client, other clients get a turn."""
 
 _HTTP_NAMES: Final = (
-    "on_message_begin", "on_headers_complete", "timeout_keep_alive_handler", "timeout_keep_alive_task", "transport",
-    "cycle", "connections", "loop",
-)  # fmt: skip
+    "on_message_begin",
+    "on_headers_complete",
+    "timeout_keep_alive_handler",
+    "timeout_keep_alive_task",
+    "transport",
+    "cycle",
+    "connections",
+    "loop",
+)
 
 
 class _DenialFilter(logging.Filter):
@@ -140,9 +146,18 @@ class HttpServer:
         protocol: Any = functools.partial(_IdleLimitProtocol, idle={})
         app = _with_shutdown_response(app)
         config = uvicorn.Config(
-            app, http=protocol, loop="none", lifespan="off", log_config=None, access_log=False, server_header=False,
-            proxy_headers=False, backlog=BACKLOG, timeout_keep_alive=IDLE_AFTER_S, **options,
-        )  # fmt: skip
+            app,
+            http=protocol,
+            loop="none",
+            lifespan="off",
+            log_config=None,
+            access_log=False,
+            server_header=False,
+            proxy_headers=False,
+            backlog=BACKLOG,
+            timeout_keep_alive=IDLE_AFTER_S,
+            **options,
+        )
         try:
             with contextlib.ExitStack() as stack:
                 config.ssl_certfile, config.ssl_keyfile = (

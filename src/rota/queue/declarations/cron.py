@@ -24,8 +24,13 @@ _MONTHS: Final = (
 )  # fmt: skip
 # The values and the names of second, minute, hour, day, month and weekday.
 _FIELDS: Final[Sequence[tuple[range, Sequence[str]]]] = (
-    (range(60), ()), (range(60), ()), (range(24), ()), (range(1, 32), ()), (range(1, 13), _MONTHS), (range(7), _DAYS),
-)  # fmt: skip
+    (range(60), ()),
+    (range(60), ()),
+    (range(24), ()),
+    (range(1, 32), ()),
+    (range(1, 13), _MONTHS),
+    (range(7), _DAYS),
+)
 _RANGE: Final = re.compile(r"(\w{1,3})-(\w{1,3})(?:/([1-9]\d?))?", re.ASCII)
 
 

@@ -33,7 +33,9 @@ class LimitOverride:
 
 def limits_of(worker: int | None, fleet: int | None, rate_count: int | None, rate_s: float | None) -> Override:
     """Converts the values of an override. The window of a rate is one second by default."""
-    return Override(worker, fleet, None if rate_count is None else Rate(rate_count, 1.0 if rate_s is None else rate_s))
+    if rate_count is None:
+        return Override(worker, fleet)
+    return Override(worker, fleet, Rate(rate_count, 1.0 if rate_s is None else rate_s))
 
 
 def describe(limits: Override) -> str:

@@ -30,10 +30,22 @@ def one_job(job: NewJob, *, now: datetime | None = None) -> tuple[Any, ...]:
     """Returns the parameters of enqueue.sql, which are the fields of the job up to `timeout_s`."""
     key = job.dedupe
     return (
-        job.kind, job.payload, job.priority, job.tenant, key and key.key, key and key.word, job.run_after, job.delay_s,
-        job.max_tries, job.trace, job.parent_id and str(job.parent_id), job.batch_id and str(job.batch_id),
-        key and key.window_s, now, job.timeout_s,
-    )  # fmt: skip
+        job.kind,
+        job.payload,
+        job.priority,
+        job.tenant,
+        key and key.key,
+        key and key.word,
+        job.run_after,
+        job.delay_s,
+        job.max_tries,
+        job.trace,
+        job.parent_id and str(job.parent_id),
+        job.batch_id and str(job.batch_id),
+        key and key.window_s,
+        now,
+        job.timeout_s,
+    )
 
 
 def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[Any, ...]:
@@ -65,9 +77,18 @@ def one_finish(
     """Returns the parameters of finish_one.sql."""
     lease, (result, notes) = finish.lease, with_its_notes(finish.result)
     return (
-        str(lease.job_id), lease.epoch, finish.outcome.value, finish.error, result, finish.progress,
-        unless_cancelled, now, None if finish.how is None else finish.how.value, holder, notes,
-    )  # fmt: skip
+        str(lease.job_id),
+        lease.epoch,
+        finish.outcome.value,
+        finish.error,
+        result,
+        finish.progress,
+        unless_cancelled,
+        now,
+        None if finish.how is None else finish.how.value,
+        holder,
+        notes,
+    )
 
 
 def has_outcome_already(error: Exception) -> bool:
@@ -153,9 +174,19 @@ def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
         return []
     ids, kinds, tenants, payloads, priorities, epochs, tries, max_tries, due, created, scopes, *rest = columns
     jobs = map(
-        ClaimedJob, map(Lease, ids, epochs), kinds, tenants, payloads, priorities, tries, max_tries, due, created,
-        map(_SCOPES.__getitem__, scopes), *rest,
-    )  # fmt: skip
+        ClaimedJob,
+        map(Lease, ids, epochs),
+        kinds,
+        tenants,
+        payloads,
+        priorities,
+        tries,
+        max_tries,
+        due,
+        created,
+        map(_SCOPES.__getitem__, scopes),
+        *rest,
+    )
     return list(map(itemgetter(-1), sorted(zip(map(neg, priorities), due, ids, jobs, strict=True))))
 
 

@@ -111,7 +111,10 @@ class SqlSchedules:
         steps = [advance(row, last, now=at) for row, last in zip(rows, last_runs, strict=True)]
         added = iter(await enqueue_many(self._sql, [step.run for step in steps if step.run], conn=conn, now=now))
         await self._sql.fetch(
-            "advance_schedules.sql", [row["address"] for row in held],
-            [step.due_at for step in steps], [step.run_due_at for step in steps],
-            [next(added).id if step.run else None for step in steps], conn=conn,
-        )  # fmt: skip
+            "advance_schedules.sql",
+            [row["address"] for row in held],
+            [step.due_at for step in steps],
+            [step.run_due_at for step in steps],
+            [next(added).id if step.run else None for step in steps],
+            conn=conn,
+        )

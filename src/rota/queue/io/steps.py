@@ -87,28 +87,54 @@ class SqlSteps:
         writes may be stored, and all can be repeated.
         """
         common = [
-            one for one in writes
-            if type(one) is Succeeded and one.tries == 1 and len(one.result) <= _SHORT_RESULT
-            and one.xact is None and one.notes is None and one.missed_turn is None
-        ]  # fmt: skip
+            one
+            for one in writes
+            if type(one) is Succeeded
+            and one.tries == 1
+            and len(one.result) <= _SHORT_RESULT
+            and one.xact is None
+            and one.notes is None
+            and one.missed_turn is None
+        ]
         if common and len({(one.lease.job_id, one.name) for one in common}) == len(writes):
             return await _write_or_reject(self._add, common, now)
         return await self._write_by_type(writes, now)
 
     async def _add(self, writes: Sequence[Succeeded], now: datetime | None) -> list[Step | Rejected]:
         given = [
-            (str(one.lease.job_id), one.lease.epoch, one.name, one.number, one.ran_s, one.result, one.turn,
-             one.after_turn)
+            (
+                str(one.lease.job_id),
+                one.lease.epoch,
+                one.name,
+                one.number,
+                one.ran_s,
+                one.result,
+                one.turn,
+                one.after_turn,
+            )
             for one in writes
-        ]  # fmt: skip
+        ]
         text = msgspec.json.encode(sorted(given)).decode()
         ((at, added),) = await self._sql.fetch("add_steps.sql", text, self._holder, now)
         step, done = StepType.STEP, StepState.DONE
         stored: list[Step | Rejected] = [
-            Step(name, step, done, number, result, 1, None, None, epoch, at - timedelta(0, ran_s), at, turn=turn,
-                 after_turn=after_turn)
+            Step(
+                name,
+                step,
+                done,
+                number,
+                result,
+                1,
+                None,
+                None,
+                epoch,
+                at - timedelta(0, ran_s),
+                at,
+                turn=turn,
+                after_turn=after_turn,
+            )
             for _, epoch, name, number, ran_s, result, turn, after_turn in given
-        ]  # fmt: skip
+        ]
         if len(added) < len(writes):
             known = set(added)
             left = [index for index, one in enumerate(given) if one[0] + one[2] not in known]
@@ -416,9 +442,22 @@ def recorded_step(write: Succeeded | Failed, row: Sequence[Any]) -> Step:
     _, state, number, error_class, error, started_at, ended_at, due_at, *order = row
     result, due_in_s = write.result, None if isinstance(write, Succeeded) else _bounded(write.retry_in_s)
     return Step(
-        write.name, StepType.STEP, _STATES[state], number, result, write.tries, error_class, error, write.lease.epoch,
-        started_at, ended_at, due_at, due_in_s, None, *order,
-    )  # fmt: skip
+        write.name,
+        StepType.STEP,
+        _STATES[state],
+        number,
+        result,
+        write.tries,
+        error_class,
+        error,
+        write.lease.epoch,
+        started_at,
+        ended_at,
+        due_at,
+        due_in_s,
+        None,
+        *order,
+    )
 
 
 def step_from_row(row: Sequence[Any]) -> Step:

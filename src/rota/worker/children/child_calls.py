@@ -107,10 +107,15 @@ def request_message(number: int, call: Call, *, is_timed: bool = False) -> ExecR
             "and pass its Path."
         )
     options: Options = {
-        "env": dict(call.env), "priority": call.priority, "tenant": call.tenant, "timeout_s": call.timeout_s,
-        "wait_s": call.wait_s, "check": call.check, "output": call.output,
+        "env": dict(call.env),
+        "priority": call.priority,
+        "tenant": call.tenant,
+        "timeout_s": call.timeout_s,
+        "wait_s": call.wait_s,
+        "check": call.check,
+        "output": call.output,
         "outputs": {name: str(Path(target).absolute()) for name, target in call.outputs.items()},
-    }  # fmt: skip
+    }
     args = dict(call.args) if isinstance(call.args, Mapping) else list(call.args)
     return ExecRequest(number, call.service, args, data, path, dict(options), inputs, call._attempt, is_timed)
 

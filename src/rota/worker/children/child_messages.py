@@ -322,10 +322,14 @@ def last_frame(ended: RunEnded) -> bytes:
 def _permanent_failure(ended: RunEnded, error: str) -> RunEnded:
     # A success that the handler has already written remains valid.
     return RunEnded(
-        error=cut_text(error), final=True, stop_seen=ended.stop_seen, written=ended.written,
+        error=cut_text(error),
+        final=True,
+        stop_seen=ended.stop_seen,
+        written=ended.written,
         known_committed=ended.known_committed,
-        batch_id=ended.batch_id, timed_out=ended.timed_out,
-    )  # fmt: skip
+        batch_id=ended.batch_id,
+        timed_out=ended.timed_out,
+    )
 
 
 def outcome_message(outcome: HandlerOutcome) -> RunEnded:

@@ -7,7 +7,7 @@ the lease was lost in the meantime. A completion that is blocked, invalid or ref
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractAsyncContextManager, nullcontext
 from random import Random
 from typing import Any, Final, TypeGuard, TypeVar
 
@@ -250,8 +250,11 @@ class Completer:
         try:
             while batch:
                 try:
-                    # A write that may block is always alone in its batch.
-                    async with self._refused_turn if refused else self._keyed if may_block(batch[0]) else nullcontext():
+                    turn: AbstractAsyncContextManager[object] = self._refused_turn
+                    if not refused:
+                        # A write that may block is always alone in its batch.
+                        turn = self._keyed if may_block(batch[0]) else nullcontext()
+                    async with turn:
                         await self._write_once(batch, maybe_written=maybe_written)
                     return
                 except Exception as error:
@@ -276,10 +279,12 @@ class Completer:
                         # The job's work is done, and must not be lost to a fault of the database or a bug.
                         if backoff.failures % 10 == 0:
                             log.error(
-                                "ends of jobs could not be written; trying again", count=self._refused,
-                                job_id=str(batch[0].lease.job_id), error=str(error),
+                                "ends of jobs could not be written; trying again",
+                                count=self._refused,
+                                job_id=str(batch[0].lease.job_id),
+                                error=str(error),
                                 exc_info=not isinstance(error, RotaError),
-                            )  # fmt: skip
+                            )
                         await asyncio.sleep(backoff.next_s())
         finally:
             self._writing -= count

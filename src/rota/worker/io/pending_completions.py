@@ -153,8 +153,10 @@ class PendingCompletions:
             self._recorder.stats.lost(Loss.TAKEN)
         log.warning(
             "job lost its lease to another server; stopped here",
-            job_id=str(lease.job_id), kind=kind, epoch=lease.epoch,
-        )  # fmt: skip
+            job_id=str(lease.job_id),
+            kind=kind,
+            epoch=lease.epoch,
+        )
         ended_at = self._leases.ended_at(lease)
         if ended_at is not None:
             self._overlaps.add(lease, stopped_at=ended_at)

@@ -189,9 +189,11 @@ class PollLoop:
         self._claimer.returned(swept.kind for swept in ended)
         for swept in ended:
             facts = {
-                "job_id": str(swept.lease.job_id), "kind": swept.kind, "epoch": swept.lease.epoch,
+                "job_id": str(swept.lease.job_id),
+                "kind": swept.kind,
+                "epoch": swept.lease.epoch,
                 "holder": swept.holder,
-            }  # fmt: skip
+            }
             if swept.state is State.FAILED:
                 if self._recorder is not None:
                     self._recorder.stats.failed(swept.kind)

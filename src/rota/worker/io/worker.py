@@ -228,10 +228,13 @@ class Worker:
         self._leases = LockedLeaseTable()
         self._lock_file = LockFile(target, self.holder)
         self._claimer = Claimer(
-            self._store, holder=self.holder, holds_expired=self._leases.has_expired, built_in=built_in,
+            self._store,
+            holder=self.holder,
+            holds_expired=self._leases.has_expired,
+            built_in=built_in,
             queues=options.served.queues,
             default_queues={name: handler.kind.queue for name, handler in handlers.items()},
-        )  # fmt: skip
+        )
         self._slots = Slots(
             {name: handler.kind for name, handler in handlers.items()},
             cpus=cpu_count(),
@@ -239,12 +242,18 @@ class Worker:
             budget=budget_of(handlers, options.concurrency, children=cpu_count() if options.process_pool else None),
         )
         server = Server(
-            self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,
+            self.holder,
+            host,
+            os.getpid(),
+            __version__,
+            self._options.role,
+            self._options.settings_digest,
             kinds={name: handler.kind.limit for name, handler in handlers.items() if handler.kind.limit},
-            passes=self._options.passes, settings=self._options.settings,
+            passes=self._options.passes,
+            settings=self._options.settings,
             uncompared_settings=self._options.uncompared_settings,
             limits={name: handler.kind.limits.as_dict() for name, handler in handlers.items() if handler.kind.limits},
-        )  # fmt: skip
+        )
         self._registration = Registration(self._store, server, random=self._random, declared=options.declared)
         self._failure_handlers = FailureHandlers(
             self._store, [handler.kind for handler in handlers.values()], holder=self.holder
@@ -272,10 +281,11 @@ class Worker:
             children=ChildOptions(self._hooks.for_children, options.recycle_children, options.fork),
         )
         self._completer = Completer(
-            self._store, random=self._random,
+            self._store,
+            random=self._random,
             # Two connections are kept for claims, polls and batched completions.
             singles_writers=max(1, self._options.job_pool_size - 2),
-        )  # fmt: skip
+        )
         self._disconnected = False
         self._exec_capacity: Callable[[], ExecCapacity] | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
@@ -324,7 +334,7 @@ class Worker:
             health=self._health,
             random=self._random,
             recorder=self._recorder,
-        )  # fmt: skip
+        )
         self._pending = PendingCompletions(
             handlers,
             claim_loop=self._claim_loop,
@@ -598,10 +608,13 @@ class Worker:
         completer_task = asyncio.create_task(self._completer.run())
         failures = HousekeepingFailures()
         pruner = Pruner(
-            self._store, [handler.kind for handler in self._handlers.values()],
-            keep_s=self._options.keep_s, keep_failed_s=self._options.keep_failed_s, random=self._random,
+            self._store,
+            [handler.kind for handler in self._handlers.values()],
+            keep_s=self._options.keep_s,
+            keep_failed_s=self._options.keep_failed_s,
+            random=self._random,
             failures=failures,
-        )  # fmt: skip
+        )
         close_batches = failures.watching("closing batches", self._poll_loop.close_batches)
         schedules = failures.watching("enqueueing scheduled runs", self._poll_loop.schedules.run)
         claim_task = asyncio.create_task(self._supervised("claim", self._claim_loop.run))
@@ -744,12 +757,18 @@ class Worker:
         }
         concurrency = self._consumer.concurrency if self._consumer else self._slots.budget.size
         return ServerFacts(
-            self._slots.cpus if cpu_bound_kinds else 0, self._slots.cpus_reserved, cpu_bound_kinds,
+            self._slots.cpus if cpu_bound_kinds else 0,
+            self._slots.cpus_reserved,
+            cpu_bound_kinds,
             None if self._exec_capacity is None else self._exec_capacity(),
-            concurrency, tuple(sorted(self._slots.budget.kinds)), self._slots.lent_places, follows_overrides=True,
-            guest_kinds=self._store.served.guests or (), connections=self._connections_max(),
+            concurrency,
+            tuple(sorted(self._slots.budget.kinds)),
+            self._slots.lent_places,
+            follows_overrides=True,
+            guest_kinds=self._store.served.guests or (),
+            connections=self._connections_max(),
             exec_machines=self._options.exec_machines(),
-        )  # fmt: skip
+        )
 
     def _connections_max(self) -> int:
         if self._target.pooler != "none":

@@ -19,10 +19,19 @@ from rota.contrib.celery.consumer import protocol
 from rota.formats.framing import encode_frame
 from rota.io.postgres.statements import Statements
 
-SHARED: Final = frozenset({
-    "add.sql", "get.sql", "get_one.sql", "set.sql", "take_unreported.sql", "prune.sql", "prune_bindings.sql",
-    "bind.sql", "note_old_broker.sql",
-})  # fmt: skip
+SHARED: Final = frozenset(
+    {
+        "add.sql",
+        "get.sql",
+        "get_one.sql",
+        "set.sql",
+        "take_unreported.sql",
+        "prune.sql",
+        "prune_bindings.sql",
+        "bind.sql",
+        "note_old_broker.sql",
+    }
+)
 """The statements for results and housekeeping. Each is safe to repeat."""
 PER_SECOND_MAX: Final = 50
 """More would compete with the sidecar's claims and starts, and are worth a connection."""

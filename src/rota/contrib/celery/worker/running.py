@@ -88,9 +88,14 @@ def _trace(node: Node, request: Any) -> tuple[Any, Any]:
     request.on_accepted(os.getpid(), time.monotonic())
     with denied_join_result(), _soft_timeout(request):
         value, info, runtime_s, text = trace.trace_task(
-            request.task, request.id, request.args, request.kwargs, request.request_dict,
-            app=node.app, hostname=node.hostname,
-        )  # fmt: skip
+            request.task,
+            request.id,
+            request.args,
+            request.kwargs,
+            request.request_dict,
+            app=node.app,
+            hostname=node.hostname,
+        )
     if info is None and getattr(value, "internal", None) is True and text is None:
         raise RuntimeError(f"Celery could not start the task: {value.exception!r}")
     request.on_success((0, text, runtime_s) if info is None else (1, value, runtime_s))

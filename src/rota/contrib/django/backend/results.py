@@ -85,10 +85,15 @@ def running_result(route: Route, job: ClaimedJob, arguments: Arguments, *, app: 
     counted, now = [one for one in _earlier_tries(app, job) if one.ended not in UNCOUNTED], timezone.now()
     holders = [*(one.holder for one in counted), holder]
     return new_result(
-        task_of(route, arguments, priority=job.priority), job.id, arguments, status=TaskResultStatus.RUNNING,
-        started_at=counted[0].started_at if counted else now, last_attempted_at=now, errors=_errors(counted),
+        task_of(route, arguments, priority=job.priority),
+        job.id,
+        arguments,
+        status=TaskResultStatus.RUNNING,
+        started_at=counted[0].started_at if counted else now,
+        last_attempted_at=now,
+        errors=_errors(counted),
         worker_ids=[""] * (job.tries - len(holders)) + holders,
-    )  # fmt: skip
+    )
 
 
 def _errors(tries: Sequence[Try]) -> list[Any]:
@@ -113,22 +118,31 @@ def stored_result(route: Route, job: JobRow, tries: Sequence[Try]) -> Any:
     elif job.state not in _STATUS and not errors:
         errors.append(error_of(_FAILED, job.last_error))
     result = new_result(
-        task_of(route, arguments, priority=job.priority), job.id, arguments,
+        task_of(route, arguments, priority=job.priority),
+        job.id,
+        arguments,
         status=_STATUS.get(job.state, TaskResultStatus.FAILED),
-        started_at=starts[0][1] if starts else None, last_attempted_at=starts[-1][1] if starts else None,
-        finished_at=job.finished_at, errors=errors,
+        started_at=starts[0][1] if starts else None,
+        last_attempted_at=starts[-1][1] if starts else None,
+        finished_at=job.finished_at,
+        errors=errors,
         # Only the latest tries are stored.
         worker_ids=[""] * (job.tries - len(starts)) + [holder for holder, _ in starts],
-    )  # fmt: skip
+    )
     return with_return_value(result, None if job.result is None else json_values(noted(job.result, job._result_notes)))
 
 
 def new_result(task: Any, job_id: JobId, arguments: Arguments, **fields: Any) -> Any:
     """Returns a `TaskResult`. The fields that are not given are those of a task that has not started."""
     unstarted = {
-        "status": TaskResultStatus.READY, "started_at": None, "last_attempted_at": None, "finished_at": None,
-        "errors": [], "worker_ids": [], "backend": task.backend,
-    }  # fmt: skip
+        "status": TaskResultStatus.READY,
+        "started_at": None,
+        "last_attempted_at": None,
+        "finished_at": None,
+        "errors": [],
+        "worker_ids": [],
+        "backend": task.backend,
+    }
     # The ID has the time that `enqueue` knows too. The job's `created_at` is the start of the caller's transaction.
     fields["enqueued_at"] = time_of(job_id)
     fields = {name: _in_django(value) if isinstance(value, datetime) else value for name, value in fields.items()}

@@ -15,9 +15,14 @@ from rota.io.process.forks.live_objects import instances_of
 
 _BUFFERED: Final = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 _CLOSED_AT_EXIT: Final = {
-    "zipfile": "ZipFile", "tarfile": "TarFile", "gzip": "GzipFile", "bz2": "BZ2File", "lzma": "LZMAFile",
-    "compression.zstd": "ZstdFile", "tempfile": "_TemporaryFileWrapper",
-}  # fmt: skip
+    "zipfile": "ZipFile",
+    "tarfile": "TarFile",
+    "gzip": "GzipFile",
+    "bz2": "BZ2File",
+    "lzma": "LZMAFile",
+    "compression.zstd": "ZstdFile",
+    "tempfile": "_TemporaryFileWrapper",
+}
 """The classes of files that only `close` completes or deletes, by module. An archive precedes its compression."""
 _C_FLUSH: Final = ctypes.CDLL(None).fflush
 

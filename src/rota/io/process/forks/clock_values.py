@@ -32,8 +32,10 @@ def find(modules: Collection[ModuleType], *, since: float) -> str | None:
     pattern = re.compile("|".join(stamps))
     pending = deque(
         (f"{module.__name__}.{name}", value, 0)
-        for module in modules for name, value in list(vars(module).items()) if not name.startswith("__")
-    )  # fmt: skip
+        for module in modules
+        for name, value in list(vars(module).items())
+        if not name.startswith("__")
+    )
     own, seen = {module.__name__ for module in modules}, set[int]()
     while pending:
         name, value, depth = pending.popleft()

@@ -31,15 +31,19 @@ def start(first: str, *, trusted: Sequence[str]) -> Callable[[], str | None]:
     """
     skipped = {*sys.stdlib_module_names, *trusted, "rota", "__main__"}
     names = sorted(
-        name for name, module in list(sys.modules.items())
+        name
+        for name, module in list(sys.modules.items())
         if name.partition(".")[0] not in skipped and type(module) is ModuleType and "__file__" in vars(module)
-    )  # fmt: skip
+    )
     request = json.dumps({"modules": [first, *names], "argv": sys.argv})
     try:
         process = subprocess.Popen(  # noqa: S603 - this interpreter
             [sys.executable, "-c", _PROGRAM, request, *map(str, sys.path)],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
-        )  # fmt: skip
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            text=True,
+        )
     except OSError:
         return lambda: UNOBSERVED
 

@@ -234,9 +234,14 @@ class _CommandLoop:
             # descriptors, because they are all close-on-exec.
             with _data_limit(run.data_bytes_max) as lock_limit:
                 pid = os.posix_spawnp(
-                    run.argv[0], run.argv, run.env, file_actions=actions, setsigdef=SIGNALS, setsigmask=self._mask,
+                    run.argv[0],
+                    run.argv,
+                    run.env,
+                    file_actions=actions,
+                    setsigdef=SIGNALS,
+                    setsigmask=self._mask,
                     **self._session_option,
-                )  # fmt: skip
+                )
                 lock_limit(pid)
         except (OSError, ValueError) as error:
             if pipes is not None:

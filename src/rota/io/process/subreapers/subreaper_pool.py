@@ -310,8 +310,10 @@ class SubreaperPool:
         with theirs:
             self._fork_server = subprocess.Popen(  # noqa: S603 - our own program
                 [sys.executable, "-P", "-c", _PROGRAM, str(PACKAGE), str(theirs.fileno())],
-                pass_fds=(theirs.fileno(),), start_new_session=True, stdin=subprocess.DEVNULL,
-            )  # fmt: skip
+                pass_fds=(theirs.fileno(),),
+                start_new_session=True,
+                stdin=subprocess.DEVNULL,
+            )
         return ours
 
 

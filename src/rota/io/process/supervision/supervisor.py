@@ -393,9 +393,15 @@ class ProcessTree:
         with contextlib.ExitStack() as stack:
             output = None if command.log is None else stack.enter_context(command.log.open("ab"))
             return await asyncio.create_subprocess_exec(
-                *argv, env={**os.environ, **command.environ}, stdin=asyncio.subprocess.DEVNULL, stdout=output,
-                stderr=output, pass_fds=passed, start_new_session=True, preexec_fn=die_with_parent,
-            )  # fmt: skip
+                *argv,
+                env={**os.environ, **command.environ},
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                pass_fds=passed,
+                start_new_session=True,
+                preexec_fn=die_with_parent,
+            )
 
     async def _wait(self, child: Child) -> int:
         ended = asyncio.create_task(child.wait())

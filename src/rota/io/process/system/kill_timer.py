@@ -31,18 +31,24 @@ class _Event(ctypes.Structure):
     """`struct sigevent`, which has 64 bytes."""
 
     _fields_ = (
-        ("value", ctypes.c_void_p), ("number", ctypes.c_int), ("notify", ctypes.c_int),
-        ("thread", ctypes.c_int), ("rest", ctypes.c_char * 44),
-    )  # fmt: skip
+        ("value", ctypes.c_void_p),
+        ("number", ctypes.c_int),
+        ("notify", ctypes.c_int),
+        ("thread", ctypes.c_int),
+        ("rest", ctypes.c_char * 44),
+    )
 
 
 class _Call(ctypes.Structure):
     """`struct sigevent` for SIGEV_THREAD: the C library calls `function(value)` in a new thread."""
 
     _fields_ = (
-        ("value", ctypes.c_void_p), ("number", ctypes.c_int), ("notify", ctypes.c_int),
-        ("function", ctypes.c_void_p), ("rest", ctypes.c_char * 48),
-    )  # fmt: skip
+        ("value", ctypes.c_void_p),
+        ("number", ctypes.c_int),
+        ("notify", ctypes.c_int),
+        ("function", ctypes.c_void_p),
+        ("rest", ctypes.c_char * 48),
+    )
 
 
 class KillTimer:

@@ -275,8 +275,13 @@ def _refusal(
     if state not in states or (as_of is not None and row["finished_at"] is not None and row["finished_at"] > as_of):
         return ActionOutcome.STATE_CHANGED
     job = Subject(
-        state, for_runner=row["for_runner"], built_in=is_built_in(row["kind"]),
-        periodic=is_periodic(row["kind"], row["dedupe_key"]), due=row["due"], may_still_run=row["may_still_run"],
-        batch_open=row["batch_open"], waiting=row["parked"] or outlasts_run_now(waits),
-    )  # fmt: skip
+        state,
+        for_runner=row["for_runner"],
+        built_in=is_built_in(row["kind"]),
+        periodic=is_periodic(row["kind"], row["dedupe_key"]),
+        due=row["due"],
+        may_still_run=row["may_still_run"],
+        batch_open=row["batch_open"],
+        waiting=row["parked"] or outlasts_run_now(waits),
+    )
     return refusal(action, job, actor=actor)

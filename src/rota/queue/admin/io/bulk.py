@@ -111,9 +111,18 @@ class BulkActions:
         preview = await self.preview(action, wanted, actor=actor, as_of=as_of)
         is_hidden = bool(to_queue or wanted.queues or wanted.metadata)
         (row,) = await self._sql.fetch(
-            "start_bulk.sql", action.value, json.dumps(wanted.plain()), preview.as_of, actor.tenant,
-            cut_text(actor.name), preview.count, preview.exact, KEEP_S, to_queue, is_hidden,
-        )  # fmt: skip
+            "start_bulk.sql",
+            action.value,
+            json.dumps(wanted.plain()),
+            preview.as_of,
+            actor.tenant,
+            cut_text(actor.name),
+            preview.count,
+            preview.exact,
+            KEEP_S,
+            to_queue,
+            is_hidden,
+        )
         return bulk_from_row(row)
 
     async def get(self, bulk_id: UUID, *, actor: Actor) -> BulkAction | None:

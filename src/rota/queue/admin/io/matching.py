@@ -95,9 +95,16 @@ class MatchingJobs:
     ) -> list[ActionResult]:
         """Applies an action to a chunk, and returns the results that count."""
         results = await self._actions.apply_in(
-            transaction, action, chunk.ids, actor=self._actor, states=self._selected.states,
-            as_of=self._selected.as_of, reason=reason, to_queue=to_queue, choice=choice,
-        )  # fmt: skip
+            transaction,
+            action,
+            chunk.ids,
+            actor=self._actor,
+            states=self._selected.states,
+            as_of=self._selected.as_of,
+            reason=reason,
+            to_queue=to_queue,
+            choice=choice,
+        )
         # An early job that was left unchanged still matches, and is reported in its turn.
         moved = (ActionOutcome.RETRIED, ActionOutcome.CANCELLED_AGAIN)
         return [result for result in results if result.outcome in moved or not chunk.is_early]

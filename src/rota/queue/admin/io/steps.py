@@ -46,11 +46,16 @@ def related_from_rows(rows: Sequence[Any], waits: Mapping[JobId, Sequence[Waitin
         counts = json.loads(listed[0]["counts"])
         jobs = [
             RelatedJob(
-                row["id"], row["kind"], State(row["state"]), row["exists"], row["step"], waits.get(row["id"], ()),
+                row["id"],
+                row["kind"],
+                State(row["state"]),
+                row["exists"],
+                row["step"],
+                waits.get(row["id"], ()),
                 row["error"],
             )
             for row in listed
-        ]  # fmt: skip
+        ]
         by_state = {state: counts[state] for state in State if state in counts}
         groups[relation].append(RelatedGroup(jobs, by_state, listed[0]["exact"], name))
     parent, children, predecessors, dependents = (

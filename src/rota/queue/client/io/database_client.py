@@ -47,7 +47,12 @@ class DatabaseClient:
 
                 self._embedded = EmbeddedPostgres(path_of(dsn.removeprefix(EMBEDDED)))
             dsn = self._embedded.start()
-        listen_dsn = None if test_dsn else settings.listen_dsn if name is None else settings.listen_dsns.get(name)
+        if test_dsn:
+            listen_dsn = None
+        elif name is None:
+            listen_dsn = settings.listen_dsn
+        else:
+            listen_dsn = settings.listen_dsns.get(name)
         return Target(dsn, schema=settings.schema, pooler=settings.pooler, listen_dsn=listen_dsn, name=name)
 
     async def pool(self) -> Database:

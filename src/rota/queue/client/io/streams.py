@@ -123,9 +123,13 @@ class StreamReaders:
 
     def _listen(self) -> asyncio.Task[None]:
         listener = Listener(
-            self._target, on_payload=self._notified, connected=lambda: self._wake(self._waiting()),
-            random=SystemRandom(), on=f"{self._target.schema}_streams", announces=True,
-        )  # fmt: skip
+            self._target,
+            on_payload=self._notified,
+            connected=lambda: self._wake(self._waiting()),
+            random=SystemRandom(),
+            on=f"{self._target.schema}_streams",
+            announces=True,
+        )
         task = asyncio.create_task(listener.run())
         self._listeners.add(task)
         task.add_done_callback(self._listeners.discard)

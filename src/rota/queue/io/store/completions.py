@@ -283,10 +283,8 @@ class Completions(Enqueueing, Fleet):
             The jobs that were refunded. Repeating the call does not refund a job twice.
         """
         ordered = sorted(leases)
-        rows = await self._sql.fetch(
-            "unstart.sql", [lease.job_id for lease in ordered], [lease.epoch for lease in ordered], per_s,
-            self.holder,
-        )  # fmt: skip
+        ids, epochs = [lease.job_id for lease in ordered], [lease.epoch for lease in ordered]
+        rows = await self._sql.fetch("unstart.sql", ids, epochs, per_s, self.holder)
         return [JobId(row["id"]) for row in rows]
 
     async def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
@@ -296,11 +294,21 @@ class Completions(Enqueueing, Fleet):
             await self.unstart((one.lease for one in ordered if one.unstart_s == per_s), per_s=per_s)
         requeues = [
             Requeue(
-                one.lease, False, one.wait_s, one.reason, one.progress, one.keyed, False, one.how, one.failure,
-                one.waits_for, progress_step=one.progress_step, end_reason=one.end_reason,
+                one.lease,
+                False,
+                one.wait_s,
+                one.reason,
+                one.progress,
+                one.keyed,
+                False,
+                one.how,
+                one.failure,
+                one.waits_for,
+                progress_step=one.progress_step,
+                end_reason=one.end_reason,
             )
             for one in ordered
-        ]  # fmt: skip
+        ]
         return await self._requeue(requeues, now=now)
 
     async def _requeue(self, requeues: Sequence[Requeue], *, now: datetime | None) -> dict[JobId, State]:
@@ -530,7 +538,17 @@ def _as_requeue(finish: Finish) -> Requeue:
     """Converts a completion that queues its job again."""
     again = finish.outcome is Outcome.AGAIN
     return Requeue(
-        finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how,
-        failure_to_store(finish), is_first=finish.first_try_wait_s is not None, queue=finish.queue,
-        payload=finish.payload, progress_step=finish.progress_step,
-    )  # fmt: skip
+        finish.lease,
+        True,
+        finish.wait_s,
+        finish.error,
+        finish.progress,
+        finish.keyed,
+        again,
+        finish.how,
+        failure_to_store(finish),
+        is_first=finish.first_try_wait_s is not None,
+        queue=finish.queue,
+        payload=finish.payload,
+        progress_step=finish.progress_step,
+    )

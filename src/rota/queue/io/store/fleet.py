@@ -40,14 +40,25 @@ class Fleet(StorePart):
             The database's current time.
         """
         rows = await self._sql.fetch(
-            "serve.sql", server.holder, server.host, server.pid, server.version, server.role, server.settings_digest,
-            json.dumps(dict(server.kinds)), json.dumps(dict(running)),
-            json.dumps({name: asdict(declared) for name, declared in server.passes.items()}), draining,
-            json.dumps(dict(server.limits)), stale_s, encode_facts(facts),
-            json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}), now,
+            "serve.sql",
+            server.holder,
+            server.host,
+            server.pid,
+            server.version,
+            server.role,
+            server.settings_digest,
+            json.dumps(dict(server.kinds)),
+            json.dumps(dict(running)),
+            json.dumps({name: asdict(declared) for name, declared in server.passes.items()}),
+            draining,
+            json.dumps(dict(server.limits)),
+            stale_s,
+            encode_facts(facts),
+            json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}),
+            now,
             None if server.settings is None else json.dumps(dict(server.settings)),
             list(server.uncompared_settings),
-        )  # fmt: skip
+        )
         seen_at: datetime = rows[0]["seen_at"]
         return seen_at
 
@@ -94,10 +105,18 @@ class Fleet(StorePart):
     async def put_pass(self, put: PutPeriodic, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
         """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
         rows = await self._sql.fetch(
-            "put_pass.sql", put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra,
-            put.seen.schedule if put.seen else None, put.seen.due_at if put.seen else None, now,
-            put.declared.expires_s, conn=conn,
-        )  # fmt: skip
+            "put_pass.sql",
+            put.name,
+            put.declared.schedule,
+            put.declared.priority,
+            put.due_at,
+            put.extra,
+            put.seen.schedule if put.seen else None,
+            put.seen.due_at if put.seen else None,
+            now,
+            put.declared.expires_s,
+            conn=conn,
+        )
         return bool(rows)
 
     async def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:

@@ -64,9 +64,17 @@ class WakeUps(StorePart):
         cancels = tuple(JobId(job_id) for job_id in row["cancels"])
         overrides = {kind: Override.from_dict(values) for kind, values in json.loads(row["overrides"] or "{}").items()}
         return Poll(
-            row["next_due_s"], row["expired"], cancels, urgent, tuple(row["paused"]), row["webhooks"], overrides,
-            row["conditions_due_s"], row["schedule_due_s"], row["delayed"],
-        )  # fmt: skip
+            row["next_due_s"],
+            row["expired"],
+            cancels,
+            urgent,
+            tuple(row["paused"]),
+            row["webhooks"],
+            overrides,
+            row["conditions_due_s"],
+            row["schedule_due_s"],
+            row["delayed"],
+        )
 
     async def _place_delayed(self, *, limit: int) -> list[str]:
         """Gives Celery's delayed tasks that are due the place of their send. Returns the kind of each."""

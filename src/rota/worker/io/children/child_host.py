@@ -151,11 +151,15 @@ class ChildHost(Host):
         """Adds to a job's final message what the handler did through its context."""
         written = self.written or Written()
         return structs.replace(
-            report, stop_seen=self.stop_seen, follow_ups=tuple(self.follow_ups), written=self.written is not None,
-            known_committed=written.known_committed, batch_id=written.batch_id,
+            report,
+            stop_seen=self.stop_seen,
+            follow_ups=tuple(self.follow_ups),
+            written=self.written is not None,
+            known_committed=written.known_committed,
+            batch_id=written.batch_id,
             timed_out=self.timeout is not None and self.timeout.exceeded,
             aftermath=None if self.steps is None else self.steps.aftermath,
-        )  # fmt: skip
+        )
 
     def must_stop(self) -> bool:
         """Returns whether the worker has asked the job to stop.

@@ -66,11 +66,18 @@ async def _run_once(run: JobRun, pool: ProcessPool, *, replays_steps: bool) -> R
         job = run.job if run.span is None else _in_span(run.job, run.span)
         kind = run.handler.kind
         request = Run(
-            target, job, deadline=run.held.deadline, schema=run.schema, holder=run.holder,
-            time_limit=None if run.timeout is None else run.timeout.limit, replays_steps=replays_steps,
-            app=run.handler.registry.fingerprint, compensates=kind.compensate, step_threads=kind.step_threads,
+            target,
+            job,
+            deadline=run.held.deadline,
+            schema=run.schema,
+            holder=run.holder,
+            time_limit=None if run.timeout is None else run.timeout.limit,
+            replays_steps=replays_steps,
+            app=run.handler.registry.fingerprint,
+            compensates=kind.compensate,
+            step_threads=kind.step_threads,
             error_rules=error_rules(kind.retry_on, kind.fail_on) if kind.fail_on or kind.retry_on is not None else None,
-        )  # fmt: skip
+        )
         child.start_run(request)
         while True:
             for message in await child.messages():

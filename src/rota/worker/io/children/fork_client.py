@@ -296,7 +296,9 @@ def _spawn() -> ServerProcess:
         on_error.enter_context(ours)
         process = subprocess.Popen(  # noqa: S603 - this interpreter
             child_launcher.command(SERVER_MODULE, theirs.fileno(), os.getpid()),
-            pass_fds=[theirs.fileno()], start_new_session=True, stdin=subprocess.DEVNULL,
-        )  # fmt: skip
+            pass_fds=[theirs.fileno()],
+            start_new_session=True,
+            stdin=subprocess.DEVNULL,
+        )
         on_error.pop_all()
     return ServerProcess(process.pid, ours, process.wait)

@@ -196,7 +196,7 @@ class JobRun(Host):
         "stop_requested",
         "used_task",
         "worker_steps",
-    )  # fmt: skip
+    )
 
     def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, services: WorkerServices) -> None:
         self.job = job

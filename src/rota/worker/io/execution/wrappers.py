@@ -123,9 +123,14 @@ class _Wrapper:
         is_renamed = any(own.name != p.name for own, p in zip(self.named, parameters, strict=False))
         by_position = is_renamed or not self.kwargs or (self.indexes_args and not self.keys)
         return CallShape(
-            inspect.Signature(sorted(parameters, key=lambda p: p.kind)), optional, converted, aliases,
-            inner.keywords | keywords, inner.by_position or by_position, raw,
-        )  # fmt: skip
+            inspect.Signature(sorted(parameters, key=lambda p: p.kind)),
+            optional,
+            converted,
+            aliases,
+            inner.keywords | keywords,
+            inner.by_position or by_position,
+            raw,
+        )
 
     def _passed(self, inner: CallShape) -> tuple[dict[str, str], bool]:
         """Returns what the wrapper passes for each parameter, and whether it leaves all the others to its caller."""
@@ -192,12 +197,16 @@ def _key_use(node: ast.AST, kwargs: str | None) -> tuple[str | None, str] | None
     """Returns the key of `kwargs` that an expression uses, if it is a constant, and `read`, `write` or `pop`."""
     key: ast.AST
     match node:
+        case ast.Subscript(ast.Name(name), key, ast.Load()):
+            use = "read"
         case ast.Subscript(ast.Name(name), key, context):
-            use = "read" if isinstance(context, ast.Load) else "write" if isinstance(context, ast.Store) else "pop"
+            use = "write" if isinstance(context, ast.Store) else "pop"
         case ast.Compare(key, [ast.In() | ast.NotIn()], [ast.Name(name)]):
             use = "read"
         case ast.Call(ast.Attribute(ast.Name(name), "get" | "pop" | "setdefault" | "update" as method), args):
             key, use = args[0] if args else node, {"get": "read", "pop": "pop"}.get(method, "write")
         case _:
             return None
-    return (str(key.value) if isinstance(key, ast.Constant) else None, use) if name == kwargs else None
+    if name != kwargs:
+        return None
+    return str(key.value) if isinstance(key, ast.Constant) else None, use

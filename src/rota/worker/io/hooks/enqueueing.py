@@ -128,11 +128,15 @@ def _pending(job: NewJob) -> PendingJob:
     rate = Rate(values["key_rate_count"], values["key_rate_s"]) if "key_rate_s" in values else None
     key, concurrency = values.get("limit_key"), values.get("key_concurrency")
     return PendingJob(
-        job.kind, json.loads(job.payload), dedupe=job.dedupe, delay_s=None if debounced else job.delay_s,
-        metadata=job_metadata.metadata_of(job.trace), expires=values.get("expires_at") or values.get("expires_s"),
+        job.kind,
+        json.loads(job.payload),
+        dedupe=job.dedupe,
+        delay_s=None if debounced else job.delay_s,
+        metadata=job_metadata.metadata_of(job.trace),
+        expires=values.get("expires_at") or values.get("expires_s"),
         key_limit=KeyLimit(key, concurrency=concurrency, rate=rate) if key else None,
         **{name: values[name] for name in values.keys() & _OPTIONS - {"delay_s"}},
-    )  # fmt: skip
+    )
 
 
 def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
@@ -143,10 +147,12 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
             raise EnqueueError(f"Invalid kind={pending.kind!r}: use the task's name.")
         payload_type = None if same_payload else registry.payload_type(pending.kind)
         changed = build_job(
-            KindRules(pending.kind, lambda: payload_type), None if same_payload else pending.payload,
-            parent=job.parent_id, trace=job_metadata.with_metadata(job.trace, pending.metadata),
+            KindRules(pending.kind, lambda: payload_type),
+            None if same_payload else pending.payload,
+            parent=job.parent_id,
+            trace=job_metadata.with_metadata(job.trace, pending.metadata),
             **{name: getattr(pending, name) for name in _OPTIONS},
-        )  # fmt: skip
+        )
     except EnqueueError as error:
         error.add_note(f"An enqueue middleware made this change to a job of task {job.kind!r}.")
         raise
@@ -154,6 +160,8 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     text = noted(job.payload if same_payload else changed.payload, job._payload_notes or changed._payload_notes)
     changed = with_merge_rules(with_payload(changed, text), registry.payload_type(changed.kind), pending.payload)
     return structs.replace(
-        with_tenant(changed, None), batch_id=job.batch_id,
-        _tenant_from=job._tenant_from if changed.tenant == job.tenant else None, _execution_id=job._execution_id,
-    )  # fmt: skip
+        with_tenant(changed, None),
+        batch_id=job.batch_id,
+        _tenant_from=job._tenant_from if changed.tenant == job.tenant else None,
+        _execution_id=job._execution_id,
+    )

@@ -356,8 +356,9 @@ class HeartbeatThread:
         left, reporting = ends_at - lease_clock(), None
         log.critical(
             "a job could not be stopped before its lease ends; this process ends",
-            job_id=str(lease.job_id), given_back=len(final.releases),
-        )  # fmt: skip
+            job_id=str(lease.job_id),
+            given_back=len(final.releases),
+        )
         try:
             async with asyncio.timeout(max(0.0, left * FINAL_WRITES_SHARE)):
                 states = await write_final(store, final)

@@ -92,8 +92,10 @@ class OverlapReporter:
                     if self._overlapped is not None:
                         self._overlapped(overlap_s)
                     log.error(
-                        "a run went on beside another of its job", job_id=str(lease.job_id), epoch=lease.epoch,
+                        "a run went on beside another of its job",
+                        job_id=str(lease.job_id),
+                        epoch=lease.epoch,
                         overlap_s=round(overlap_s, 3),
-                    )  # fmt: skip
+                    )
         given_up = lease_clock() - GIVE_UP_S
         self._pending = {lease: stopped_at for lease, stopped_at in self._pending.items() if stopped_at > given_up}

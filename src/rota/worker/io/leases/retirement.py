@@ -63,8 +63,10 @@ class Retirement:
         stuck, first = self._jobs()
         log.error(
             "a thread did not stop; this process ends after its other jobs",
-            job_ids=[str(lease.job_id) for lease in stuck], jobs=len(first), at_most_s=DRAIN_S,
-        )  # fmt: skip
+            job_ids=[str(lease.job_id) for lease in stuck],
+            jobs=len(first),
+            at_most_s=DRAIN_S,
+        )
         others = first
         while stuck:
             self._checked_at = now = lease_clock()

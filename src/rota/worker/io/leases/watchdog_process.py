@@ -277,8 +277,9 @@ class GiveBack:
             with contextlib.suppress(OSError):
                 self._process = subprocess.Popen(  # noqa: S603 - our own interpreter
                     [sys.executable, "-I", "-c", PROGRAM, *self._config["path"]],
-                    stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-                )  # fmt: skip
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.DEVNULL,
+                )
 
     def run(self, *, suspects: set[str], apart: list[str]) -> None:
         """Gives back all jobs but the suspects and those in child processes. If that fails, the leases expire."""

@@ -207,10 +207,25 @@ class Context(StepCalls):
         if self._host.steps is not None:
             self._host.steps.check_outside_step("enqueue")
         job = self._new_job(
-            kind, payload, child=child, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
-            delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
-            metadata=metadata, queue=queue, expires=expires, order_key=order_key, key_limit=key_limit,
-        )  # fmt: skip
+            kind,
+            payload,
+            child=child,
+            priority=priority,
+            tenant=tenant,
+            dedupe=dedupe,
+            run_after=run_after,
+            delay_s=delay_s,
+            max_tries=max_tries,
+            timeout_s=timeout_s,
+            parent=parent,
+            after=after,
+            if_failed=if_failed,
+            metadata=metadata,
+            queue=queue,
+            expires=expires,
+            order_key=order_key,
+            key_limit=key_limit,
+        )
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(
                 f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
@@ -548,9 +563,14 @@ class Context(StepCalls):
         if not hasattr(self, "_owners"):
             self._owners = RunOwners(self.job.lease.epoch, lambda: self._host.steps, self._start_steps)
         return enter_workspace(
-            self._host.sessions(), request, project=project, template=template, template_version=template_version,
-            keep_journal=True, owners=self._owners,
-        )  # fmt: skip
+            self._host.sessions(),
+            request,
+            project=project,
+            template=template,
+            template_version=template_version,
+            keep_journal=True,
+            owners=self._owners,
+        )
 
     def _session_request(
         self, job_type: str, target: Target | None, tenant: str | None, options: Mapping[str, Any]
@@ -574,9 +594,14 @@ class Context(StepCalls):
         defaults["log_wait"] = lambda reason: self.log.warning("session waits for a runner", reason=reason)
         defaults["log_short_sound"] = lambda reason: host.warn(job, Mistake.SHORT_SOUND, reason, None)
         return session_request(
-            job_type, target, tenant or job.tenant, execution_id=str(job.id), iteration=iteration,
-            moved=lambda: _ignore(host.progressed(None)), **{**defaults, **options, **host.session_fields()},
-        )  # fmt: skip
+            job_type,
+            target,
+            tenant or job.tenant,
+            execution_id=str(job.id),
+            iteration=iteration,
+            moved=lambda: _ignore(host.progressed(None)),
+            **{**defaults, **options, **host.session_fields()},
+        )
 
     def _call(self, service: str, args: Args, stdin: Stdin | None, options: Options) -> Call:
         host = self._host
@@ -587,9 +612,15 @@ class Context(StepCalls):
             return host.is_overdue() or (step is not None and step._is_overdue())
 
         return call_of(
-            service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)),
-            _attempt=self._attempt(), _is_overdue=is_overdue, **merged,
-        )  # fmt: skip
+            service,
+            args,
+            stdin,
+            name=str(self.job.id),
+            moved=lambda: _ignore(host.progressed(None)),
+            _attempt=self._attempt(),
+            _is_overdue=is_overdue,
+            **merged,
+        )
 
     def _repeats_in_run(self, step: CurrentStep) -> int:
         """Returns how many earlier tries of a step have opened a session in this run of the job."""

@@ -44,33 +44,79 @@ class StepCalls:
 
     @overload
     def step(
-        self, name: str, function: Callable[[Unpack[Ts]], Awaitable[T]], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
-    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Awaitable[T]],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: None = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step(
-        self, name: str, function: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
-    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], T],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: None = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: type[T], raises: Exceptions = (), read_only: bool = False,
-    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: type[T],
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: Any, raises: Exceptions = (), read_only: bool = False,
-    ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: Any,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> Coroutine[Any, Any, Any]: ...
     def step(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: Any = None, raises: Exceptions = (), read_only: bool = False, **unknown: Any,
-    ) -> Any:  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: Any = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+        **unknown: Any,
+    ) -> Any:
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
         When the task runs again, after a crash, a retry or a wait, the step returns the stored result and does not
@@ -330,33 +376,79 @@ class StepCalls:
 
     @overload
     def step_sync(
-        self, name: str, function: Callable[[Unpack[Ts]], Awaitable[T]], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
-    ) -> T: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Awaitable[T]],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: None = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> T: ...
     @overload
     def step_sync(
-        self, name: str, function: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: None = None, raises: Exceptions = (), read_only: bool = False,
-    ) -> T: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], T],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: None = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> T: ...
     @overload
     def step_sync(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: type[T], raises: Exceptions = (), read_only: bool = False,
-    ) -> T: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: type[T],
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> T: ...
     @overload
     def step_sync(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: Any, raises: Exceptions = (), read_only: bool = False,
-    ) -> Any: ...  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: Any,
+        raises: Exceptions = (),
+        read_only: bool = False,
+    ) -> Any: ...
     def step_sync(
-        self, name: str, function: Callable[[Unpack[Ts]], Any], /, *args: Unpack[Ts],
-        max_tries: int | None = None, retry: RetryWaits | None = None, timeout_s: Duration | None = None,
-        conn: Any = None, type: Any = None, raises: Exceptions = (), read_only: bool = False, **unknown: Any,
-    ) -> Any:  # fmt: skip
+        self,
+        name: str,
+        function: Callable[[Unpack[Ts]], Any],
+        /,
+        *args: Unpack[Ts],
+        max_tries: int | None = None,
+        retry: RetryWaits | None = None,
+        timeout_s: Duration | None = None,
+        conn: Any = None,
+        type: Any = None,
+        raises: Exceptions = (),
+        read_only: bool = False,
+        **unknown: Any,
+    ) -> Any:
         """`step` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
         return self.step(

@@ -95,9 +95,14 @@ def log_failure(job: ClaimedJob, error: BaseException, *, text: str | None = Non
     # Error trackers upload each frame's local variables, and the frames above the handler hold the raw payload.
     entry = handler_frames(error)
     log.error(
-        "try failed", job_id=str(job.id), kind=job.kind, tries=job.tries, max_tries=job.max_tries,
-        error=text or describe_error(error), exc_info=(type(error), error, entry),
-    )  # fmt: skip
+        "try failed",
+        job_id=str(job.id),
+        kind=job.kind,
+        tries=job.tries,
+        max_tries=job.max_tries,
+        error=text or describe_error(error),
+        exc_info=(type(error), error, entry),
+    )
 
 
 def log_final_outcome(job: ClaimedJob, error: BaseException) -> None:

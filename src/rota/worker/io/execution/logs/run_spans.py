@@ -10,9 +10,11 @@ def begin_span(tracer: Tracer, job: ClaimedJob, kind: KindSettings) -> Span:
     """Starts the span of a run."""
     queue = job._queue or kind.queue
     facts: dict[str, str | int] = {
-        "messaging.message.id": str(job.id), "messaging.consumer.group.name": queue, "rota.queue": queue,
+        "messaging.message.id": str(job.id),
+        "messaging.consumer.group.name": queue,
+        "rota.queue": queue,
         "rota.epoch": job.lease.epoch,
-    }  # fmt: skip
+    }
     return tracer.begin(job.kind, trace=job.trace, tries=job.tries, facts=facts, baggage=job._baggage)
 
 

@@ -81,9 +81,15 @@ class HostedSteps:
     def report_failure(self, name: str, error: BaseException, failed: FailedTry, *, tries: int, max_tries: int) -> None:
         """Logs a failed try."""
         log.error(
-            "step failed", job_id=str(self.job.id), kind=self.job.kind, step=name, tries=tries, max_tries=max_tries,
-            error=failed.error, exc_info=(type(error), error, handler_frames(error)),
-        )  # fmt: skip
+            "step failed",
+            job_id=str(self.job.id),
+            kind=self.job.kind,
+            step=name,
+            tries=tries,
+            max_tries=max_tries,
+            error=failed.error,
+            exc_info=(type(error), error, handler_frames(error)),
+        )
 
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes the result of another job, as `app.result` does."""

@@ -67,9 +67,14 @@ class IdleRuns:
     to_planner: Callable[[events.Event], None]
 
     def __init__(
-        self, store: Store, leases: LockedLeaseTable, random: Random, *, suspects: Container["JobRun"],
+        self,
+        store: Store,
+        leases: LockedLeaseTable,
+        random: Random,
+        *,
+        suspects: Container["JobRun"],
         lacks_connections: Callable[[], bool],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.in_test = False
         self._variables = copy_context()
         """The worker's context variables. A job that gets the slot of an idle run must not inherit those of the run."""

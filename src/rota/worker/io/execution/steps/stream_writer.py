@@ -230,9 +230,11 @@ class StreamWriter:
                 else:
                     if buffer.refusals % 30 == 0:
                         log.error(
-                            "stream items could not be written; trying again", job_id=job_id, error=str(error),
+                            "stream items could not be written; trying again",
+                            job_id=job_id,
+                            error=str(error),
                             exc_info=not isinstance(error, RotaError),
-                        )  # fmt: skip
+                        )
                     buffer.refusals += 1
                     asyncio.get_running_loop().call_later(RETRY_S_MAX, self.schedule, buffer)
 
