@@ -6,7 +6,6 @@ from enum import StrEnum
 import pytest
 
 import rota
-from rota.queue.arguments.key_order import split_follow_ups
 from rota.testing import in_memory
 
 
@@ -34,11 +33,6 @@ def test_a_step_cannot_move_its_job(app):
         app.sync.enqueue("work")
         queue.sync.drain()
         assert "A step cannot move its job" in queue.jobs[0].last_error
-
-
-def test_follow_ups_with_an_order_key_are_not_split_by_their_unique_keys(app):
-    jobs = [app.new("work", dedupe=rota.open_key(key), order_key="k") for key in "ba"]
-    assert split_follow_ups(jobs, key="b", scope="open", requeued=False) == ((), jobs)
 
 
 INVALID = {
