@@ -107,7 +107,7 @@ if TYPE_CHECKING:
     from rota.tasks.io.task import Task
     from rota.version import __version__
     from rota.worker.io.execution.ctx.context import Context
-    from rota.worker.io.execution.ctx.current import current
+    from rota.worker.io.execution.current import current
     from rota.worker.io.hooks.enqueueing import PendingJob
     from rota.worker.io.worker import Worker
 
@@ -259,7 +259,7 @@ _EXPORTS = {
     "tasks.io.task": "Task",
     "version": "__version__",
     "worker.io.execution.ctx.context": "Context",
-    "worker.io.execution.ctx.current": "current",
+    "worker.io.execution.current": "current",
     "worker.io.hooks.enqueueing": "PendingJob",
     "worker.io.worker": "Worker",
 }

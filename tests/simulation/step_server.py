@@ -26,7 +26,7 @@ from rota.worker.completions import transitions
 from rota.worker.completions.time_limit import time_limit_of
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.ctx.context import Context
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.steps.database_steps import CHECK_S
 from rota.worker.io.execution.steps.handler_tasks import track_tasks, using_loop

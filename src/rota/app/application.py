@@ -45,7 +45,7 @@ from rota.settings import Settings
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.handlers.job_options import KindOptions, check_names
-from rota.worker.io.execution.ctx.current import CURRENT, start_connection_wait
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from rota.errors import EnqueueError, SettingsError
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import JobFailure
 from rota.tasks.io.task import Task, check_takes, introduce
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 
 if TYPE_CHECKING:
     from rota.queue.periodic import Declared

@@ -48,7 +48,7 @@ from rota.worker.io.execution.ctx.context import (
     ONLY_IN_A_THREAD,
     Context,
 )
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.logs.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.steps.handler_tasks import track_tasks, using_loop

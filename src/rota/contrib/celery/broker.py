@@ -24,7 +24,7 @@ from rota.queue.job import NewJob, throttle_key
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.django_setting import django_settings_module
 from rota.settings.loading import broker_address, load
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 
 T = TypeVar("T")
 

@@ -24,7 +24,7 @@ from rota.io import patches, sync_bridge
 from rota.io.postgres import shortage
 from rota.io.postgres.error_classes import is_at_limit
 from rota.worker.io.execution import threads
-from rota.worker.io.execution.ctx.current import CURRENT, start_connection_wait
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 
 
 def with_connection_cleanup(function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:

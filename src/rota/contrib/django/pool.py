@@ -13,7 +13,7 @@ from typing import Any, Final
 from rota.io import patches
 from rota.io.logs.log import get_logger
 from rota.io.postgres import shortage
-from rota.worker.io.execution.ctx.current import start_connection_wait
+from rota.worker.io.execution.current import start_connection_wait
 
 GROW_DEFAULT_AFTER_S: Final = 1.0
 """How long a job waits for a pool whose size the project has not chosen."""

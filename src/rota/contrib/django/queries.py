@@ -23,7 +23,7 @@ from rota.io import patches
 from rota.model.lease import Loss
 from rota.steps.io.step_try import CURRENT_STEP, step_should_stop
 from rota.steps.io.threads import abandonment
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 
 CHECK_S: Final = 0.1
 """How often this process checks its running queries, and the server checks that their process is alive."""

@@ -22,7 +22,7 @@ from rota.demo.pipeline.video import Editor
 from rota.io.logs import log
 from rota.runners.media.io.tools import Tools
 from rota.settings import Settings
-from rota.worker.io.execution.ctx.current import current
+from rota.worker.io.execution.current import current
 
 
 def observe(worker: str, calls: CallLog, deadly: Collection[str]) -> OnProgress:

@@ -12,7 +12,7 @@ from rota.model.lease import Lease
 from rota.queue.job import ClaimedJob, Finish
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.ctx.context import Context
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.steps.unstored_steps import UnstoredSteps
 

@@ -28,7 +28,7 @@ from rota.queue.schedules import (
 )
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.job_options import check_names
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import enqueueing
 from rota.worker.io.hooks.registry import Hooks
 

@@ -22,7 +22,7 @@ from rota.reflection.introspection import as_quoted
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions, check_names
 from rota.worker.handlers.task_arguments import Arguments
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
 

@@ -78,8 +78,8 @@ from rota.worker.io.burst_retention import BurstRetention, Round
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
 from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
-from rota.worker.io.execution.ctx.current import CURRENT
 from rota.worker.io.execution.ctx.exec_position import ExecPositions
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.logs.log_writer import LogWriter
 from rota.worker.io.execution.memory_sampler import MemorySampler

@@ -43,7 +43,7 @@ from rota.worker.io.children.child_inbox import Inbox
 from rota.worker.io.children.child_loader import HooksFailed, get_handler, not_started
 from rota.worker.io.children.child_times import ChildTimes
 from rota.worker.io.execution.ctx.context import Context
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.job_run import FORKED_EXIT
 from rota.worker.io.execution.logs.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.timeouts.try_timeout import TryTimeout

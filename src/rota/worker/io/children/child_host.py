@@ -56,7 +56,7 @@ from rota.worker.io.children.child_logs import ChildLogs
 from rota.worker.io.children.child_steps import ChildSteps
 from rota.worker.io.children.child_times import INTERRUPT, ChildTimes
 from rota.worker.io.execution.ctx.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD
-from rota.worker.io.execution.ctx.current import start_connection_wait
+from rota.worker.io.execution.current import start_connection_wait
 from rota.worker.io.execution.host import Host, Written
 from rota.worker.io.hooks.in_child import ChildHooks
 from rota.worker.io.hooks.state import ActiveHooks

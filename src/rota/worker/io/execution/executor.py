@@ -54,7 +54,7 @@ from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
 from rota.worker.io.execution.ctx.context import Context
-from rota.worker.io.execution.ctx.current import CURRENT, start_connection_wait
+from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.execution.host import Written
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
 from rota.worker.io.execution.logs.job_logger import log_codec_failure, log_failure, log_final_outcome

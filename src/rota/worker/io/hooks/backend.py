@@ -9,7 +9,7 @@ from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
 from rota.queue.new_job import checked_follow_up
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import Enqueueing
 from rota.worker.io.hooks.registry import Hook
 from rota.worker.io.hooks.sending import sending

@@ -14,7 +14,7 @@ from rota.io.patches import Undo
 from rota.steps.io.machine_watch import MachineWatch
 from rota.steps.io.step_try import CURRENT_STEP, watch_executors
 from rota.steps.io.task_activity import Origin, is_internal
-from rota.worker.io.execution.ctx.current import CURRENT
+from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
 
 
