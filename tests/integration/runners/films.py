@@ -1,6 +1,7 @@
 """Makes uploads and renditions with real ffmpeg, and plays what was delivered."""
 
 import asyncio
+import functools
 import json
 import subprocess
 
@@ -78,12 +79,15 @@ def held_upright(film):
     return film[:matrix] + turned + film[matrix + 20 :]
 
 
+@functools.cache
+def _plays_dash(ffprobe):
+    return b" dash " in subprocess.check_output([ffprobe, "-v", "error", "-demuxers"])
+
+
 async def play(app, key, folder):
     """Decodes a delivered playlist as a player would. Returns the number of frames of each picture, by its width."""
-    if key.endswith(".mpd"):
-        demuxers = await asyncio.to_thread(subprocess.check_output, [find_tools().ffprobe, "-v", "error", "-demuxers"])
-        if b" dash " not in demuxers:
-            unavailable("ffmpeg", "this ffprobe cannot play DASH")
+    if key.endswith(".mpd") and not await asyncio.to_thread(_plays_dash, find_tools().ffprobe):
+        unavailable("ffmpeg", "this ffprobe cannot play DASH")
     for found in await app.objects.list(key.rpartition("/")[0] + "/"):
         (folder / found.key).parent.mkdir(parents=True, exist_ok=True)
         (folder / found.key).write_bytes(await app.objects.read(found.key))

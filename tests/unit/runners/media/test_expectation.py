@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from rota.runners.media.expectation import Media, mismatch
+from rota.runners.media.expectation import Media, mismatch, sound_mismatch
+from rota.runners.media.film import Film
 
 PROBED = {
     "format": {"format_name": "mov,mp4,m4a", "duration": "10.040000"},
@@ -74,3 +75,20 @@ def test_stream_durations_are_checked_as_well_as_the_containers(
     probed = {"format": {"duration": "10.0"}, "streams": probed_streams}
     found = mismatch(Media(duration_s=10), probed)
     assert found is None if wrong is None else wrong in str(found)
+
+
+@pytest.mark.parametrize("expected", [Media(video=False), Media(video="mjpeg", width=32)])
+def test_a_cover_is_a_video_only_for_a_caller_that_asks_for_one(expected: Media) -> None:
+    cover = {"codec_type": "video", "codec_name": "mjpeg", "width": 32, "disposition": {"attached_pic": 1}}
+    assert mismatch(expected, {"streams": [{"codec_type": "audio"}, cover]}) is None
+
+
+@pytest.mark.parametrize(("width", "wrong"), [(64, None), (128, None), (96, "its width is 128, not 96")])
+def test_a_width_may_be_the_stored_or_the_shown_one(width: int, wrong: str | None) -> None:
+    narrow = {"codec_type": "video", "width": 64, "height": 48, "sample_aspect_ratio": "2:1"}
+    assert mismatch(Media(width=width), {"streams": [narrow]}) == wrong
+
+
+@pytest.mark.parametrize(("length_s", "wrong"), [(6, None), (6.5, None), (20, "its sound lasts 6 s, not 20 s")])
+def test_the_sound_has_its_own_expected_length(length_s: float, wrong: str | None) -> None:
+    assert sound_mismatch(Media(audio_duration_s=length_s), Film(20, 20, sound_s=6)) == wrong
