@@ -163,10 +163,10 @@ def test_the_suggested_commands_work(first: Demo) -> None:
     listed, shown, dev = first.commands()
     answer = run([*listed, "--json"], folder=first.folder.parent)
     assert {job["id"][:18] for job in json.loads(answer.out)["jobs"]} == {row.job for row in first.rows}
-    answer = run([*shown, "--json"], folder=first.folder.parent)
-    assert json.loads(answer.out)[0]["tries"] == 2, "it shows a job that was retried"
     with running(dev, folder=first.folder.parent) as program:
         program.says("ROTA_DSN=")
+        answer = run([*shown, "--json"], folder=first.folder.parent)  # it shares the running server
+        assert json.loads(answer.out)[0]["tries"] == 2, "it shows a job that was retried"
         program.signal(signal.SIGINT)
         assert program.status() == 0
 

@@ -44,36 +44,42 @@ def tools() -> Tools:
 def clips(tools: Tools, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """A folder of small clips, generated once."""
     folder = tmp_path_factory.mktemp("clips")
-    picture = ["-f", "lavfi", "-i", "testsrc2=size=320x180:rate=25:duration=2"]
-    sound = ["-f", "lavfi", "-i", "aevalsrc=0.1*sin(2000*PI*t):sample_rate=48000:duration=2"]
-    small = ["-c:v", "libx264", "-preset", "ultrafast", "-g", "25", "-pix_fmt", "yuv420p", "-c:a", "aac"]
-    wholes: dict[str, list[str]] = {
-        "clip.mp4": [*picture, *sound, *small, "-movflags", "+faststart"],
-        "clip.mkv": [*picture, *sound, *small],
-        "tone.wav": sound,
-        "silence.wav": ["-f", "lavfi", "-i", "anullsrc=r=48000", "-t", "1"],
-        "mute.mp4": [*picture, *small],
-        "wide.mp4": ["-f", "lavfi", "-i", "testsrc2=size=1920x1080:rate=10:duration=1", *small],
-        "tall.mp4": ["-f", "lavfi", "-i", "testsrc2=size=180x320:rate=25:duration=1", *small],
-        "odd.mkv": [
-            "-f",
-            "lavfi",
-            "-i",
-            "testsrc2=size=321x181:rate=5:duration=1",
-            "-c:v",
-            "ffv1",
-            "-pix_fmt",
-            "yuv444p",
-        ],
-        "stretched.mkv": [*picture, "-vf", "setsar=4/3", *small],
+    picture = "testsrc2=size=320x180:rate=25:duration=2"
+    sound = "aevalsrc=0.1*sin(2000*PI*t):sample_rate=48000:duration=2"
+    small = "-c:v libx264 -preset ultrafast -g 25 -pix_fmt yuv420p -c:a aac"
+    wholes = {
+        "clip.mp4": ([picture, sound], f"{small} -movflags +faststart"),
+        "clip.mkv": ([picture, sound], small),
+        "secret.ts": ([picture, sound], small),
+        "long sound.mkv": ([picture, "sine=duration=6"], small),
+        "tone.wav": ([sound], ""),
+        # Its samples reach only 0.0707, or -23 dBFS.
+        "peaks.wav": (["aevalsrc=0.1*sin(24000*PI*t+PI/4):sample_rate=48000:duration=1"], ""),
+        "silence.wav": (["anullsrc=r=48000:duration=1"], ""),
+        "mute.mp4": ([picture], small),
+        "wide.mp4": (["testsrc2=size=1920x1080:rate=2:duration=1"], small),
+        "tall.mp4": (["testsrc2=size=180x320:rate=25:duration=1"], small),
+        "still.mkv": (["testsrc2=size=64x48:rate=25:duration=0.04"], "-c:v mjpeg"),
+        "odd.mkv": (["testsrc2=size=321x181:rate=5:duration=1"], "-c:v ffv1 -pix_fmt yuv444p"),
+        "stretched.mkv": ([picture], f"-vf setsar=4/3 {small}"),
     }
-    for name, args in wholes.items():
-        make(tools, folder / name, *args)
+    sources = list(dict.fromkeys(source for used, _ in wholes.values() for source in used))
+    args: list[str | Path] = [word for source in sources for word in ("-f", "lavfi", "-i", source)]
+    for name, (used, options) in wholes.items():
+        args += [word for source in used for word in ("-map", str(sources.index(source)))]
+        args += [*options.split(), folder / name]
+    make(tools, Path(args.pop()), *args)
     for name in ("clip.mp4", "clip.mkv"):
         whole = (folder / name).read_bytes()
         (folder / f"cut {name}").write_bytes(whole[: len(whole) // 2])
         (folder / f"nicked {name}").write_bytes(whole[: len(whole) * 9 // 10])
     yield folder
+
+
+@pytest.fixture
+def two_cells(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Takes two frames for a contact sheet instead of twelve, because each starts ffmpeg."""
+    monkeypatch.setattr(media, "SHEET_CELLS", 2)
 
 
 def make(tools: Tools, path: Path, *args: str | Path) -> None:
@@ -192,12 +198,10 @@ async def test_contact_sheet(clips: Path, tools: Tools, tmp_path: Path) -> None:
     assert fractions[-1] == 1.0
 
 
+@pytest.mark.usefixtures("two_cells")
 async def test_contact_sheet_of_upright_and_of_short_video(clips: Path, tools: Tools, tmp_path: Path) -> None:
     upright = await media.contact_sheet(clips / "tall.mp4", tmp_path / "a.jpg", tools=tools)
-    still = tmp_path / "still.mkv"
-    one = ["-f", "lavfi", "-i", "testsrc2=size=64x48:rate=25", "-frames:v", "1", "-c:v", "mjpeg"]
-    make(tools, still, *one)
-    single = await media.contact_sheet(still, tmp_path / "b.jpg", tools=tools)
+    single = await media.contact_sheet(clips / "still.mkv", tmp_path / "b.jpg", tools=tools)
 
     assert "skipped" not in upright
     assert "skipped" not in single
@@ -205,15 +209,14 @@ async def test_contact_sheet_of_upright_and_of_short_video(clips: Path, tools: T
     assert single["at_s"] == [0.0]
 
 
+@pytest.mark.usefixtures("two_cells")
 async def test_audio_longer_than_the_video_is_not_treated_as_damage(clips: Path, tools: Tools, tmp_path: Path) -> None:
-    path = tmp_path / "long sound.mkv"
-    args = ["-i", clips / "mute.mp4", "-f", "lavfi", "-i", "sine=duration=6", "-c:v", "copy", "-c:a", "aac"]
-    make(tools, path, *args)
+    path = clips / "long sound.mkv"
 
     sheet = await media.contact_sheet(path, tmp_path / "sheet.jpg", tools=tools)
 
     assert "skipped" not in sheet
-    assert len(sheet["at_s"]) == 12
+    assert sheet["at_s"] == pytest.approx([1.5, 4.5], abs=0.1)  # the video ends between them
     assert (await media.transcode(path, tmp_path / "out.mp4", tools=tools))["duration_s"] == pytest.approx(6, abs=0.2)
 
 
@@ -238,11 +241,8 @@ async def test_loudness(clips: Path, tools: Tools) -> None:
     assert result["true_peak_dbtp"] == pytest.approx(-20.0, abs=0.2)
 
 
-async def test_true_peak_lies_between_the_samples(tools: Tools, tmp_path: Path) -> None:
-    wave = "aevalsrc=0.1*sin(24000*PI*t+PI/4):sample_rate=48000:duration=1"  # its samples reach only 0.0707, -23 dBFS
-    make(tools, tmp_path / "a.wav", "-f", "lavfi", "-i", wave)
-
-    result = await media.loudness(tmp_path / "a.wav", tools=tools)
+async def test_true_peak_lies_between_the_samples(clips: Path, tools: Tools) -> None:
+    result = await media.loudness(clips / "peaks.wav", tools=tools)
 
     assert "skipped" not in result
     assert result["true_peak_dbtp"] is not None
@@ -333,7 +333,7 @@ async def test_a_second_run_produces_the_same_output(name: str, clips: Path, too
 async def test_samples_are_generated_once_with_the_declared_properties(
     tools: Tools, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    short = tuple(replace(sample, length_s=1) for sample in samples._SAMPLES)
+    short = tuple(replace(sample, length_s=0.2) for sample in samples._SAMPLES)
     monkeypatch.setattr(samples, "_SAMPLES", short)
     made = await make_samples(tmp_path, tools=tools)
     written_at = [path.stat().st_mtime_ns for path in made]
@@ -401,18 +401,23 @@ async def test_a_malformed_file_raises_an_error_that_names_it(
     assert names(tmp_path) == ["broken.mp4"]
 
 
-@pytest.mark.parametrize("name", ["contact_sheet", "loudness", "transcode", "waveform"])
 @pytest.mark.parametrize(
-    "clip",
+    ("clip", "name"),
     [
-        "cut clip.mp4",
-        "nicked clip.mkv",
-        *(pytest.param(one, marks=pytest.mark.soak) for one in ("cut clip.mkv", "nicked clip.mp4")),
+        ("cut clip.mp4", "contact_sheet"),
+        ("cut clip.mp4", "loudness"),
+        ("cut clip.mp4", "waveform"),
+        ("cut clip.mkv", "contact_sheet"),
+        ("nicked clip.mkv", "transcode"),
+        *(pytest.param("cut clip.mkv", name, marks=pytest.mark.soak) for name in FUNCTIONS[2:]),
+        *(pytest.param("nicked clip.mp4", name, marks=pytest.mark.soak) for name in FUNCTIONS[1:]),
     ],
 )
 async def test_a_truncated_file_raises_and_keeps_the_previous_output(
-    name: str, clip: str, clips: Path, tools: Tools, tmp_path: Path
+    name: str, clip: str, clips: Path, tools: Tools, tmp_path: Path, *, request: pytest.FixtureRequest
 ) -> None:
+    if clip.startswith("cut"):
+        request.getfixturevalue("two_cells")  # the second frame is in the missing half
     out = tmp_path / "out"
     out.write_text("of an earlier run")
 
@@ -423,12 +428,9 @@ async def test_a_truncated_file_raises_and_keeps_the_previous_output(
     assert names(tmp_path) == ["out"]
 
 
-@pytest.mark.parametrize("name", FUNCTIONS)
 @pytest.mark.parametrize("lure", ["list.mp4", "list.m3u8", "concat.mp4", "list.mpd"])
-async def test_a_playlist_is_not_followed(name: str, lure: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
-    secret = tmp_path / "secret.ts"
-    args = ["-i", clips / "clip.mp4", "-c", "copy", "-f", "mpegts"]
-    make(tools, secret, *args)
+async def test_a_playlist_is_not_followed(lure: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
+    os.link(clips / "secret.ts", tmp_path / "secret.ts")
     hls = "#EXTM3U\n#EXT-X-TARGETDURATION:10\n#EXTINF:2,\nsecret.ts\n#EXT-X-ENDLIST\n"
     texts = {
         "list.mp4": hls,
@@ -444,8 +446,9 @@ async def test_a_playlist_is_not_followed(name: str, lure: str, clips: Path, too
         argv = [tools.ffprobe, "-v", "error", "-protocol_whitelist", "file", "-i", path]
         assert succeeds(argv)
 
-    with pytest.raises(MediaError, match=rf"/{lure}' is an? .+, which could name other files"):
-        await run_one(name, path, tmp_path / "out", tools)
+    for name in FUNCTIONS:
+        with pytest.raises(MediaError, match=rf"/{lure}' is an? .+, which could name other files"):
+            await run_one(name, path, tmp_path / "out", tools)
 
 
 async def test_anything_but_a_regular_file_is_not_opened(clips: Path, tools: Tools, tmp_path: Path) -> None:

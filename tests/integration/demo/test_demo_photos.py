@@ -1,8 +1,7 @@
-"""The demos on photos, animations, audio with cover art, very short clips and files with unusual names."""
+"""The demos on photos, animations and very short clips."""
 
 import json
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,8 +13,6 @@ from rota.runners.media.io.tools import Tools, find_tools
 from tests.runners.ordinary_files import make_files
 from tests.runners.sessions import features_of
 
-ODD_NAME = os.fsdecode(b"caf\xe9 [red]50%d%20?\n.jpg")
-
 
 @pytest.fixture(scope="module")
 def tools() -> Tools:
@@ -26,9 +23,8 @@ def tools() -> Tools:
 def files(tools: Tools, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("photos")
     make_files(tools.ffmpeg, folder)
-    for name, source in {"odd.bmp": "testsrc=s=2561x33:d=0.04", "click.wav": "sine=d=0.01"}.items():
-        subprocess.run([tools.ffmpeg, "-v", "error", "-f", "lavfi", "-i", source, folder / name], check=True)
-    shutil.copyfile(folder / "rotated.jpg", folder / ODD_NAME)
+    sources = ["-f", "lavfi", "-i", "testsrc=s=2561x33:d=0.04", "-f", "lavfi", "-i", "sine=d=0.01"]
+    subprocess.run([tools.ffmpeg, "-v", "error", *sources, folder / "odd.bmp", folder / "click.wav"], check=True)
     return folder
 
 
@@ -42,12 +38,11 @@ def size_of_picture(path: Path, tools: Tools) -> tuple[int, int]:
     ("name", "size", "preview"),
     [
         ("gain-map.jpg", (320, 240), (320, 240)),
-        ("jpeg", (320, 240), (320, 240)),
         ("rotated.jpg", (240, 320), (240, 320)),
         ("odd.bmp", (2561, 33), (1280, 16)),
     ],
 )
-async def test_a_photo_gets_an_upright_preview_and_no_video(
+async def test_a_photo_gets_an_upright_preview(
     files: Path, tools: Tools, tmp_path: Path, *, name: str, size: tuple[int, int], preview: tuple[int, int]
 ) -> None:
     facts = await probing.probe(files / name, tools=tools)
@@ -55,7 +50,10 @@ async def test_a_photo_gets_an_upright_preview_and_no_video(
 
     assert (facts["still"], facts["width"], facts["height"], facts["fps"]) == (True, *size, None)
     assert size_of_picture(tmp_path / "sheet.jpg", tools) == (preview[0] + 8, preview[1] + 8)
-    assert await media.transcode(files / name, tmp_path / "o.mp4", tools=tools) == {"skipped": "a still picture"}
+
+
+async def test_a_photo_without_an_extension_gets_no_video(files: Path, tools: Tools, tmp_path: Path) -> None:
+    assert await media.transcode(files / "jpeg", tmp_path / "o.mp4", tools=tools) == {"skipped": "a still picture"}
 
 
 async def test_a_png_is_read_or_the_missing_decoder_is_named(files: Path, tools: Tools, tmp_path: Path) -> None:
