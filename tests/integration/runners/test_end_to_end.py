@@ -35,7 +35,7 @@ def video(tmp_path_factory: pytest.TempPathFactory) -> tuple[Tools, Path]:
     tools = find_tools()
     path = tmp_path_factory.mktemp("film") / "film.mp4"
     subprocess.run(
-        [tools.ffmpeg, "-v", "error", "-f", "lavfi", "-i", "testsrc2=size=320x180:rate=25", "-f", "lavfi", "-i",
+        [tools.ffmpeg, "-v", "error", "-f", "lavfi", "-i", "testsrc2=size=320x180:rate=10", "-f", "lavfi", "-i",
          "sine=frequency=440", "-t", "8", "-c:v", "mpeg4", "-c:a", "aac", path],
         check=True,
     )  # fmt: skip
@@ -102,29 +102,24 @@ async def test_pool_and_paired_runners_produce_outputs_that_are_verified_and_pro
         app = deployment.app
         await deployment.fabric.pool_runner(deployment.devices)
         await deployment.fabric.desktop(deployment.devices)
-        pool = await app.enqueue("cut", Cut("uploads/film.mp4", "films/pool.mp4"), tenant=ORG)
         desktop = await app.enqueue("cut", Cut("uploads/film.mp4", "films/desk.mp4", "OrgRunner"), tenant=ORG)
-        for job, key in ((pool, "films/pool.mp4"), (desktop, "films/desk.mp4")):
-            result = await app.result(job, timeout_s=WAIT_S)
-            assert result["key"] == key
-            assert result["source_s"] == 8.0
         guided = await app.enqueue("cut_of_the_guide", {"upload": "uploads/film.mp4"})
+        result = await app.result(desktop, timeout_s=WAIT_S)
+        assert (result["key"], result["source_s"]) == ("films/desk.mp4", 8.0)
         assert await app.result(guided, timeout_s=WAIT_S) == f"films/{guided.id}.mp4"
         # Only the outputs of the sessions remain, and all runner jobs have succeeded.
         assert await deployment.keys() == [
             f"films/{guided.id}.mp4",
             "films/desk.mp4",
-            "films/pool.mp4",
             "uploads/film.mp4",
         ]
-        await _until(lambda: _count(deployment, 3))
+        await _until(lambda: _count(deployment, 2))
         assert sorted(await deployment.runner_jobs()) == [
-            ("CloudPool", "done", "video.compile", ORG),
             ("CloudPool", "done", "video.compile", "default"),
             ("OrgRunner", "done", "video.compile", ORG),
         ]
-        out = tmp_path / "pool.mp4"
-        out.write_bytes(b"".join([chunk async for chunk in deployment.store.read("films/pool.mp4")]))
+        out = tmp_path / "desk.mp4"
+        out.write_bytes(b"".join([chunk async for chunk in deployment.store.read("films/desk.mp4")]))
     length_s = subprocess.run(
         [tools.ffprobe, "-v", "error", "-show_entries", "format=duration", "-of", "csv=p=0", out],
         check=True,

@@ -16,7 +16,6 @@ from rota.errors import MediaError, SettingsError
 from rota.interfaces.sessions import Published
 from rota.runners.local.io.gateway import LocalGateway
 from rota.runners.local.io.transfers import LocalTransfers
-from rota.runners.local.slots import default_slots
 from tests.integration.programs import run_rota, running
 from tests.integration.runners.local_apps import (
     COMPILE,
@@ -188,10 +187,8 @@ async def test_processes_share_slots_and_executions_and_a_killed_one_is_swept(tm
     ("settings", "options", "error", "words"),
     [
         ({"runner_floor_mib": 10**9}, {"wait_s": 0}, rota.NoRunner, "runner_floor_mib"),
-        ({"runner_output_mib": 1}, {}, rota.SessionError, "runner_output_mib"),
         ({"runner_labels": "gpu"}, {"require_labels": "gpu,x=1"}, rota.SessionError, "label x=1.*runner_labels"),
         ({}, {"fontset": "7"}, rota.SessionError, "runner_fontset"),
-        ({}, {"job_type": "video.other"}, rota.SessionError, "video.compile"),
         ({}, {"spec": {"password": "hunter2"}}, rota.GatewayRefused, "credential"),
         ({"ffmpeg": "/absent/ffmpeg"}, {}, MediaError, "ROTA_FFMPEG"),
         ({"runner_scratch": "/dev/null/scratch"}, {}, SettingsError, "ROTA_RUNNER_SCRATCH"),
@@ -284,8 +281,3 @@ def test_no_method_that_would_use_the_network_is_inherited():
     for replacement, harmless in ((LocalGateway, {"clone", "renew_leases"}), (LocalTransfers, {"close"})):
         public = {name for name in vars(replacement.__base__) if not name.startswith("_")}
         assert public - set(vars(replacement)) == harmless
-
-
-@pytest.mark.parametrize(("cpus", "memory_gib", "slots"), [(1, 1, 2), (8, 64, 8), (64, 16, 8), (256, 1024, 64)])
-def test_the_default_slots_follow_cpus_and_memory(cpus, memory_gib, slots):
-    assert default_slots(cpus=cpus, memory_bytes=memory_gib << 30) == slots

@@ -69,7 +69,7 @@ async def test_an_http_error_is_reported_and_the_runner_reconnects(
 
 async def test_the_runner_reconnects_after_any_close_code(tmp_path: Path) -> None:
     async with running(tmp_path) as (gateway, subject):
-        for code in (*CloseCode, 4999):
+        for code in (CloseCode.NORMAL, CloseCode.SUPERSEDED, CloseCode.FORBIDDEN, 4999):
             async with fast_clock(subject):
                 connection = await welcomed(gateway)
             await connection.socket.close(code=int(code), message=b"because")

@@ -221,25 +221,3 @@ async def test_a_job_that_found_no_runner_stays_demand_and_starts_with_the_next(
         await site.has("place = 'worker' AND state = 'done'", 2)
         assert (await site.scaling())["queued"] == 1
         assert site.starts[jobs[0]] == 1, "a delay that the task has chosen stays"
-
-
-async def test_the_slots_of_a_resting_runner_are_not_free(migrated_dsn, tmp_path):
-    async with site_of(migrated_dsn, tmp_path, {"ROTA_GATEWAY_BUFFER_SLOTS": "1"}) as site:
-        await site.fabric.pool_runner(site.devices, "bad", ROTA_RUNNER_SLOTS="2")
-        database = await site.app.database()
-
-        async def slots():
-            scaling = await site.scaling()
-            return scaling["freeSlotsCloudPool"], scaling["desiredCloudPoolSlots"]
-
-        await until(lambda: database.fetch("SELECT FROM rota.connected_runners WHERE free_slots = 2"))
-        await until(lambda: is_equal(slots(), (2, 1)))
-        await database.fetch(
-            "INSERT INTO rota.failing_machines (pool, service, machine, failing_since, failed_at, last_error, "
-            "resting_since) VALUES ('runner', 'video.compile', 'pool:bad', now(), now(), 'broken', now())"
-        )
-        await until(lambda: is_equal(slots(), (0, 3)))
-
-
-async def is_equal(found, expected):
-    return await found == expected

@@ -3,6 +3,7 @@
 import asyncio
 
 from rota.queue.io.machines import MachineStore
+from rota.worker.io import registration
 from tests.integration.slots.real_exec_server import real_exec_server
 from tests.integration.slots.test_exec_jobs import WAIT_S, bench_of
 
@@ -18,7 +19,8 @@ async def rest(store, machine):
         await store.succeeded("read", "another:8750", job, "", None)
 
 
-async def test_the_alert_ends_when_the_server_has_left(migrated_dsn):
+async def test_the_alert_ends_when_the_server_has_left(migrated_dsn, monkeypatch):
+    monkeypatch.setattr(registration, "CHANGE_REPORT_INTERVAL_S", 0.1)
     async with real_exec_server(SERVICES) as server, bench_of(migrated_dsn, server) as bench:
         store = MachineStore(await bench.app.database())
         for machine in (server.broker.name, "replaced:8750"):
