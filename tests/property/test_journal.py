@@ -10,7 +10,7 @@ import pytest
 import rota
 from tests.workspace_rig import TEMPLATE, no_fault, rig_in
 
-SEEDS = range(3)
+SEEDS = (0, *(pytest.param(seed, marks=pytest.mark.ci) for seed in (1, 2)))
 PATHS = ("a", "./a", "ab", "a/b", "a//b", "a/b/c", "a/b/", "é/x", "e\u0301/x", "é", "-x", "package.json", "../x")
 SOURCE = "uploads/source"
 

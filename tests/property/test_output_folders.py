@@ -130,7 +130,7 @@ class History:
         assert os.listdir(self.out.parent) == ["out"]
 
 
-@sized("histories", 30, soak=500)
+@sized("histories", 10, soak=500)
 async def test_a_call_replaces_only_its_own_files(histories, seed, tmp_path):
     for number in range(histories):
         (tmp_path / str(number)).mkdir()
