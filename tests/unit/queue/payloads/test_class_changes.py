@@ -26,7 +26,7 @@ from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
 from rota.queue.payloads.round_trip import PayloadType, encode_job_result
 from rota.steps.result_notes import notes_on
 from rota.steps.results import decoder_of, encode_result, signature_of
-from tests.unit.queue.payloads.test_notes import Cents
+from tests.unit.queue.payloads.test_noted import Cents
 
 
 def new_id():

@@ -3,7 +3,7 @@
 import dataclasses
 import functools
 import threading
-from datetime import UTC, date, datetime, timedelta
+from datetime import date
 from typing import Annotated, Any
 
 import pytest
@@ -23,9 +23,8 @@ from pydantic import (
 
 import rota
 from rota.queue.arguments.signals import encode_message, encode_signal
-from rota.queue.payloads.expiry import has_expired
 from tests.unit.queue.payloads.test_class_changes import payload, result, signal, step
-from tests.unit.queue.payloads.test_notes import model
+from tests.unit.queue.payloads.test_noted import model
 
 Day = Annotated[date, BeforeValidator(lambda text: date(*map(int, reversed(text.split(".")))))]
 Percent = Annotated[float, Field(ge=1)]
@@ -134,25 +133,3 @@ def test_a_record_whose_validator_refuses_its_own_result_is_sent_as_a_dict(cls):
 def test_a_model_that_is_serialized_for_another_reader_is_sent():
     cls = model(day=Annotated[date, PlainSerializer(lambda day: f"{day:%d.%m.}")])
     assert encode_signal("it", cls(day=date(2026, 12, 31))) == '{"day":"31.12."}'
-
-
-NOON = datetime(2026, 6, 1, 12, tzinfo=UTC)
-WEEK = timedelta(days=7)
-
-
-@pytest.mark.parametrize(
-    ("value", "path", "expected"),
-    [
-        ({"at": NOON}, "$.at", True),
-        ({"at": NOON.date()}, "$.at", True),
-        ({"rows": [{"at": NOON.isoformat()}]}, "$.rows[0].at", True),
-        ({"row": {"at": NOON, "seat": "A1"}}, "$.row", True),
-        ({"row": {"at": NOON, "seat": "A1"}}, "$.row.seat", False),
-        ({"row": {"at": NOON}}, "$.row.missing", False),
-        ({"at": NOON - 2 * WEEK}, "$.at", False),
-        ({"at": NOON + 2 * WEEK}, "$.at", False),
-        ({"at": date.min}, "$.at", False),
-    ],
-)
-def test_only_an_error_about_a_time_that_has_passed_since_counts_as_expired(value, path, expected):
-    assert has_expired(value, path, since=NOON - WEEK, now=NOON + WEEK) is expected

@@ -8,8 +8,8 @@ from pydantic import AfterValidator, BaseModel, Field, SecretStr, create_model
 
 import rota
 from rota.queue.payloads.codec import decoder
-from rota.queue.payloads.note import NO_NOTE, merged_notes
-from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
+from rota.queue.payloads.note import NO_NOTE, Note, merged_notes, parse_notes
+from rota.queue.payloads.noted import ReceivedJson, json_values, note_of, noted, notes_of, with_its_notes
 from rota.queue.payloads.round_trip import PayloadType
 
 Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
@@ -92,3 +92,41 @@ def test_a_snapshot_neither_stores_a_secret_nor_replaces_it():
     users.clear()
     with pytest.raises(rota.PayloadError):
         decode(noted(text, text.new_notes()))
+
+
+@pytest.mark.parametrize("notes", [None, Note()])
+def test_text_without_notes_stays_a_plain_string(notes):
+    text = noted("{}", notes)
+    assert type(text) is str and note_of(text) is NO_NOTE
+    assert with_its_notes(text) == ("{}", None)
+
+
+def test_notes_leave_the_text_for_a_statement_and_order_its_keys():
+    text = noted('{"a": 1, "bb": 2}', '{"o":["bb","a"]}')
+    plain, notes = with_its_notes(text)
+    assert (type(plain), notes) == (str, '{"o":["bb","a"]}')
+    assert list(json_values(text)) == ["bb", "a"]
+
+
+def test_a_type_without_code_takes_no_snapshot():
+    text = ReceivedJson('{"net": 1}', NO_NOTE)
+    decoder(model(net=int))(text)
+    assert text.new_notes() is None
+
+
+def test_a_snapshot_is_stored_once_and_has_text_only_if_validation_changes_the_value():
+    decode = decoder(model(net=Cents))
+    for stored, received in (('{"net": 1}', '{"net":100}'), ('{"net": 0}', None)):
+        first = ReceivedJson(stored, NO_NOTE)
+        decode(first)
+        note = parse_notes(first.new_notes())
+        assert note.snapshot.text == received
+        replay = ReceivedJson(stored, note)
+        decode(replay)
+        assert replay.new_notes() is None
+
+
+def test_the_snapshot_of_a_field_is_stored_with_the_whole_value():
+    whole = ReceivedJson('{"price": {"net": 1}}', NO_NOTE)
+    decoder(model(net=Cents))(whole.part("price", '{"net": 1}'))
+    assert parse_notes(whole.new_notes()).part("price").snapshot.text == '{"net":100}'

@@ -1,0 +1,142 @@
+"""How a stored value is restored from its notes: scalars, containers, and each class of record."""
+
+from collections import defaultdict
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+from typing import Annotated, Any, NamedTuple, TypedDict
+
+import pytest
+from pydantic import AfterValidator, BaseModel, model_validator
+
+from rota.errors import PayloadError
+from rota.queue.payloads.codec import INVALID, decoder, encode
+from rota.queue.payloads.note import Note
+from rota.queue.payloads.note_reader import from_notes, restore
+from rota.queue.payloads.note_writer import Use, note_on
+
+Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
+
+
+class Price(BaseModel):
+    net: Cents
+    name: str = "pen"
+
+
+class Offer(Price):
+    discount: int = 0
+
+
+class Tagged(BaseModel):
+    name: str = "pen"
+
+
+class Taxed(BaseModel):
+    net: Cents
+    _tax: int
+
+    @model_validator(mode="after")
+    def derive(self):
+        self._tax = self.net // 10
+        return self
+
+
+@dataclass
+class Doubled:
+    value: int
+
+    def __post_init__(self):
+        self.value *= 2
+        self.next = self.value + 1
+
+
+class Pair(NamedTuple):
+    price: Price
+    count: int
+
+
+class Line(TypedDict):
+    price: Price
+
+
+def read(value, annotation, use=Use.PAYLOAD, edited=None):
+    text = encode(value)
+    note = note_on(value, text, use, valid_as=annotation)
+    return restore(edited or text, note, decoder(annotation), annotation)
+
+
+@pytest.mark.parametrize(
+    ("zone", "expected"), [("Europe/Berlin", "Europe/Berlin"), ("Asia/Tokyo", "UTC+01:00"), ("No/Where", "UTC+01:00")]
+)
+def test_a_time_gets_its_zone_if_that_still_has_the_stored_offset(zone, expected):
+    got = restore('"2026-01-01T12:00:00+01:00"', Note(zone=zone), decoder(datetime), datetime)
+    assert got == datetime(2026, 1, 1, 11, tzinfo=UTC) and str(got.tzinfo) == expected
+
+
+@pytest.mark.parametrize(("annotation", "keys"), [(Any, ["2", "1"]), (dict[int, int], [2, 1])])
+def test_keys_get_their_order_also_if_they_are_converted(annotation, keys):
+    assert list(restore('{"1": 0, "2": 0}', Note(order=("2", "1")), decoder(annotation), annotation)) == keys
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (list[Price], [Price(net=1), Offer(net=2)]),
+        (tuple[Price, ...], (Price(net=1),)),
+        (Pair, Pair(Price(net=1), 2)),
+        (dict[int, Price], {1: Price(net=1)}),
+        (Line, {"price": Price(net=1)}),
+    ],
+)
+def test_records_in_a_container_are_not_converted_again(annotation, value):
+    got = read(value, annotation)
+    assert got == value and type(got) is type(value)
+
+
+def test_converted_containers_and_scalars_keep_their_types():
+    class Basket(BaseModel):
+        sizes: Annotated[set[int], AfterValidator(lambda sizes: {size + 1 for size in sizes})]
+        counts: Annotated[defaultdict[str, int], AfterValidator(lambda old: defaultdict(int, {f"{len(old)}!": 1}))]
+        total: Annotated[Decimal, AfterValidator(lambda total: total * 2)]
+
+    basket = Basket(sizes={1}, counts={}, total="1.5")
+    got = read(basket, Basket)
+    assert got == basket and got.counts.default_factory is int
+
+
+def test_the_items_of_a_list_keep_their_unset_fields():
+    assert [item.model_fields_set for item in read([Tagged(), Tagged()], list[Tagged])] == [set(), set()]
+
+
+def test_an_unset_field_that_was_edited_counts_as_set():
+    assert read(Price(net=1), Price).model_fields_set == {"net"}
+    assert read(Price(net=1), Price, edited='{"net": 100, "name": "ink"}').model_fields_set == {"net", "name"}
+
+
+def test_a_hook_that_keeps_the_fields_runs_again_on_the_right_ones():
+    got = read(Taxed(net=1), Taxed, Use.SIGNAL)
+    assert (got.net, got._tax) == (100, 10)
+
+
+def test_a_record_whose_hook_converts_its_fields_is_restored_as_it_was_sent():
+    assert vars(read(Doubled(1), Doubled, Use.SIGNAL)) == {"value": 2, "next": 3}
+
+
+def test_such_a_record_is_refused_if_a_derived_attribute_is_not_stored():
+    with pytest.raises(PayloadError, match="Doubled converts its fields whenever it is built, and derives `next`"):
+        read(Doubled(1), Doubled, Use.PAYLOAD)
+
+
+def test_a_record_that_has_become_invalid_is_built_unless_it_was_edited():
+    free = ["A1"]
+
+    class Ticket(BaseModel):
+        seat: Annotated[str, AfterValidator(lambda seat: free[free.index(seat)])]
+
+    ticket, text = Ticket(seat="A1"), '{"seat": "A1"}'
+    note = note_on(ticket, text, Use.PAYLOAD, valid_as=Ticket)
+    free.clear()
+    assert restore(text, note, decoder(Ticket), Ticket) == ticket
+    assert from_notes('{"seat": "B2"}', note, Ticket) is INVALID
+    with pytest.raises(PayloadError, match=r"\$\.seat"):
+        restore('{"seat": "B2"}', note, decoder(Ticket), Ticket)
