@@ -39,11 +39,15 @@ class Adapter:
     @cached_property
     def fills_gap(self) -> bool:
         """Whether the type has a class that only pydantic can read, such as a URL."""
-        if self.applies and any(map(_is_unknown_class, parts_of(self._annotation))):
-            with suppress(TypeError, ImportError):
-                self.check()
-                return True
-        return False
+        if not self.applies:
+            return False
+        if not any(map(_is_unknown_class, parts_of(self._annotation))):
+            return False
+        try:
+            self.check()
+        except (TypeError, ImportError):
+            return False
+        return True
 
     def check(self) -> None:
         """Raises `ImportError` if pydantic is missing, and `TypeError` if it does not support the type."""
@@ -59,12 +63,15 @@ class Adapter:
             adapter = TypeAdapter(listed, config={"ser_json_bytes": "base64", "val_json_bytes": "base64"})
             adapter.validate_json("[]")  # An unresolved name is reported only on first use.
         except Exception as error:
-            raise TypeError(str(error).partition("\n")[0].partition(". ")[0].rstrip(".")) from None
+            first_line = str(error).partition("\n")[0]
+            first_sentence = first_line.partition(". ")[0]
+            raise TypeError(first_sentence.rstrip(".")) from None
         return adapter
 
     @cached_property
     def _options(self) -> dict[str, bool]:
-        return {"by_name": True} if "by_name" in signature_of(self._of_list.validate_json).parameters else {}
+        parameters = signature_of(self._of_list.validate_json).parameters
+        return {"by_name": True} if "by_name" in parameters else {}
 
     @cached_property
     def _reads_bytes_as_text(self) -> bool:
@@ -74,7 +81,9 @@ class Adapter:
     def read(self, text: str) -> Any:
         """Decodes JSON text. The location of a validation error starts with an extra 0."""
         (value,) = self._of_list.validate_json(f"[{text}]", **self._options)
-        return _with_bytes(value, msgspec.json.decode(text)) if self._reads_bytes_as_text else value
+        if self._reads_bytes_as_text:
+            return _with_bytes(value, msgspec.json.decode(text))
+        return value
 
     def dumps(self, value: Any) -> Iterator[Any]:
         """Yields the JSON values that pydantic can write for a value: by field name, and then by alias.
@@ -116,7 +125,8 @@ def parts_of(annotation: Any) -> Iterator[Any]:
     seen: dict[int, Any] = {}
     todo = [annotation]
     while todo:
-        if id(part := todo.pop()) in seen:
+        part = todo.pop()
+        if id(part) in seen:
             continue
         seen[id(part)] = part
         yield part

@@ -41,15 +41,24 @@ def resolve(annotation: Any, *, function: Callable[..., Any]) -> Any:
         inner = inspect.unwrap(inner.func)
     if not hasattr(inner, "__globals__"):
         inner = inspect.unwrap(type(inner).__call__)
-    code = getattr(inner, "__code__", None)
-    cells = zip(code.co_freevars, inner.__closure__ or (), strict=True) if code is not None else ()
-    around = {}
-    for name, cell in cells:
+    closure = _closure_of(inner)
+    # `get_type_hints` evaluates all annotations of an object, so it gets an object that has only this one.
+    holder = types.SimpleNamespace(__annotations__={"value": annotation})
+    hints = typing.get_type_hints(holder, getattr(inner, "__globals__", {}), closure, include_extras=True)
+    return hints["value"]
+
+
+def _closure_of(function: Any) -> dict[str, Any]:
+    """Returns the variables that a function uses from the functions around it."""
+    code = getattr(function, "__code__", None)
+    if code is None:
+        return {}
+    variables = {}
+    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         # A cell is empty if its variable is assigned after the function's definition.
         with contextlib.suppress(ValueError):
-            around[name] = cell.cell_contents
-    alone = types.SimpleNamespace(__annotations__={"value": annotation})
-    return typing.get_type_hints(alone, getattr(inner, "__globals__", {}), around, include_extras=True)["value"]
+            variables[name] = cell.cell_contents
+    return variables
 
 
 def alternatives(annotation: Any) -> list[Any]:
@@ -60,11 +69,12 @@ def alternatives(annotation: Any) -> list[Any]:
         return [Any]
     if type(annotation) is type:
         return [annotation]
-    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    origin = typing.get_origin(annotation)
+    arguments = typing.get_args(annotation)
     if origin in _WRAPPERS:
         return alternatives(arguments[0])
     if origin in (typing.Union, types.UnionType):
-        return [one for argument in arguments for one in alternatives(argument)]
+        return _flat(arguments)
     if origin is Literal:
         return [type(argument) for argument in arguments]
     if isinstance(annotation, typing.NewType):
@@ -78,8 +88,12 @@ def members(annotation: Any) -> Sequence[Any]:
     """Returns the members of a union or of an alias for one, as they are written. Any other type is its only member."""
     if type(annotation).__name__ == "TypeAliasType":
         return members(annotation.__value__)
-    is_union = typing.get_origin(annotation) in (typing.Union, types.UnionType)
-    return [one for each in typing.get_args(annotation) for one in members(each)] if is_union else [annotation]
+    if typing.get_origin(annotation) not in (typing.Union, types.UnionType):
+        return [annotation]
+    found: list[Any] = []
+    for argument in typing.get_args(annotation):
+        found += members(argument)
+    return found
 
 
 def allows(annotations: Iterable[Any], value: Any) -> bool:
@@ -100,22 +114,36 @@ def of_items(annotations: Iterable[Any]) -> list[Any]:
     """Returns the annotations that these declare for the items of a list, tuple or set."""
     found: list[Any] = []
     for one, cls in _containers(annotations):
-        if not issubclass(cls, Mapping):
-            declared = of_fields(cls).values() if hasattr(cls, "_fields") else typing.get_args(one)
-            found += [argument for argument in declared if argument is not ...] or [Any]
+        if issubclass(cls, Mapping):
+            continue
+        is_named_tuple = hasattr(cls, "_fields")
+        declared = of_fields(cls).values() if is_named_tuple else typing.get_args(one)
+        items = [argument for argument in declared if argument is not ...]
+        found += items or [Any]
     return found or [Any]
 
 
 def of_entries(annotations: Iterable[Any]) -> tuple[list[Any], list[Any]]:
     """Returns the annotations that these declare for the keys and for the values of a mapping."""
-    pairs = [typing.get_args(one) for one, cls in _containers(annotations) if issubclass(cls, Mapping)]
-    pairs = [pair if len(pair) == 2 else (Any, Any) for pair in pairs] or [(Any, Any)]
-    return [key for key, _ in pairs], [value for _, value in pairs]
+    keys: list[Any] = []
+    values: list[Any] = []
+    for one, cls in _containers(annotations):
+        if not issubclass(cls, Mapping):
+            continue
+        arguments = typing.get_args(one)
+        if len(arguments) != 2:
+            arguments = (Any, Any)
+        keys.append(arguments[0])
+        values.append(arguments[1])
+    return keys or [Any], values or [Any]
 
 
 def typed_dict_in(annotations: Iterable[Any]) -> Any:
     """Returns the TypedDict among these annotations, or None."""
-    return next((cls for _, cls in _containers(annotations) if hasattr(cls, "__required_keys__")), None)
+    for _, cls in _containers(annotations):
+        if hasattr(cls, "__required_keys__"):
+            return cls
+    return None
 
 
 @functools.lru_cache(maxsize=1024)
@@ -132,8 +160,9 @@ def of_fields(cls: Any) -> Mapping[str, Any]:
 @functools.lru_cache(maxsize=1024)
 def is_record(cls: Any) -> bool:
     """Returns whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
-    marks = ("__attrs_attrs__", "__pydantic_fields_set__")
-    return dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct) or any(hasattr(cls, each) for each in marks)
+    if dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct):
+        return True
+    return hasattr(cls, "__attrs_attrs__") or hasattr(cls, "__pydantic_fields_set__")
 
 
 def has_fields(cls: type) -> bool:
@@ -156,18 +185,23 @@ def classes_in(annotation: Any) -> set[type]:
             todo += typing.get_args(one)
             if isinstance(cls, type) and cls not in found:
                 found.add(cls)
-                todo += of_fields(cls).values() if has_fields(cls) else ()
+                if has_fields(cls):
+                    todo += of_fields(cls).values()
     return found
 
 
 def _flat(annotations: Iterable[Any]) -> list[Any]:
-    return [one for annotation in annotations for one in alternatives(annotation)]
+    found = []
+    for annotation in annotations:
+        found += alternatives(annotation)
+    return found
 
 
 def _containers(annotations: Iterable[Any]) -> Sequence[tuple[Any, Any]]:
-    classes = [(one, typing.get_origin(one) or one) for one in _flat(annotations)]
-    return [
-        (one, cls)
-        for one, cls in classes
-        if isinstance(cls, type) and issubclass(cls, Iterable) and not issubclass(cls, str | bytes)
-    ]
+    """Returns each container type that the annotations allow, with its class: `(list[int], list)`."""
+    found = []
+    for one in _flat(annotations):
+        cls = typing.get_origin(one) or one
+        if isinstance(cls, type) and issubclass(cls, Iterable) and not issubclass(cls, str | bytes):
+            found.append((one, cls))
+    return found

@@ -30,12 +30,19 @@ def has_new_rules(today: Any, note: Note, used: Any) -> bool:
         return False
     cls = type(today)
     used = records.as_object(cls, used)
-    if (fields := fields_of(today)) is not None:
+    fields = fields_of(today)
+    if fields is not None:
         if not all(has_same_rule(cls, note, name) for name in note.rules if name in fields):
             return True
-        items = {key: item for name, item in fields.items() if (key := records.key_of(cls, name, used))}
-    elif isinstance(today, dict | list | tuple):
-        items = dict(zip(used, today.values() if isinstance(today, dict) else today, strict=False))
+        items = {}
+        for name, item in fields.items():
+            key = records.key_of(cls, name, used)
+            if key:
+                items[key] = item
+    elif isinstance(today, dict):
+        items = dict(zip(used, today.values(), strict=False))
+    elif isinstance(today, list | tuple):
+        items = dict(zip(used, today, strict=False))
     else:
         return False
     return any(has_new_rules(item, note.part(key), used[key]) for key, item in items.items())
@@ -49,17 +56,31 @@ def keeping_generated(note: Note, today: Any, again: Any) -> Note:
     if note is NO_NOTE or type(today) is not type(again):
         return note
     changed = {}
-    if (fields := fields_of(today)) is not None:
-        others, cls = fields_of(again) or {}, today.__class__
-        kept = {name for name, field in records.fields(cls).items() if field.is_generated} | note.unset.keys()
-        kept |= {name for name in fields if not are_equal(fields[name], others.get(name))}
+    # For the key of each part, its value in the two validations.
+    pairs: dict[str, tuple[Any, Any]] = {}
+    fields = fields_of(today)
+    if fields is not None:
+        cls = today.__class__
+        others = fields_of(again) or {}
+        kept = _generated_fields(cls, fields, others) | note.unset.keys()
         changed = dict.fromkeys(kept & note.rules.keys(), ANY_VALUE)
-        pairs = {records.key_of(cls, name, note.parts) or name: (fields[name], others.get(name)) for name in fields}
+        for name, item in fields.items():
+            key = records.key_of(cls, name, note.parts) or name
+            pairs[key] = item, others.get(name)
     elif isinstance(today, dict):
-        pairs = {str(msgspec.to_builtins(key, enc_hook=str)): (item, again.get(key)) for key, item in today.items()}
+        for key, item in today.items():
+            stored_key = str(msgspec.to_builtins(key, enc_hook=str))
+            pairs[stored_key] = item, again.get(key)
     elif isinstance(today, list | tuple):
-        pairs = {str(index): pair for index, pair in enumerate(zip(today, again, strict=False))}
+        for index, pair in enumerate(zip(today, again, strict=False)):
+            pairs[str(index)] = pair
     else:
         return note
     parts = {key: keeping_generated(note.part(key), *pair) for key, pair in pairs.items()}
     return msgspec.structs.replace(note, parts=note.parts | parts, changed=changed, is_final=False)
+
+
+def _generated_fields(cls: type, fields: dict[str, Any], others: dict[str, Any]) -> set[str]:
+    with_factory = {name for name, field in records.fields(cls).items() if field.is_generated}
+    varying = {name for name in fields if not are_equal(fields[name], others.get(name))}
+    return with_factory | varying

@@ -103,7 +103,8 @@ def _encodable(value: Any, **dump_options: bool) -> Any:
 @functools.lru_cache(maxsize=1024)
 def _fallback(model: Any) -> Mapping[str, Any]:
     """Returns the `fallback` option if pydantic supports it (2.11 and later), for types such as lazy strings."""
-    return {"fallback": _encodable} if "fallback" in signature_of(model.model_dump).parameters else {}
+    parameters = signature_of(model.model_dump).parameters
+    return {"fallback": _encodable} if "fallback" in parameters else {}
 
 
 _encode: Final = msgspec.json.Encoder(enc_hook=_encodable).encode
@@ -139,9 +140,11 @@ def encode(
     try:
         data = _encode_as_input(value) if as_input else _encode(value)
     except RecursionError:
-        raise _cannot_store(what, *_find_fault(value) or ("$", _TOO_DEEP)) from None
+        path, reason = _find_fault(value) or ("$", _TOO_DEEP)
+        raise _cannot_store(what, path, reason) from None
     except _ENCODE_ERRORS as error:
-        raise _cannot_store(what, *_find_fault(value) or ("$", str(error))) from None
+        path, reason = _find_fault(value) or ("$", str(error))
+        raise _cannot_store(what, path, reason) from None
     # Search the decoded text, because `in` is eight times slower on short bytes objects.
     text = data.decode()
     has_exponent = numbers.may_have_exponent(text)
@@ -150,11 +153,16 @@ def encode(
     if len(text) > 2 * DEPTH_MAX and _is_too_deep(text):
         raise _cannot_store(what, "$", _TOO_DEEP)
     # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
-    if "\\u0000" in text or ("null" in text and not is_plain(value, text)):
+    has_nul = "\\u0000" in text
+    if has_nul or ("null" in text and not is_plain(value, text)):
         builtins = msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable)
-        if ("\\u0000" in text or not is_plain(builtins, text)) and (fault := _find_fault(builtins)) is not None:
-            raise _cannot_store(what, *fault)
-    return numbers.write_out_large(text) if has_exponent else text
+        if has_nul or not is_plain(builtins, text):
+            fault = _find_fault(builtins)
+            if fault is not None:
+                raise _cannot_store(what, *fault)
+    if has_exponent:
+        return numbers.write_out_large(text)
+    return text
 
 
 def check_size(
@@ -167,16 +175,23 @@ def check_size(
 ) -> None:
     """Raises `PayloadError` if JSON text would be too large once it is stored. The options are those of `encode`."""
     size = len(text.encode())
+    if size > bytes_max:
+        raise _too_large(what, f"{size:,} bytes of JSON", bytes_max)
     try:
-        added = numbers.growth(text, as_text=as_text) if size <= bytes_max else 0
+        added = numbers.growth(text, as_text=as_text)
     except ArithmeticError:
         raise PayloadError(f"The {what} has a number with too many digits: send it as a string.") from None
-    limit = bytes_max if size > bytes_max else stored_max
-    if size + added > limit:
-        raise PayloadError(
-            f"The {what} has {size + added:,} bytes of JSON{' when stored without exponents' if added else ''}; "
-            f"at most {limit:,} are allowed. Store the bytes elsewhere and put their address here."
-        )
+    if size + added > stored_max:
+        amount = f"{size + added:,} bytes of JSON"
+        if added:
+            amount += " when stored without exponents"
+        raise _too_large(what, amount, stored_max)
+
+
+def _too_large(what: str, amount: str, limit: int) -> PayloadError:
+    return PayloadError(
+        f"The {what} has {amount}; at most {limit:,} are allowed. Store the bytes elsewhere and put their address here."
+    )
 
 
 def is_plain(value: Any, text: str) -> bool:
@@ -203,13 +218,20 @@ def _is_too_deep(text: str) -> bool:
 
 def _is_deeper(value: Any, depth: int) -> bool:
     """Returns whether a JSON value has more than `depth` levels of arrays and objects."""
-    level = [value] if isinstance(value, dict | list) else []
+    if not isinstance(value, dict | list):
+        return False
+    level = [value]
     for _ in range(depth):
-        if not level:
-            break
-        below = [child for each in level for child in (each.values() if isinstance(each, dict) else each)]
+        below: list[Any] = []
+        for container in level:
+            if isinstance(container, dict):
+                below += container.values()
+            else:
+                below += container
         level = [child for child in below if type(child) in (dict, list)]
-    return bool(level)
+        if not level:
+            return False
+    return True
 
 
 def _cannot_store(what: str, path: str, reason: str) -> PayloadError:
@@ -220,8 +242,10 @@ def _cannot_store(what: str, path: str, reason: str) -> PayloadError:
 
 def short_path(path: str) -> str:
     """Shortens a long field path for an error message by cutting out its middle."""
+    if len(path) <= _PATH_CHARS_MAX:
+        return path
     half = _PATH_CHARS_MAX // 2
-    return path if len(path) <= _PATH_CHARS_MAX else f"{path[:half]}…{path[-half:]}"
+    return f"{path[:half]}…{path[-half:]}"
 
 
 def check_text(name: str, text: str | None) -> None:
@@ -294,14 +318,17 @@ def _usual_decoder(payload_type: Any, protocols: Mapping[Any, type] | None) -> C
     try:
         return msgspec.json.Decoder(payload_type, dec_hook=hook).decode
     except TypeError:
-        if len(union := members(payload_type)) == 1:
+        union = members(payload_type)
+        if len(union) == 1:
             raise
-        return functools.partial(_decode_union, [_checked(_usual_decoder(one, protocols), one) for one in union])
+        decoders = [_checked(_usual_decoder(member, protocols), member) for member in union]
+        return functools.partial(_decode_union, decoders)
 
 
 def _checked(
     decode: Callable[[str], Any], payload_type: Any, *, catches_all: bool = False, fallback: Adapter | None = None
 ) -> Callable[[str], Any]:
+    """Wraps a decoder so that it applies notes, tries `fallback` on invalid text, and raises `PayloadError`."""
     takes_none = accepts_none(payload_type)
 
     def checked(text: str) -> Any:
@@ -315,7 +342,8 @@ def _checked(
                 return None
             is_invalid = isinstance(error, PayloadError | _ModelError | msgspec.DecodeError | RecursionError)
             if is_invalid and fallback is not None and fallback.fills_gap:
-                return _checked(functools.partial(_read_adapted, fallback), payload_type, catches_all=catches_all)(text)
+                read = functools.partial(_read_adapted, fallback)
+                return _checked(read, payload_type, catches_all=catches_all)(text)
             if catches_all or is_invalid:
                 raise _decode_error(error) from None
             raise
@@ -358,12 +386,15 @@ def _decode_union(decoders: Sequence[Callable[[str], Any]], text: str) -> Any:
 
     If several members fit, the unconverted JSON value is preferred, and then the member with exactly the stored fields.
     """
-    stored, fitting, reasons = _decode(text), [], []
+    stored = _decode(text)
+    fitting = []
+    reasons = []
     for decode in decoders:
         try:
             value = decode(text)
         except PayloadError as error:
-            reasons.append(str(error).partition(": ")[2].removeprefix("$: ").rstrip("."))
+            reason = str(error).partition(": ")[2]
+            reasons.append(reason.removeprefix("$: ").rstrip("."))
             continue
         if type(value) is type(stored) and value == stored:
             return value
@@ -371,7 +402,8 @@ def _decode_union(decoders: Sequence[Callable[[str], Any]], text: str) -> Any:
     if not fitting:
         raise does_not_fit("; or ".join(dict.fromkeys(reasons)), below="")
     if len(fitting) > 1:
-        fitting = [value for value in fitting if _decode(_encode(value)) == stored] or fitting
+        exact = [value for value in fitting if _decode(_encode(value)) == stored]
+        fitting = exact or fitting
     if any(value != fitting[0] for value in fitting[1:]):
         names = " and ".join(type(value).__name__ for value in fitting)
         raise does_not_fit(f"It fits {names} equally well, so declare only one or make their fields differ", below="")
@@ -392,7 +424,8 @@ def _decode_error(error: Exception) -> PayloadError:
         return does_not_fit(str(error), below=error.path)
     if isinstance(error, msgspec.DecodeError):
         inner = error.__cause__
-        return does_not_fit(str(error), below=inner.path if isinstance(inner, _ModelError) else "")
+        below = inner.path if isinstance(inner, _ModelError) else ""
+        return does_not_fit(str(error), below=below)
     return does_not_fit(f"its own code raised {type(error).__name__}", below="")
 
 
@@ -402,23 +435,31 @@ def readable(text: str, *, exact: bool = False) -> Any:
     PostgreSQL accepts longer numbers and deeper nesting than Python does. With `exact`, a number that a `float` would
     write with other digits becomes a `msgspec.Raw`, which `terminal.print_json` prints as it is.
     """
+    parse_float = _with_digits if exact else None
     try:
-        value = json.loads(text, parse_float=_with_digits if exact else None)
+        value = json.loads(text, parse_float=parse_float)
     except (ValueError, RecursionError):
         return text
-    return text if _is_deeper(value, DEPTH_MAX + 1) else value
+    if _is_deeper(value, DEPTH_MAX + 1):
+        return text
+    return value
 
 
 def _with_digits(token: str) -> float | msgspec.Raw:
-    return number if repr(number := float(token)) == token else msgspec.Raw(token)
+    number = float(token)
+    if repr(number) == token:
+        return number
+    return msgspec.Raw(token)
 
 
 def does_not_fit(reason: str, *, below: str) -> PayloadError:
     """Returns the error for JSON that cannot be decoded. `below` continues the path that the reason ends with."""
+    path = "$" + below
     match = re.search(r" - at `(.+)`$", reason)
-    path = (match.group(1) if match else "$") + below
-    message = reason[: match.start()] if match else reason
-    return PayloadError(f"The payload does not fit the task's type: {short_path(path)}: {message}.", path=path)
+    if match:
+        path = match.group(1) + below
+        reason = reason[: match.start()]
+    return PayloadError(f"The payload does not fit the task's type: {short_path(path)}: {reason}.", path=path)
 
 
 class _ModelError(ValueError):
@@ -444,7 +485,8 @@ def reading_by_name(model: Any) -> Mapping[str, bool]:
 
     A model is stored under its field names, but by default it reads only their aliases.
     """
-    return {"by_name": True} if "by_name" in signature_of(model.model_validate_json).parameters else {}
+    parameters = signature_of(model.model_validate_json).parameters
+    return {"by_name": True} if "by_name" in parameters else {}
 
 
 def _validate_pydantic(model: Any, text: str | bytes) -> Any:
@@ -460,7 +502,9 @@ def _read_adapted(adapter: Adapter, text: str) -> Any:
     try:
         return adapter.read(text)
     except ValueError as error:
-        raise (_model_error(error, skip=1) if hasattr(error, "errors") else _ModelError(str(error), path="")) from None
+        if hasattr(error, "errors"):
+            raise _model_error(error, skip=1) from None
+        raise _ModelError(str(error), path="") from None
 
 
 def _model_error(error: Any, *, skip: int = 0) -> Exception:
@@ -468,7 +512,12 @@ def _model_error(error: Any, *, skip: int = 0) -> Exception:
     first = error.errors()[0]
     if first["type"] == "json_invalid" and "recursion limit" in first["msg"]:
         return PayloadError(f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic.")
-    path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"][skip:])
+    path = ""
+    for step in first["loc"][skip:]:
+        if isinstance(step, int):
+            path += f"[{step}]"
+        else:
+            path += f".{step}"
     return _ModelError(first["msg"], path=path)
 
 
@@ -485,26 +534,33 @@ def _text_fault(text: str) -> str | None:
 def _find_fault(root: Any) -> tuple[str, str] | None:
     """Returns the path of the first part of a value that jsonb cannot hold, and the reason."""
     # A loop, because the caller's stack may have no room for DEPTH_MAX more calls.
+    # Each entry has the path of a container, the container, and its children that have yet to be checked.
     stack: list[tuple[str, Any, Iterator[tuple[str, Any]]]] = [("", [], iter([("$", root)]))]
     while stack:
         path, parent, rest = stack[-1]
-        for step, child in rest:
-            value = to_builtin(child)
-            if not _is_tree(value):
-                if (reason := _scalar_fault(value)) is not None:
-                    return path + step, reason
-            elif len(stack) > DEPTH_MAX or any(value is above for _, above, _ in stack):
-                return path + step, _TOO_DEEP
-            elif isinstance(value, Mapping) and (reason := _key_fault(value)) is not None:
-                return path + step, reason
-            else:
-                stack.append((path + step, value, children(value)))
-                break
-        else:
+        entry = next(rest, None)
+        if entry is None:
             stack.pop()
             # All of its parts can be stored, but the container itself may be of an unsupported kind.
-            if type(parent) not in (dict, list, tuple) and (reason := _encode_fault(parent)) is not None:
-                return path, reason
+            if type(parent) not in (dict, list, tuple):
+                reason = _encode_fault(parent)
+                if reason is not None:
+                    return path, reason
+            continue
+        step, child = entry
+        value = to_builtin(child)
+        is_tree = _is_tree(value)
+        reason = None
+        if not is_tree:
+            reason = _scalar_fault(value)
+        elif len(stack) > DEPTH_MAX or any(value is above for _, above, _ in stack):
+            reason = _TOO_DEEP
+        elif isinstance(value, Mapping):
+            reason = _key_fault(value)
+        if reason is not None:
+            return path + step, reason
+        if is_tree:
+            stack.append((path + step, value, children(value)))
     return None
 
 
@@ -514,7 +570,9 @@ def _scalar_fault(value: Any) -> str | None:
     if type(value) is str or isinstance(value, PurePath):
         return _text_fault(str(value))
     if type(value) is float:
-        return None if math.isfinite(value) else f"is {value}, which JSON cannot hold"
+        if math.isfinite(value):
+            return None
+        return f"is {value}, which JSON cannot hold"
     if inspect.iscoroutine(value):
         return "is a coroutine that nobody awaited: add `await`, or make the decorator around the task async"
     if isinstance(value, type):
@@ -525,7 +583,8 @@ def _scalar_fault(value: Any) -> str | None:
 def _key_fault(mapping: Mapping[Any, Any]) -> str | None:
     for key in mapping:
         if isinstance(key, str):
-            if (fault := _text_fault(key)) is not None:
+            fault = _text_fault(key)
+            if fault is not None:
                 return f"has a key that {fault}"
         elif _encode_fault({key: None}) is not None:
             return f"has a key of type {type(key).__name__}, which JSON cannot hold: use strings as keys"
@@ -540,7 +599,9 @@ def _encode_fault(value: Any) -> str | None:
     except _ENCODE_ERRORS as error:
         if hasattr(value.__class__, "refresh_from_db") or hasattr(value.__class__, "__mapper__"):  # Django, SQLAlchemy
             return f"is an instance of the model {value.__class__.__name__}: {BY_PRIMARY_KEY}"
-        return MASKED if is_secret(value) else f"is a {type(value).__name__}: {error}"
+        if is_secret(value):
+            return MASKED
+        return f"is a {type(value).__name__}: {error}"
     return None
 
 
@@ -551,12 +612,19 @@ def _is_tree(value: Any) -> bool:
 def fields_of(value: Any) -> dict[str, Any] | None:
     """Returns the fields of a dataclass, Struct, attrs or pydantic instance by name, and None for any other value."""
     cls: Any = type(value)
-    if (names := _field_names(cls)) is None:
+    names = _field_names(cls)
+    if names is None:
         return None
     if hasattr(cls, "__pydantic_fields_set__"):
         stored = vars(value)
-        return {name: stored[name] for name in names if name in stored} | (value.model_extra or {})
-    return {name: field for name in names if (field := getattr(value, name, msgspec.UNSET)) is not msgspec.UNSET}
+        declared = {name: stored[name] for name in names if name in stored}
+        return declared | (value.model_extra or {})
+    fields = {}
+    for name in names:
+        field = getattr(value, name, msgspec.UNSET)
+        if field is not msgspec.UNSET:
+            fields[name] = field
+    return fields
 
 
 @functools.lru_cache(maxsize=1024)
@@ -567,7 +635,9 @@ def _field_names(cls: Any) -> Sequence[str] | None:
         return [field.name for field in dataclasses.fields(cls)]
     if issubclass(cls, msgspec.Struct):
         return list(cls.__struct_fields__)
-    return [field.name for field in cls.__attrs_attrs__] if hasattr(cls, "__attrs_attrs__") else None
+    if hasattr(cls, "__attrs_attrs__"):
+        return [field.name for field in cls.__attrs_attrs__]
+    return None
 
 
 def children(value: Any) -> Iterator[tuple[str, Any]]:

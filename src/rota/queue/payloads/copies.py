@@ -16,7 +16,9 @@ def copied(value: T) -> T:
     try:
         return copy.deepcopy(value)
     except Exception:
-        return copy.deepcopy(value, {id(part): part for part in _leaves(value) if not _can_copy(part)})
+        # `deepcopy` takes the entries of its memo for finished copies.
+        memo = {id(part): part for part in _leaves(value) if not _can_copy(part)}
+        return copy.deepcopy(value, memo)
 
 
 def _leaves(root: Any) -> Iterator[Any]:
@@ -28,7 +30,8 @@ def _leaves(root: Any) -> Iterator[Any]:
         if id(part) in seen:
             continue
         seen.add(id(part))
-        if (fields := fields_of(part)) is not None:
+        fields = fields_of(part)
+        if fields is not None:
             todo += [*fields.values(), *records.attributes_of(part).values()]
         elif isinstance(part, Mapping):
             todo += part.values()

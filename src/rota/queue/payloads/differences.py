@@ -75,6 +75,7 @@ class _Pair(NamedTuple):
 
 
 _Steps = Iterator[_Pair | Difference | None]
+"""What a comparison yields: the parts to compare next, differences, and None for a part that is known to be equal."""
 
 
 def find_differences(sent: Any, got: Any, annotation: Any, *, path: str = "$") -> Iterator[Difference]:
@@ -97,14 +98,26 @@ def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterat
     done: set[int] = set()
     for at, value, _ in parts(root, path, done=done):
         if isinstance(value, Mapping):
-            if _keys_collide(value) and _json_of(value) != _json_of(dict(reversed(list(value.items())))):
+            if _collision_loses_data(value):
                 yield Difference(at, _COLLIDING)
         elif in_models and is_model(value) and fields_of(value) is not None:
-            own = _own_differences(value, at, with_notes=False) and _own_differences(value, at, with_notes=True)
+            own = _own_differences(value, at, with_notes=False)
+            if own:
+                # Writing notes is slow, so they are tried only if the text alone is not enough.
+                own = _own_differences(value, at, with_notes=True)
             if not own:
                 done.add(id(value))
             elif not _is_dumped_unchanged(value):
-                yield from (replace(each, minor=each.reason != MASKED) for each in own)
+                for difference in own:
+                    yield replace(difference, minor=difference.reason != MASKED)
+
+
+def _collision_loses_data(mapping: Mapping[Any, Any]) -> bool:
+    """Returns whether keys that become the same string have different values. Their order then decides which stays."""
+    if not _keys_collide(mapping):
+        return False
+    backwards = dict(reversed(list(mapping.items())))
+    return bool(_json_of(mapping) != _json_of(backwards))
 
 
 def find_unreadable(root: Any) -> Iterator[Difference]:
@@ -117,8 +130,9 @@ def find_unreadable(root: Any) -> Iterator[Difference]:
         if _is_readable(value):
             continue
         # A valid model may be serialized for a reader of another type. `find_losses` reports that.
-        if not is_model(value) or _is_dumped_unchanged(value) or not passes_checks(value):
-            yield Difference(path, _UNREADABLE.format(type(value).__name__))
+        if is_model(value) and not _is_dumped_unchanged(value) and passes_checks(value):
+            continue
+        yield Difference(path, _UNREADABLE.format(type(value).__name__))
 
 
 def _validates_itself(cls: type) -> bool:
@@ -140,12 +154,17 @@ def _is_readable(record: Any) -> bool:
 
 def find_base64(sent: Any, got: Any) -> Iterator[Difference]:
     """Finds the bytes in a value that were not decoded from Base64, in which they are stored."""
-    if binary := [part for part in parts(sent, "$") if isinstance(part[1], _BINARY)]:
-        before, after = _texts(sent), _texts(got)
-        for path, value, in_record in binary:
-            raw, text = bytes(value), b64encode(value)
-            if after[raw] < before[raw] and (text in after or text.decode() in after):
-                yield Difference(path, _BASE64, of_type=True, minor=in_record)
+    binary = [(path, value, in_record) for path, value, in_record in parts(sent, "$") if isinstance(value, _BINARY)]
+    if not binary:
+        return
+    before = _texts(sent)
+    after = _texts(got)
+    for path, value, in_record in binary:
+        raw = bytes(value)
+        encoded = b64encode(value)
+        is_missing = after[raw] < before[raw]
+        if is_missing and (encoded in after or encoded.decode() in after):
+            yield Difference(path, _BASE64, of_type=True, minor=in_record)
 
 
 def count_records(root: Any) -> int:
@@ -163,8 +182,14 @@ def find_non_json(root: Any) -> str | None:
 
 
 def _texts(root: Any) -> Counter[str | bytes]:
-    values = [value for _, value, _ in parts(root, "$", skip=()) if isinstance(value, (str, *_BINARY))]
-    return Counter(value if isinstance(value, str) else bytes(value) for value in values)
+    """Counts the strings and the bytes in a value, at all levels."""
+    counts: Counter[str | bytes] = Counter()
+    for _, value, _ in parts(root, "$", skip=()):
+        if isinstance(value, str):
+            counts[value] += 1
+        elif isinstance(value, _BINARY):
+            counts[bytes(value)] += 1
+    return counts
 
 
 def parts(
@@ -175,29 +200,42 @@ def parts(
     `done` has the ids of the records not to enter. Each is entered once, because an excluded field may form a cycle.
     """
     stack = [(path, root, False)]
-    done = set() if done is None else done
+    if done is None:
+        done = set()
     while stack:
-        path, given, in_record = stack.pop()
-        is_container = type(given) in (dict, list, tuple)
-        value = given if is_container else to_builtin(given)
+        path, value, in_record = stack.pop()
+        is_container = type(value) in (dict, list, tuple)
+        if not is_container:
+            value = to_builtin(value)
         yield path, value, in_record
-        if not is_container and id(value) not in done and (fields := fields_of(value)) is not None:
-            done.add(id(value))
-            value, in_record = fields, True
+        if not is_container and id(value) not in done:
+            fields = fields_of(value)
+            if fields is not None:
+                done.add(id(value))
+                value = fields
+                in_record = True
+        below = []
         if isinstance(value, dict):
-            below = [(key_step(pair[0]), each) for pair in value.items() for each in pair if type(each) not in skip]
+            for key, item in value.items():
+                if type(key) not in skip:
+                    below.append((path + key_step(key), key, in_record))
+                if type(item) not in skip:
+                    below.append((path + key_step(key), item, in_record))
         elif isinstance(value, list | tuple | Set):
-            below = [(f"[{index}]", each) for index, each in enumerate(value) if type(each) not in skip]
-        else:
-            continue
-        stack += [(path + step, each, in_record) for step, each in reversed(below)]
+            for index, item in enumerate(value):
+                if type(item) not in skip:
+                    below.append((f"{path}[{index}]", item, in_record))
+        stack += reversed(below)
 
 
 def _own_differences(model: Any, path: str, *, with_notes: bool) -> list[Difference]:
     """Compares a pydantic model with what its own class reads from its JSON text."""
     try:
         text = encode(model, as_input=True)
-        got = class_decoder(model.__class__)(noted(text, note_on(model, text, Use.REPLAYED)) if with_notes else text)
+        decode = class_decoder(model.__class__)
+        if with_notes:
+            text = noted(text, note_on(model, text, Use.REPLAYED))
+        got = decode(text)
     except PayloadError as error:
         masked = any(is_secret(child) and f"${step}" == error.path for step, child in children(model))
         reason = MASKED if masked else "is stored in a form that its own model refuses"
@@ -206,7 +244,9 @@ def _own_differences(model: Any, path: str, *, with_notes: bool) -> list[Differe
 
 
 def _is_dumped_unchanged(model: Any) -> bool:
-    fields, dumped = _json_of(fields_of(model)), _json_of(model)
+    """Returns whether a model's JSON has all its fields as they are, so that no serializer has changed one."""
+    fields = _json_of(fields_of(model))
+    dumped = _json_of(model)
     return isinstance(fields, dict) and isinstance(dumped, dict) and fields.items() <= dumped.items()
 
 
@@ -225,10 +265,13 @@ def _json_of(value: Any) -> Any:
 
 
 def _compare(pair: _Pair) -> _Steps:
+    """Compares one level of a value, in the way that fits its type."""
     path, sent, got, declared, in_record = pair
-    if type(sent) is not type(got) and hasattr(sent, "dtype"):
-        pair = pair._replace(sent=(sent := to_builtin(sent)))
-    sent_fields, got_fields = fields_of(sent), fields_of(got)
+    if type(sent) is not type(got) and hasattr(sent, "dtype"):  # NumPy
+        sent = to_builtin(sent)
+        pair = pair._replace(sent=sent)
+    sent_fields = fields_of(sent)
+    got_fields = fields_of(got)
     if sent_fields is not None and got_fields is not None:
         yield from _compare_records(pair, sent_fields, got_fields)
     elif not in_record and annotations.is_untyped(declared):
@@ -278,18 +321,34 @@ def _compare_records(pair: _Pair, sent_fields: Mapping[str, Any], got_fields: Ma
             if isinstance(getattr(cls, name, None), property) and are_equal(value, getattr(got, name)):
                 continue
             yield Difference(f"{path}.{name}", f"is lost, because {cls.__name__} does not read such a field")
-        elif inner := _pair(f"{path}.{name}", value, got_fields[name], [declared.get(name, Any)], in_record=True):
-            excluded = getattr(getattr(type(sent), "model_fields", {}).get(name), "exclude", False)
-            yield Difference(inner.path, _EXCLUDED) if excluded and not are_equal(value, inner.got) else inner
+            continue
+        inner = _pair(f"{path}.{name}", value, got_fields[name], [declared.get(name, Any)], in_record=True)
+        if inner is None:
+            continue
+        if _is_excluded(type(sent), name) and not are_equal(value, inner.got):
+            yield Difference(inner.path, _EXCLUDED)
+        else:
+            yield inner
     if type(sent) is cls:
         for name in got_fields.keys() - sent_fields.keys():
             yield Difference(f"{path}.{name}", "is not set, but would arrive with a value", of_type=True, minor=True)
-    private = getattr(got, "__pydantic_private__", None) or {}
-    for name, value in (getattr(sent, "__pydantic_private__", None) or {}).items():
+    yield from _compare_private_attributes(path, sent, got)
+
+
+def _compare_private_attributes(path: str, sent: Any, got: Any) -> Iterator[Difference]:
+    sent_private = getattr(sent, "__pydantic_private__", None) or {}
+    got_private = getattr(got, "__pydantic_private__", None) or {}
+    for name, value in sent_private.items():
         # A private lock or client is not data: each instance has its own.
         is_data = is_secret(value) or _json_of(value) is not _NO_JSON
-        if is_data and not are_equal(value, private.get(name)):
+        if is_data and not are_equal(value, got_private.get(name)):
             yield Difference(f"{path}.{name}", _PRIVATE, of_type=True, minor=True)
+
+
+def _is_excluded(cls: type, name: str) -> bool:
+    """Returns whether pydantic leaves a field out when it serializes a model."""
+    field = getattr(cls, "model_fields", {}).get(name)
+    return bool(getattr(field, "exclude", False))
 
 
 def _is_internal(sent: Any, got: Any, field: str) -> bool:
@@ -297,11 +356,13 @@ def _is_internal(sent: Any, got: Any, field: str) -> bool:
 
     It may if the class finds both records equal, or if the property `id` over a field `_id` has the same value.
     """
-    cls, public = type(sent), field.removeprefix("_")
+    cls = type(sent)
     if not instructs_pydantic(cls):
         return False
-    has_property = isinstance(getattr(cls, public, None), property)
-    return are_equal(getattr(sent, public), getattr(got, public, None)) if has_property else are_equal(sent, got)
+    public = field.removeprefix("_")
+    if isinstance(getattr(cls, public, None), property):
+        return are_equal(getattr(sent, public), getattr(got, public, None))
+    return are_equal(sent, got)
 
 
 def _compare_nested_records(pair: _Pair, got_fields: Mapping[str, Any]) -> _Steps:
@@ -330,28 +391,39 @@ def _compare_mappings(pair: _Pair) -> _Steps:
             elif in_record:
                 yield Difference(path + key_step(key), _UNKNOWN_KEY, of_type=True, minor=True)
         return
+    # Decoding has converted the keys, but it keeps their order.
     for (key, value), (got_key, got_value) in zip(sent.items(), got.items(), strict=False):
         if not are_equal(key, got_key) and (in_record or not annotations.is_untyped(keys)):
-            if type(key) is type(got_key):
-                yield Difference(path + key_step(key), _CHANGED)
-            if annotations.allows(keys, key):
-                reason = f"has a key of type {type(key).__name__} that would arrive as {type(got_key).__name__}"
-                yield Difference(
-                    path, f"{reason}: annotate the type of the keys, or use strings", of_type=True, minor=True
-                )
+            yield from _compare_keys(path, key, got_key, keys)
         yield _pair(path + key_step(key), value, got_value, values, in_record=in_record)
+
+
+def _compare_keys(path: str, sent: Any, got: Any, declared: Sequence[Any]) -> Iterator[Difference]:
+    """Yields the differences for a key that arrives as another one. `path` is that of its mapping."""
+    if type(sent) is type(got):
+        yield Difference(path + key_step(sent), _CHANGED)
+    if annotations.allows(declared, sent):
+        reason = (
+            f"has a key of type {type(sent).__name__} that would arrive as {type(got).__name__}: "
+            "annotate the type of the keys, or use strings"
+        )
+        yield Difference(path, reason, of_type=True, minor=True)
 
 
 def _compare_collections(pair: _Pair) -> _Steps:
     path, sent, got, declared, in_record = pair
-    if not isinstance(sent, type(got)) and not (isinstance(sent, Set) and isinstance(got, Set)):
+    are_sets = isinstance(sent, Set) and isinstance(got, Set)
+    if not isinstance(sent, type(got)) and not are_sets:
         yield _converted(pair)
     items = annotations.of_items(declared)
     if isinstance(got, Set):
-        if not are_equal(sent, got):
-            converted = not any(annotations.allows(items, item) for item in sent) or not isinstance(sent, Set)
-            same = _same_items(sent, got)
-            yield None if converted and same else Difference(path, _CHANGED, minor=same)
+        if are_equal(sent, got):
+            return
+        has_declared_items = any(annotations.allows(items, item) for item in sent)
+        is_converted = not (are_sets and has_declared_items)
+        has_same_items = _same_items(sent, got)
+        if not (is_converted and has_same_items):
+            yield Difference(path, _CHANGED, minor=has_same_items)
     elif len(sent) != len(got):
         yield Difference(path, _CHANGED)
     else:
@@ -380,16 +452,24 @@ def _converted(pair: _Pair) -> Difference | None:
 
 
 def _compare_unequal(pair: _Pair) -> Difference | None:
-    path, sent, got = pair.path, to_builtin(pair.sent), to_builtin(pair.got)
+    """Returns the difference between two unequal values without parts, or None if they are the same data."""
+    path = pair.path
+    sent = to_builtin(pair.sent)
+    got = to_builtin(pair.got)
     if is_secret(sent):
         return Difference(path, MASKED)
     if type(sent) is type(got) or sent is None or got is None:
         return Difference(path, _CHANGED)
-    if (difference := _converted(pair)) is not None:
+    difference = _converted(pair)
+    if difference is not None:
         return difference
     # Bytes are stored as base64, and a float does not hold every integer.
     if isinstance(sent, bytes) or isinstance(got, bytes | float):
         return Difference(path, _CHANGED, of_type=True)
     is_parsed = type(sent) in ATOMS and type(got) not in ATOMS
     stored = _json_of(sent)
-    return None if is_parsed or (stored is not _NO_JSON and stored == _json_of(got)) else Difference(path, _CHANGED)
+    if is_parsed:
+        return None
+    if stored is not _NO_JSON and stored == _json_of(got):
+        return None
+    return Difference(path, _CHANGED)

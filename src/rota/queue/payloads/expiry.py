@@ -13,12 +13,18 @@ def has_expired(value: Any, path: str, *, since: datetime, now: datetime) -> boo
     """Returns whether the part at the path of an error is a time that has passed since, or a record that has one."""
     # A key has the same path as its value.
     refused = [part for at, part, _ in parts(value, "$", skip=()) if at == path]
-    return any(since < instant <= now for part in refused for instant in _instants(part))
+    for part in refused:
+        for instant in _instants(part):
+            if since < instant <= now:
+                return True
+    return False
 
 
 def _instants(part: Any) -> Iterator[datetime]:
-    is_record = isinstance(part, dict) or fields_of(part) is not None
-    candidates = [child for _, child in children(part)] if is_record else [part]
+    """Yields the times among the fields of a record, or any other part itself if it is a time."""
+    candidates = [part]
+    if isinstance(part, dict) or fields_of(part) is not None:
+        candidates = [child for _, child in children(part)]
     for candidate in candidates:
         with suppress(ValueError, OverflowError):
             if isinstance(candidate, str):

@@ -44,7 +44,8 @@ def warn_of_lost_types(sent: Any, got: Any, annotation: Any, *, kind: str, root:
     """Issues a `PayloadWarning` for each new path at which a value and its decoded form differ in type."""
     warned = _warned.setdefault(kind, set())
     for path, (before, after) in _lost_types((root, sent, got, [annotation])).items():
-        place = path if path in warned or len(warned) < PATHS_MAX else "another path"
+        is_remembered = path in warned or len(warned) < PATHS_MAX
+        place = path if is_remembered else "another path"
         if place not in warned or _may_repeat():
             warnings.warn(
                 f"Task {kind!r} will receive the {before.__name__} at {place} as {after.__name__}, because no "
@@ -58,7 +59,9 @@ def warn_of_lost_types(sent: Any, got: Any, annotation: Any, *, kind: str, root:
 def lost_result_type(sent: Any, got: Any, annotation: Any) -> str | None:
     """Returns the warning about the first such value in the result of a step, if there is one."""
     for path, (before, after) in _lost_types(("$", sent, got, [annotation])).items():
-        what = f"{before.__name__} result" if path == "$" else f"{before.__name__} at {path}"
+        what = f"{before.__name__} at {path}"
+        if path == "$":
+            what = f"{before.__name__} result"
         return (
             f"The task receives the step's {what} as {after.__name__}, because no annotation declares its type. "
             "Pass type=… to the step, annotate its function's return type, or convert the value."
@@ -70,12 +73,14 @@ def _may_repeat() -> bool:
     """Returns whether a filter may want every occurrence. Python's own record of warnings ends with any new filter."""
     if getattr(sys.flags, "context_aware_warnings", False):
         return True  # The current filters cannot be read.
-    return any(
-        each[0] in ("error", "always", "all") and issubclass(PayloadWarning, each[2]) for each in warnings.filters
-    )
+    for action, _, category, _, _ in warnings.filters:
+        if action in ("error", "always", "all") and issubclass(PayloadWarning, category):
+            return True
+    return False
 
 
 def _lost_types(root: _Part) -> dict[str, tuple[type, type]]:
+    """Returns the path of each value that loses its type, with its class as enqueued and as decoded."""
     found: dict[str, tuple[type, type]] = {}
     entered: set[int] = set()
     # A loop, because a payload may be nested deeper than Python's stack allows.
@@ -83,11 +88,9 @@ def _lost_types(root: _Part) -> dict[str, tuple[type, type]]:
     while todo:
         path, sent, got, declared = todo.pop()
         if type(got) in ATOMS:
-            if (
-                path not in found
-                and isinstance(to_builtin(sent), _NEED_ANNOTATION)
-                and annotations.is_untyped(declared)
-            ):
+            if path in found:
+                continue
+            if isinstance(to_builtin(sent), _NEED_ANNOTATION) and annotations.is_untyped(declared):
                 found[short_path(path)] = type(sent), type(got)
         elif id(got) not in entered:  # A validator may have linked records in a cycle.
             entered.add(id(got))
@@ -103,19 +106,33 @@ def _children(path: str, sent: Any, got: Any, declared: Sequence[Any]) -> Iterat
             if type(item) not in ATOMS:
                 yield f"{path}[*]", item, received, items
         return
-    before, after = (each if isinstance(each, Mapping) else fields_of(each) for each in (sent, got))
+    before = sent if isinstance(sent, Mapping) else fields_of(sent)
+    after = got if isinstance(got, Mapping) else fields_of(got)
     if not before or not after:
         return
     # The usual case needs no slow inspection of annotations.
     is_bare = declared in _BARE
-    cls: Any = type(got) if after is not got else None if is_bare else annotations.typed_dict_in(declared)
+    # The record or the TypedDict that declares the fields, if there is one.
+    cls: Any = None
+    if after is not got:
+        cls = type(got)
+    elif not is_bare:
+        cls = annotations.typed_dict_in(declared)
     fields = {} if cls is None else annotations.of_fields(cls)
-    keys, values = ([Any], [Any]) if is_bare else annotations.of_entries(declared)
+    keys: list[Any] = [Any]
+    values: list[Any] = [Any]
+    if not is_bare:
+        keys, values = annotations.of_entries(declared)
     # Decoding keeps the order of a mapping, even if it converts the keys.
     in_order = cls is None and before is sent and len(before) == len(after)
-    for key, received_key in zip(before, after if in_order else before, strict=True):
+    received_keys = after if in_order else before
+    for key, received_key in zip(before, received_keys, strict=True):
         if type(key) not in ATOMS:
             yield f"{path}.keys()", key, received_key, keys
-        if type(before[key]) not in ATOMS and received_key in after:
-            step = key if isinstance(key, str) and _FIELD_NAME.fullmatch(key) else "*"
-            yield f"{path}.{step}", before[key], after[received_key], [fields[key]] if key in fields else values
+        if type(before[key]) in ATOMS or received_key not in after:
+            continue
+        step = "*"
+        if isinstance(key, str) and _FIELD_NAME.fullmatch(key):
+            step = key
+        of_value = [fields[key]] if key in fields else values
+        yield f"{path}.{step}", before[key], after[received_key], of_value

@@ -22,9 +22,14 @@ def merged(old: Any, new: Any, rules: Rules) -> Any:
     if isinstance(rules, str):
         return new
     if isinstance(old, dict) and isinstance(new, dict):
-        shared = [name for name in new if name in old and (name in rules or isinstance(new[name], list))]
-        return old | new | {name: merged(old[name], new[name], rules.get(name, {})) for name in shared}
-    return old + new if isinstance(old, list) and isinstance(new, list) else new
+        result = old | new
+        for name, value in new.items():
+            if name in old and (name in rules or isinstance(value, list)):
+                result[name] = merged(old[name], value, rules.get(name, {}))
+        return result
+    if isinstance(old, list) and isinstance(new, list):
+        return old + new
+    return new
 
 
 def rules_for(annotation: Any, value: Any) -> Rules:
@@ -32,9 +37,11 @@ def rules_for(annotation: Any, value: Any) -> Rules:
     if _is_one_value(annotation, value):
         return REPLACE
     given = value if isinstance(value, Mapping) else {}
-    fields = dict.fromkeys(given, annotations.of_entries([annotation])[1][0])
+    _, of_values = annotations.of_entries([annotation])
+    fields = dict.fromkeys(given, of_values[0])
     for one in (*annotations.alternatives(annotation), type(value)):
-        if isinstance(cls := typing.get_origin(one) or one, type) and annotations.has_fields(cls):
+        cls = typing.get_origin(one) or one
+        if isinstance(cls, type) and annotations.has_fields(cls):
             fields |= _stored_fields(cls)
     return rules_for_fields(fields, given)
 
@@ -56,15 +63,19 @@ def _stored_fields(cls: Any) -> dict[str, Any]:
 
 
 def _is_one_value(annotation: Any, value: Any) -> bool:
+    """Returns whether an array of this type is one value. If the type also allows a collection, the value decides."""
     members = annotations.alternatives(annotation)
     others = [one for one in members if not _has_fixed_length(one)]
-    takes_items = any(annotations.allows(others, sample) for sample in ([0], (0,), {0}))
-    return _has_fixed_length(type(value)) if takes_items else len(others) < len(members)
+    allows_collection = any(annotations.allows(others, sample) for sample in ([0], (0,), {0}))
+    if allows_collection:
+        return _has_fixed_length(type(value))
+    return len(others) < len(members)
 
 
 def _has_fixed_length(annotation: Any) -> bool:
-    cls, items = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+    cls = typing.get_origin(annotation) or annotation
     if cls is tuple:
+        items = typing.get_args(annotation)
         return bool(items) and ... not in items
     if not isinstance(cls, type):
         return False

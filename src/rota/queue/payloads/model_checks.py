@@ -16,6 +16,7 @@ from rota.queue.payloads.copies import copied
 from rota.queue.payloads.scalars import are_distinct
 
 _Check = Callable[[Any], Any]
+"""The handler that pydantic passes to a wrap validator. It validates a value against the inner schema."""
 
 _PARSERS: Final = ("function-before", "function-plain", "json")
 _ANY: Final = {"type": "any"}
@@ -36,6 +37,7 @@ def passes_checks(model: Any) -> bool:
 def _checker(cls: Any) -> Any:
     from pydantic_core import SchemaValidator  # noqa: PLC0415 - optional
 
+    # Only the settings that constrain strings apply, such as `str_max_length`. The others convert values.
     config: Any = {key: value for key, value in cls.model_config.items() if key.startswith(("str_m", "regex_"))}
     return SchemaValidator(_only_checks(cls.__pydantic_core_schema__), config)
 
@@ -73,6 +75,8 @@ def _wrapped(schema: dict[str, Any], check: Callable[..., Any]) -> dict[str, Any
 
 
 def _check_after(validator: Callable[..., Any], value: Any, check_input: _Check, *info: Any) -> Any:
+    """Runs an "after" validator on a copy of the value, and returns the value unconverted."""
+
     def validate(given: Any) -> Any:
         try:
             return validator(copied(given), *info)
@@ -97,28 +101,38 @@ def _check_wrap(validator: Callable[..., Any], value: Any, check_input: _Check, 
         return check_input(value)
     except ValueError as error:
         with suppress(Exception):
-            if _is_from_conversion(error, value, validator(copied(value), lambda given, *_: given, *info)):
+            returned = validator(copied(value), lambda given, *_: given, *info)
+            if _is_from_conversion(error, value, returned):
                 return value
         raise
 
 
 def _is_from_conversion(error: Any, value: Any, returned: Any) -> bool:
-    """Returns whether a validator converts all that an error is about. Its input's rules do not hold for its output."""
+    """Returns whether a validator has changed everything that an error is about.
+
+    Such an error does not count, because the constraints on a validator's input need not hold for its output.
+    """
     if fields_of(value) is None:
         return are_distinct(value, returned)
     return _failed_fields(error, value) <= _differing_fields(value, returned)
 
 
 def _check_model(cls: Any, model: Any, check_fields: _Check) -> Any:
-    if not isinstance(model, cls.__pydantic_generic_metadata__["origin"] or cls):
+    """Checks the class and the fields of a model, and returns it unchanged."""
+    generic_origin = cls.__pydantic_generic_metadata__["origin"]
+    if not isinstance(model, generic_origin or cls):
         raise ValueError(f"Expected {cls.__name__}")
     if records.skips_validation(model):
         return model
     # pydantic does not validate defaults, so `name: str = None` is common.
     defaults = {name for name, field in records.fields(cls).items() if getattr(model, name) is field.default}
-    given = {name: value for name, value in (fields_of(model) or {}).items() if name not in defaults}
+    fields = fields_of(model) or {}
+    given = {name: value for name, value in fields.items() if name not in defaults}
     try:
-        check_fields(model.root if cls.__pydantic_root_model__ else given)
+        if cls.__pydantic_root_model__:
+            check_fields(model.root)
+        else:
+            check_fields(given)
     except ValueError as error:
         excused = _readable_fields(model) | _converted_by_post_init(model) | _expired_fields(error, model)
         if not _failed_fields(error, model) <= excused:
@@ -128,13 +142,16 @@ def _check_model(cls: Any, model: Any, check_fields: _Check) -> Any:
 
 def _readable_fields(model: Any) -> Set[str]:
     """Returns the fields that the class accepts as JSON. A serializer may undo a validator, as in `Base64Bytes`."""
-    cls, names = model.__class__, (fields_of(model) or {}).keys()
+    cls = model.__class__
+    names = (fields_of(model) or {}).keys()
     try:
         cls.model_validate_json(encode(model, as_input=True), **reading_by_name(cls))
     except Exception as error:
         failed = _failed_fields(error, model)
-        # An error of the whole model may have come before those of its fields.
-        return names - failed if failed <= names else set()
+        if not failed <= names:
+            # An error of the whole model may have come before those of its fields.
+            return set()
+        return names - failed
     return names
 
 
@@ -165,9 +182,12 @@ def _failed_fields(error: Any, record: Any) -> set[str]:
 def _field_of(detail: Any, record: Any) -> str:
     if getattr(record, "__pydantic_root_model__", False):
         return "root"
-    return str(detail["loc"][0]) if detail["loc"] else ""
+    if not detail["loc"]:
+        return ""
+    return str(detail["loc"][0])
 
 
 def _differing_fields(record: Any, other: Any) -> set[str]:
-    fields, others = fields_of(record) or {}, fields_of(other) or {}
+    fields = fields_of(record) or {}
+    others = fields_of(other) or {}
     return {name for name in fields.keys() & others.keys() if are_distinct(fields[name], others[name])}

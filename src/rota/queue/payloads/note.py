@@ -60,7 +60,11 @@ class Note(Struct, omit_defaults=True):
 
     def part(self, key: str | int) -> "Note":
         """Returns the note on a key or an index, which may be empty."""
-        return (self.parts and self.parts.get(str(key))) or self.each or NO_NOTE
+        if self.parts:
+            own = self.parts.get(str(key))
+            if own is not None:
+                return own
+        return self.each or NO_NOTE
 
 
 class Snapshot(Struct, omit_defaults=True):
@@ -91,12 +95,17 @@ def note_on_parts(own: Note, container: Any, notes: list[Note]) -> Note:
     """Returns the note on a JSON object or array, given that on its keys and those on its items."""
     if notes.count(NO_NOTE) == len(notes):
         return own
+    # The note of the middle item becomes the common one if several items, and more than half of them, have it.
     usual = notes[len(notes) // 2]
     if notes.count(usual) <= max(1, len(notes) // 2):
         usual = NO_NOTE
-    keys = map(str.__str__, container) if isinstance(container, dict) else map(str, range(len(notes)))
+    keys = map(str, range(len(notes)))
+    if isinstance(container, dict):
+        keys = map(str.__str__, container)
     parts = {key: note for key, note in zip(keys, notes, strict=True) if note != usual}
-    return Note(own.order, parts, None if usual is NO_NOTE else usual)
+    if usual is NO_NOTE:
+        return Note(own.order, parts)
+    return Note(own.order, parts, each=usual)
 
 
 def checksum_of(stored: Any) -> int:
@@ -106,7 +115,9 @@ def checksum_of(stored: Any) -> int:
 
 def format_notes(note: Note) -> str | None:
     """Returns the text to store, or None for an empty note."""
-    return None if note == NO_NOTE else msgspec.json.encode(note).decode()
+    if note == NO_NOTE:
+        return None
+    return msgspec.json.encode(note).decode()
 
 
 def parse_notes(notes: str | None) -> Note:
@@ -130,10 +141,20 @@ def merged_notes(earlier: str | None, later: str | None, added: Any, merged: Any
     """Returns the notes on a merged payload, like the SQL function."""
     if earlier is None and later is None:
         return None
-    starts: Any = len(merged) - len(added) if isinstance(added, list) else 0
+    starts: int | dict[str, int]
     if isinstance(added, dict):
-        starts = {key: len(merged[key]) - len(one) if isinstance(one, list) else 0 for key, one in added.items()}
-    return f"{earlier or ''}\n[{msgspec.json.encode(starts).decode()},{later or '{}'}]"
+        starts = {key: _start_of(value, merged[key]) for key, value in added.items()}
+    else:
+        starts = _start_of(added, merged)
+    starts_text = msgspec.json.encode(starts).decode()
+    return f"{earlier or ''}\n[{starts_text},{later or '{}'}]"
+
+
+def _start_of(added: Any, merged: Any) -> int:
+    """Returns the index of the first added item in a merged array, and 0 for a value that has replaced another."""
+    if isinstance(added, list):
+        return len(merged) - len(added)
+    return 0
 
 
 def _appended(old: Note, new: Note, start: int) -> Note:

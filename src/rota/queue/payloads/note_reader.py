@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from datetime import datetime
+from enum import Enum, auto
 from typing import Any, Final
 
 import msgspec
@@ -39,7 +40,8 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], annotation: Any
     try:
         got = decode(text)
     except Exception:
-        if (got := from_notes(text, note, annotation)) is INVALID:
+        got = from_notes(text, note, annotation)
+        if got is INVALID:
             raise
         return got
     return _restored(text, note, got, annotation, lambda: decode(text))
@@ -47,11 +49,10 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], annotation: Any
 
 @annotations.cached
 def _takes_json(annotation: Any) -> bool:
-    return (
-        annotations.classes_in(annotation) <= _JSON
-        and not _converts_keys(annotation)
-        and not records.runs_code(annotation)
-    )
+    """Returns whether a type decodes to plain JSON values, which can lack only the order of their keys."""
+    if not annotations.classes_in(annotation) <= _JSON:
+        return False
+    return not _converts_keys(annotation) and not records.runs_code(annotation)
 
 
 def _converts_keys(annotation: Any) -> bool:
@@ -64,23 +65,34 @@ def from_notes(text: str, note: Note, annotation: Any) -> Any:
 
 
 def _restored(text: str, note: Note, got: Any, annotation: Any, validate_again: Callable[[], Any]) -> Any:
-    """Applies the sender's note, and then the snapshot of what an earlier run has got."""
-    sent, snapshot = msgspec.json.decode(text), note.snapshot
+    """Applies the sender's note, and then the snapshot of the value that an earlier run has received."""
+    sent = msgspec.json.decode(text)
+    snapshot = note.snapshot
+    # A final value overrides validation, unless validation has not changed it or a class has new rules.
     if note.is_final and (_is_stored_as(got, sent) or has_new_rules(got, note, sent)):
         note = msgspec.structs.replace(note, is_final=False)
     got = _read(note, sent, got, annotation, None)
-    if not snapshot or snapshot.source != checksum_of(sent) or (snapshot.is_partial and got is INVALID):
+
+    if snapshot is None:
         return got
-    final, used = snapshot.note, msgspec.json.decode(snapshot.text) if snapshot.text else sent
+    if snapshot.source != checksum_of(sent):  # The value has been edited since.
+        return got
+    if snapshot.is_partial and got is INVALID:
+        return got
+    used = msgspec.json.decode(snapshot.text) if snapshot.text else sent
     if note.checksum is not None and _is_stored_as(got, used):
         return got
+    final = snapshot.note
     if has_new_rules(got, final, used):
         again = _read(note, sent, validate_again(), annotation, None)
-        final = keeping_generated(final, got, got if again is INVALID else again)
+        if again is INVALID:
+            again = got
+        final = keeping_generated(final, got, again)
     return _read(final, used, got, annotation, snapshot)
 
 
 def _read(note: Note, stored: Any, got: Any, annotation: Any, snapshot: Snapshot | None) -> Any:
+    """Applies one note to a whole value. `got` is the result of its validation, or `INVALID`."""
     is_unedited = note.checksum is not None and note.checksum == checksum_of(stored)
     reader = _Reader(note, snapshot, is_unedited=is_unedited)
     was_valid = got is INVALID and is_unedited and note.valid_as == records.rules_checksum(annotation)
@@ -88,7 +100,9 @@ def _read(note: Note, stored: Any, got: Any, annotation: Any, snapshot: Snapshot
     if got is not INVALID or was_valid or reader.has_constructed:
         return value
     # The note may have chosen among the members of a union. Otherwise a constraint on a container has failed.
-    return value if note.type and type(value) in annotations.members(annotation) else INVALID
+    if note.type and type(value) in annotations.members(annotation):
+        return value
+    return INVALID
 
 
 def _is_stored_as(got: Any, stored: Any) -> bool:
@@ -97,11 +111,29 @@ def _is_stored_as(got: Any, stored: Any) -> bool:
     return False
 
 
+class _Hooks(Enum):
+    """What the hooks of a class, such as `__post_init__`, do to fields that already have their right values."""
+
+    KEEP = auto()
+    CONVERT = auto()
+    REFUSE = auto()
+
+
 class _Reader:
     """One walk over a stored value. Each method returns `INVALID` for a part that it cannot restore.
 
+    The methods share these names:
+
+    - `stored` is the JSON form of a part. For a record, that is `json`, and `stored` has its fields by key.
+    - `got` is what validation has made of the part, or `INVALID`.
+    - `declared` are the annotations of the part.
+    - `keep` is whether the stored value overrides `got`, and `kept` are the fields for which it does.
+
     Attributes:
-        snapshot: The one that is being read. The validated value then comes from its source.
+        whole: The note on the whole value.
+        snapshot: The snapshot that is being read, if any. `got` then comes from validating its source.
+        is_unedited: Whether the stored value still has its noted checksum.
+        has_constructed: Whether a record was built although it fails its validation.
         corrections: Counts the fields that validation has changed although they must be kept.
     """
 
@@ -113,84 +145,107 @@ class _Reader:
         self.corrections = 0
 
     def value(self, note: Note, stored: Any, got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
-        """Restores one part.
-
-        Args:
-            got: What validation has made of it, or `INVALID`.
-            declared: Its annotations.
-            keep: Whether the stored value overrides `got`.
-        """
+        """Restores one part: a record, a container or a scalar."""
         if type(stored) in ATOMS and type(got) is type(stored) and got == stored:
             return got
         if type(got) in STANDARD and not keep:
             return _in_zone(got, note.zone)
-        if (cls := find_class(note.type, type(got), declared)) is not None and annotations.is_record(cls):
+        cls = find_class(note.type, type(got), declared)
+        if cls is not None and annotations.is_record(cls):
             return self._record(cls, note, stored, got, keep=keep or self.whole.is_final)
-        # A dict that was sent for a record is input, which its class has yet to validate.
-        keep = keep and not note.rules and not (type(stored) is dict and takes_only_records(tuple(declared)))
+        if note.rules:
+            # It was sent as a record of a class that this reader lacks.
+            keep = False
+        elif keep and type(stored) is dict and takes_only_records(tuple(declared)):
+            # A dict that was sent for a record is input, which its class has yet to validate.
+            keep = False
         if got is INVALID and not keep:
-            got = decode_as(typing.Union[tuple(declared)], stored)  # noqa: UP007
+            got = _decode_as_any_of(declared, stored)
         if note is NO_NOTE and not keep:
             return got
         if fields_of(got) is not None:
-            if note.type and self.whole.is_required and not _has_same_rules(type(got), note):
-                raise does_not_fit(f"It has a {note.type}, which this process has not imported", below="")
-            # Another class has converted the fields, which counts only where it had the same validators.
-            kept = self._kept(type(got), note, stored, keep=False) & _with_same_rules(type(got), note)
-            return self._settled(got, note, stored, kept)
-        if isinstance(stored, dict | list):
-            return self._container(note, stored, got, declared, keep=keep)
-        return _in_zone(_scalar(cls, note, stored, got, declared) if keep else got, note.zone)
+            return self._record_of_other_class(got, note, stored)
+        if isinstance(stored, dict):
+            return self._object(note, stored, got, declared, keep=keep)
+        if isinstance(stored, list):
+            return self._array(note, stored, got, declared, keep=keep)
+        if keep:
+            got = _scalar(cls, note, stored, got, declared)
+        return _in_zone(got, note.zone)
 
     def _record(self, cls: type, note: Note, json: Any, got: Any, *, keep: bool) -> Any:
+        """Restores a record of its noted class, which is validated if possible and otherwise constructed."""
         record = got if type(got) is cls else decode_as(cls, json)
         if record is not INVALID:
-            # If the snapshot itself was validated, all its fields have been converted twice.
-            keep = keep or (record is not got and self.snapshot is not None)
-            return self._settled(record, note, json, self._kept(cls, note, json, keep=keep))
+            if record is not got and self.snapshot is not None:
+                # The snapshot itself was validated, so all its fields have been converted twice.
+                keep = True
+            kept = self._kept(cls, note, json, keep=keep)
+            return self._corrected(record, note, json, kept)
         if self.is_unedited and note.rules:
             with suppress(Exception):
                 return self._constructed(cls, note, json)
         return got
 
+    def _record_of_other_class(self, record: Any, note: Note, json: Any) -> Any:
+        """Restores a validated record whose noted class was not found, for example because it has been renamed."""
+        cls = type(record)
+        if note.type and self.whole.is_required and not _has_noted_fields(cls, note):
+            raise does_not_fit(f"It has a {note.type}, which this process has not imported", below="")
+        # Another class has converted the fields, which counts only where it had the same validators.
+        kept = self._kept(cls, note, json, keep=False) & _fields_with_same_rules(cls, note)
+        return self._corrected(record, note, json, kept)
+
     def _kept(self, cls: Any, note: Note, json: Any, *, keep: bool) -> set[str]:
         """Returns the fields whose stored value overrides validation. With `keep`, all whose rules are the same do."""
-        kept = _with_same_rules(cls, note) if keep else set()
+        kept = _fields_with_same_rules(cls, note) if keep else set()
         for name, checksum in note.changed.items():
             stored = records.as_object(cls, json)
-            if _applies(checksum, stored.get(records.key_of(cls, name, stored) or name)):
+            key = records.key_of(cls, name, stored) or name
+            if _applies(checksum, stored.get(key)):
                 kept.add(name)
         return kept
 
-    def _settled(self, record: Any, note: Note, json: Any, kept: set[str]) -> Any:
+    def _corrected(self, record: Any, note: Note, json: Any, kept: set[str]) -> Any:
         """Returns a validated record, or its replacement if the validation has changed a field that must be kept."""
         cls: Any = type(record)
         validated = fields_of(record) if self.snapshot else None
         corrected = self._apply(record, note, json, kept)
         if not corrected or not records.convertible_fields(cls):
             return record
-        # The class's code has seen wrong values, so nothing that it has derived can be trusted.
+
+        # The class's code has seen wrong values, so nothing that it has derived can be trusted. It runs again.
         given = fields_of(record) or {}
         if self.snapshot is None:
-            given = {name: value for name, value in given.items() if name in kept | corrected}
+            known_to_be_right = kept | corrected
+            given = {name: value for name, value in given.items() if name in known_to_be_right}
         rebuilt = self._validated_around(cls, given, note, json)
-        if self._hooks_keep_fields(rebuilt, given, note, json):
-            return self._as_rebuilt(rebuilt, note, json)
-        if validated is not None:
-            return self._as_first_received(record, rebuilt, validated, note, json)
-        return self._as_sent(record, rebuilt, given, note, json)
+        match self._classify_hooks(rebuilt, given, note, json):
+            case _Hooks.KEEP:
+                return self._as_rebuilt(rebuilt, note, json)
+            case _Hooks.CONVERT if validated is not None:
+                return self._as_first_received(record, rebuilt, validated, note, json)
+            case _Hooks.CONVERT:
+                derived = self._unstable(rebuilt, given, note, json)
+                return self._as_sent(record, rebuilt, derived, note, json)
+            case _Hooks.REFUSE if validated is not None:
+                return record
+            case _Hooks.REFUSE:
+                return self._as_sent(record, rebuilt, set(), note, json)
 
-    def _hooks_keep_fields(self, rebuilt: Any, given: dict[str, Any], note: Note, json: Any) -> bool:
-        """Returns whether the hooks of a class have accepted the given fields, and converted none of them."""
+    def _classify_hooks(self, rebuilt: Any, given: dict[str, Any], note: Note, json: Any) -> _Hooks:
+        """Returns what the hooks of a class have done to the fields `given`, from which they have built `rebuilt`."""
         if rebuilt is INVALID:
-            return False
+            return _Hooks.REFUSE
         altered = _differing(given, rebuilt)
         if not altered:
-            return True
+            return _Hooks.KEEP
         if altered & note.rules.keys():
-            return False
+            return _Hooks.CONVERT
         # A snapshot lacks the fields that were added later, which a hook may derive but must not convert.
-        return not self._unstable(rebuilt, given, note, json)
+        if self._unstable(rebuilt, given, note, json):
+            return _Hooks.CONVERT
+        return _Hooks.KEEP
 
     def _as_rebuilt(self, rebuilt: Any, note: Note, json: Any) -> Any:
         """Returns a record whose hooks have run on the right fields, so all that they have derived is right."""
@@ -203,8 +258,7 @@ class _Reader:
         The snapshot's source was converted only once, so only the attributes that follow from a generated field are
         wrong. `validated` has the fields before the snapshot replaced them.
         """
-        if rebuilt is INVALID:
-            return record
+        # A control record from the old fields shows which attributes the hooks would change in any case.
         control = self._validated_around(type(record), validated, note, json)
         if control is INVALID:
             return record
@@ -214,13 +268,19 @@ class _Reader:
             records.assign(record, name, getattr(rebuilt, name))
         return record
 
-    def _as_sent(self, record: Any, rebuilt: Any, given: dict[str, Any], note: Note, json: Any) -> Any:
-        """Restores a record whose hooks convert its fields. Raises `PayloadError` if they derive what is not stored."""
+    def _as_sent(self, record: Any, rebuilt: Any, derived: set[str], note: Note, json: Any) -> Any:
+        """Restores a record whose hooks convert or refuse its fields, without running them again.
+
+        `derived` are the fields and attributes that the hooks change each time they run.
+
+        Raises:
+            PayloadError: The hooks derive an attribute that is not stored.
+        """
         cls: Any = type(record)
-        derived = set() if rebuilt is INVALID else self._unstable(rebuilt, given, note, json)
-        kept = _with_same_rules(cls, note) if self.is_unedited else set()
+        kept = _fields_with_same_rules(cls, note) if self.is_unedited else set()
         self._apply(record, note, json, kept)
-        if lost := _lost_attributes(record, rebuilt, derived, note, json):
+        lost = _lost_attributes(record, rebuilt, derived, note, json)
+        if lost:
             raise _not_stored(cls, min(lost))
         return self._with_attributes(record, note)
 
@@ -230,54 +290,74 @@ class _Reader:
         corrected: set[str] = set()
         if not (kept or note.parts or note.each or note.unset):
             return corrected
-        stored, declared = records.as_object(cls, json), annotations.of_fields(cls)
-        for name, got in (fields_of(record) or {}).items():
-            if (type(got) in ATOMS and name not in kept) or (key := records.key_of(cls, name, stored)) is None:
+        stored = records.as_object(cls, json)
+        declared = annotations.of_fields(cls)
+        fields = fields_of(record) or {}
+        for name, got in fields.items():
+            keep = name in kept
+            if type(got) in ATOMS and not keep:
                 continue
-            before = self.corrections
-            value = self.value(note.part(key), stored[key], got, [declared.get(name, Any)], keep=name in kept)
+            key = records.key_of(cls, name, stored)
+            if key is None:
+                continue
+            corrections_before = self.corrections
+            value = self.value(note.part(key), stored[key], got, [declared.get(name, Any)], keep=keep)
             if value is not got and value is not INVALID:
                 records.assign(record, name, value)
-                self.corrections += name in kept and not are_equal(value, got)
-            if self.corrections > before:
+                if keep and not are_equal(value, got):
+                    self.corrections += 1
+            # This includes the corrections in the records that the field contains.
+            if self.corrections > corrections_before:
                 corrected.add(name)
-        _with_unset(record, note, stored)
+        _mark_unset(record, note, stored)
         return corrected
 
     def _validated_around(self, cls: Any, given: dict[str, Any], note: Note, json: Any) -> Any:
+        """Builds a record with its hooks, and validates only the fields that are not given."""
         with suppress(Exception):
             if not records.is_pydantic(cls):
-                given = self._fields(cls, records.fields(cls).keys() - given.keys(), note, json, set()) | given
+                other_names = records.fields(cls).keys() - given.keys()
+                given = self._fields(cls, other_names, note, json, set()) | given
             return validate_rest(cls, given, json)
         return INVALID
 
     def _unstable(self, record: Any, given: Iterable[str], note: Note, json: Any) -> set[str]:
         """Returns the fields and attributes of a record that change each time its hooks run."""
         state = _state(record)
-        again = self._validated_around(type(record), {name: state.get(name) for name in given}, note, json)
-        return set() if again is INVALID else _differing(state, again)
+        fields = {name: state.get(name) for name in given}
+        again = self._validated_around(type(record), fields, note, json)
+        if again is INVALID:
+            return set()
+        return _differing(state, again)
 
     def _fields(self, cls: Any, names: Iterable[str], note: Note, json: Any, kept: set[str]) -> dict[str, Any]:
-        """Decodes the stored ones of these fields without their record. Raises `ValueError` if one is invalid."""
-        stored, declared, values = records.as_object(cls, json), annotations.of_fields(cls), {}
+        """Decodes these fields without their record, if they are stored. Raises `ValueError` if one is invalid."""
+        stored = records.as_object(cls, json)
+        declared = annotations.of_fields(cls)
+        values = {}
         for name in names:
-            if (key := records.key_of(cls, name, stored)) is not None:
-                annotation = declared.get(name, Any)
-                values[name] = self.value(note.part(key), stored[key], INVALID, [annotation], keep=name in kept)
-                if values[name] is INVALID:
-                    raise ValueError(name)
+            key = records.key_of(cls, name, stored)
+            if key is None:
+                continue
+            value = self.value(note.part(key), stored[key], INVALID, [declared.get(name, Any)], keep=name in kept)
+            if value is INVALID:
+                raise ValueError(name)
+            values[name] = value
         return values
 
     def _constructed(self, cls: Any, note: Note, json: Any) -> Any:
         """Builds a record that fails its validation from the fields that the same rules have accepted before."""
-        stored, declared, is_model = records.as_object(cls, json), records.fields(cls), records.is_pydantic(cls)
-        extras = note.rules if is_model and cls.model_config.get("extra") == "allow" else {}
-        kept = _with_same_rules(cls, note)
-        names = [name for name in {**declared, **extras} if name in kept or not is_model]
-        values = self._fields(cls, names, note, json, kept)
+        stored = records.as_object(cls, json)
+        declared = records.fields(cls)
+        kept = _fields_with_same_rules(cls, note)
+        values = self._fields(cls, _fields_to_decode(cls, note, kept), note, json, kept)
         rest = {name: field for name, field in declared.items() if name not in values}
-        if any(records.key_of(cls, name, stored) for name in rest) or (note.lacks_hooks and records.has_hooks(cls)):
-            values |= self._fields(cls, self._kept(cls, note, json, keep=False) - kept, note, json, set(rest))
+        has_unchecked_fields = any(records.key_of(cls, name, stored) for name in rest)
+        has_new_hooks = note.lacks_hooks and records.has_hooks(cls)
+        if has_unchecked_fields or has_new_hooks:
+            # Today's class validates the rest, except for the fields that it has converted before.
+            converted = self._kept(cls, note, json, keep=False) - kept
+            values |= self._fields(cls, converted, note, json, set(rest))
             record = validate_rest(cls, values, json)
             self._apply(record, note, json, set())
         elif any(field.is_required and name not in note.unset for name, field in rest.items()):
@@ -289,70 +369,135 @@ class _Reader:
         for name, value in values.items():
             records.assign(record, name, value)
         self.has_constructed = True
-        return self._with_attributes(_with_unset(record, note, stored), note)
+        _mark_unset(record, note, stored)
+        return self._with_attributes(record, note)
 
     def _with_attributes(self, record: Any, note: Note) -> Any:
+        """Assigns the attributes that the note stores beside the fields."""
         for name, noted in note.attributes.items():
             if noted is not None:
                 stored, part = noted
                 records.assign(record, name, self.value(part, stored, INVALID, STANDARD, keep=True))
         return record
 
-    def _container(self, note: Note, stored: Any, got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
-        is_object = isinstance(stored, dict)
-        fits = isinstance(got, dict if is_object else list | tuple | deque | Set)
-        if not fits and got is not INVALID and not (keep and got is None):
-            return got
-        cls = type(got) if fits else container_class(declared, stored, keep=keep)
-        if cls is None:
-            return got
-        if is_object:
-            return self._mapping(cls, note, stored, got if fits else None, declared, keep=keep)
-        is_aligned = fits and len(got) == len(stored) and not isinstance(got, Set)
-        if fits and not is_aligned and not keep and not isinstance(got, Set):
-            return got
-        if is_aligned and not (keep or self.whole.is_final or note.parts) and _are_right(got, note.part(0)):
-            for record, json in zip(got, stored, strict=True) if (each := note.part(0)).unset else ():
-                _with_unset(record, each, records.as_object(type(record), json))
-            return got
-        before, of_items = list(got) if is_aligned else [INVALID] * len(stored), annotations.of_items(declared)
-        items = [self.value(note.part(n), stored[n], item, of_items, keep=keep) for n, item in enumerate(before)]
-        if _any_invalid(items) or (is_aligned and all(a is b for a, b in zip(items, before, strict=True))):
-            return got
-        return cls(*items) if hasattr(cls, "_fields") else cls(items)
+    def _array(self, note: Note, stored: list[Any], got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
+        """Restores a list, tuple, deque or set."""
+        # Whether the validated items can be paired with the stored ones by position.
+        is_aligned = False
+        cls: Any = type(got)
+        if not isinstance(got, list | tuple | deque | Set):
+            cls = _class_instead_of(got, stored, declared, keep=keep)
+            if cls is None:
+                return got
+        elif not isinstance(got, Set):
+            is_aligned = len(got) == len(stored)
+            if not is_aligned and not keep:
+                return got
 
-    def _mapping(
-        self, cls: type, note: Note, stored: dict[str, Any], got: Any, declared: Sequence[Any], *, keep: bool
-    ) -> Any:
-        typed_dict, (of_keys, of_values) = annotations.typed_dict_in(declared), annotations.of_entries(declared)
-        fields = {} if typed_dict is None else annotations.of_fields(typed_dict)
-        keys: Any = stored
-        if got is None or got.keys() != stored.keys():
-            keys = decode_as(dict.__class_getitem__((of_keys[0], None)), dict.fromkeys(stored))
-            if keys is INVALID or len(keys) != len(stored):
-                return INVALID if got is None else got
-        restored = {}
-        for key, (name, item) in zip(keys, stored.items(), strict=True):
-            if got is None or key in got or (keep and typed_dict is None):
-                before = INVALID if got is None else got.get(key, INVALID)
-                of_value = [fields[name]] if name in fields else of_values
-                restored[key] = self.value(note.part(name), item, before, of_value, keep=keep)
-        if _any_invalid(restored.values()):
-            return INVALID if got is None else got
-        # A copy keeps the factory of a defaultdict. The `update` of a Counter would add.
-        mapping = cls() if got is None else got.copy()
+        may_need_corrections = keep or self.whole.is_final or note.parts
+        common = note.part(0)
+        if is_aligned and not may_need_corrections and _are_right(got, common):
+            if common.unset:
+                for record, json in zip(got, stored, strict=True):
+                    _mark_unset(record, common, records.as_object(type(record), json))
+            return got
+
+        validated = list(got) if is_aligned else [INVALID] * len(stored)
+        of_items = annotations.of_items(declared)
+        items = []
+        for index, item in enumerate(validated):
+            items.append(self.value(note.part(index), stored[index], item, of_items, keep=keep))
+        if _any_invalid(items):
+            return got
+        if is_aligned and all(item is old for item, old in zip(items, validated, strict=True)):
+            return got
+        if hasattr(cls, "_fields"):  # A named tuple
+            return cls(*items)
+        return cls(items)
+
+    def _object(self, note: Note, stored: dict[str, Any], got: Any, declared: Sequence[Any], *, keep: bool) -> Any:
+        """Restores a dict, from the validated one if there is one."""
+        if isinstance(got, dict):
+            entries = self._entries(note, stored, got, declared, keep=keep)
+            if entries is None:
+                return got
+            mapping = got.copy()  # This keeps the factory of a defaultdict.
+        else:
+            cls = _class_instead_of(got, stored, declared, keep=keep)
+            if cls is None:
+                return got
+            entries = self._entries(note, stored, None, declared, keep=keep)
+            if entries is None:
+                return INVALID
+            mapping = cls()
         if keep:
             mapping.clear()
-        for key, value in restored.items():
+        # Not `update`, with which a Counter would add.
+        for key, value in entries.items():
             mapping[key] = value
         return mapping
+
+    def _entries(
+        self, note: Note, stored: dict[str, Any], got: dict[Any, Any] | None, declared: Sequence[Any], *, keep: bool
+    ) -> dict[Any, Any] | None:
+        """Returns the restored entries of a dict, or None if a key or a value is invalid."""
+        typed_dict = annotations.typed_dict_in(declared)
+        fields = {} if typed_dict is None else annotations.of_fields(typed_dict)
+        of_keys, of_values = annotations.of_entries(declared)
+        keys: Any = stored
+        if got is None or got.keys() != stored.keys():
+            # Convert the keys alone, as a `dict[Key, None]`.
+            keys = decode_as(dict.__class_getitem__((of_keys[0], None)), dict.fromkeys(stored))
+            if keys is INVALID or len(keys) != len(stored):
+                return None
+        # A TypedDict never gets back a key that it does not declare.
+        restores_dropped_keys = keep and typed_dict is None
+        entries = {}
+        for key, (name, item) in zip(keys, stored.items(), strict=True):
+            if got is not None and key in got:
+                validated = got[key]
+            elif got is None or restores_dropped_keys:
+                validated = INVALID
+            else:
+                continue
+            of_value = [fields[name]] if name in fields else of_values
+            entries[key] = self.value(note.part(name), item, validated, of_value, keep=keep)
+        if _any_invalid(entries.values()):
+            return None
+        return entries
+
+
+def _class_instead_of(got: Any, stored: Any, declared: Sequence[Any], *, keep: bool) -> Any:
+    """Returns the class for a stored container of which validation has made no container, or None if `got` stays."""
+    if got is INVALID or (keep and got is None):
+        return container_class(declared, stored, keep=keep)
+    return None
+
+
+def _fields_to_decode(cls: Any, note: Note, kept: set[str]) -> list[str]:
+    """Returns the fields that are decoded one by one to construct a record. A model can validate the others itself."""
+    names = list(records.fields(cls))
+    if not records.is_pydantic(cls):
+        return names
+    if cls.model_config.get("extra") == "allow":
+        names += [name for name in note.rules if name not in names]
+    return [name for name in names if name in kept]
+
+
+def _decode_as_any_of(declared: Sequence[Any], stored: Any) -> Any:
+    return decode_as(typing.Union[tuple(declared)], stored)  # noqa: UP007
 
 
 def _are_right(items: Iterable[Any], each: Note) -> bool:
     """Returns whether validated items need nothing from their common note, except which fields were unset."""
-    if any(part != Note(type=part.type) or part.type not in _STANDARD_NAMES for part in each.parts.values()):
+    for part in each.parts.values():
+        only_names_standard_class = part == Note(type=part.type) and part.type in _STANDARD_NAMES
+        if not only_names_standard_class:
+            return False
+    if each.changed or each.zone:
         return False
-    return not (each.changed or each.zone) and set(map(records.name_of, set(map(type, items)))) == {each.type}
+    classes = set(map(type, items))
+    return set(map(records.name_of, classes)) == {each.type}
 
 
 def _scalar(cls: type | None, note: Note, stored: Any, got: Any, declared: Sequence[Any]) -> Any:
@@ -360,39 +505,53 @@ def _scalar(cls: type | None, note: Note, stored: Any, got: Any, declared: Seque
     if cls is None and not annotations.is_untyped(declared):
         cls = _STANDARD_NAMES.get(note.type or "")
         if cls is None and note.type is not None:
-            return decode_as(typing.Union[tuple(declared)], stored) if got is INVALID else got  # noqa: UP007
+            # The noted class is neither declared nor standard, so the annotation decides.
+            if got is INVALID:
+                return _decode_as_any_of(declared, stored)
+            return got
     value = stored if cls is None else decode_scalar(cls, stored)
     if got is not INVALID and type(value) is not type(got) and not annotations.allows(declared, value):
         value = decode_scalar(type(got), stored)
-    return got if value is INVALID or are_equal(value, got) else value
-
-
-def _in_zone(value: Any, zone: str | None) -> Any:
-    if zone is not None and isinstance(value, datetime) and value.tzinfo is not None:
-        from zoneinfo import ZoneInfo  # noqa: PLC0415 - slow to import, and rarely needed
-
-        with suppress(KeyError, ValueError, OverflowError, OSError):
-            if (local := value.astimezone(ZoneInfo(zone))).utcoffset() == value.utcoffset():
-                return local
+    if value is INVALID or are_equal(value, got):
+        return got
     return value
 
 
-def _with_unset(record: Any, note: Note, stored: Mapping[str, Any]) -> Any:
-    for name, checksum in note.unset.items() if records.is_pydantic(type(record)) else ():
-        if (key := records.key_of(type(record), name, stored)) is None or _applies(checksum, stored[key]):
+def _in_zone(value: Any, zone: str | None) -> Any:
+    """Returns a datetime in its noted time zone, if that zone exists and has the stored offset at that time."""
+    if zone is None or not isinstance(value, datetime) or value.tzinfo is None:
+        return value
+    from zoneinfo import ZoneInfo  # noqa: PLC0415 - slow to import, and rarely needed
+
+    with suppress(KeyError, ValueError, OverflowError, OSError):
+        local = value.astimezone(ZoneInfo(zone))
+        if local.utcoffset() == value.utcoffset():
+            return local
+    return value
+
+
+def _mark_unset(record: Any, note: Note, stored: Mapping[str, Any]) -> None:
+    """Marks the fields of a model as unset that were not given, unless they have been edited since."""
+    if not records.is_pydantic(type(record)):
+        return
+    for name, checksum in note.unset.items():
+        key = records.key_of(type(record), name, stored)
+        if key is None or _applies(checksum, stored[key]):
             record.model_fields_set.discard(name)
-    return record
 
 
 def _applies(checksum: int, stored: Any) -> bool:
+    """Returns whether the note on a field still applies to its stored value."""
     return checksum == ANY_VALUE or checksum == checksum_of(stored)
 
 
-def _with_same_rules(cls: Any, note: Note) -> set[str]:
+def _fields_with_same_rules(cls: Any, note: Note) -> set[str]:
+    """Returns the fields whose type, constraints and validators are still the noted ones."""
     return {name for name in note.rules if has_same_rule(cls, note, name)}
 
 
 def _state(record: Any) -> dict[str, Any]:
+    """Returns the fields and the other attributes of a record."""
     return records.attributes_of(record) | (fields_of(record) or {})
 
 
@@ -402,17 +561,19 @@ def _differing(expected: Mapping[str, Any], record: Any) -> set[str]:
 
 
 def _lost_attributes(record: Any, rebuilt: Any, derived: set[str], note: Note, json: Any) -> set[str]:
-    """Returns what a hook derives from converted fields, if neither the value nor its notes have it."""
-    lost = {name for name, noted in note.attributes.items() if noted is None}
+    """Returns the attributes that a hook derives from converted fields, and that neither the JSON nor the note has."""
+    noted_without_value = {name for name, noted in note.attributes.items() if noted is None}
     if not derived:
-        return lost
+        return noted_without_value
     cls = record.__class__
     stored = records.as_object(cls, json)
-    restorable = {name for name in fields_of(record) or () if records.key_of(cls, name, stored)}
+    fields = fields_of(record) or {}
+    restorable = {name for name in fields if records.key_of(cls, name, stored)}
     restorable |= note.attributes.keys()
-    # Both records were built from the same fields, so what differs between them is random.
+    # Both records were built from the same fields, so an attribute that differs between them is random, and not lost.
     random = _differing(_state(record), rebuilt)
-    return lost | (derived - restorable - random)
+    not_restorable = derived - restorable
+    return noted_without_value | (not_restorable - random)
 
 
 def _not_stored(cls: type, name: str) -> PayloadError:
@@ -427,6 +588,6 @@ def _any_invalid(values: Iterable[Any]) -> bool:
     return any(value is INVALID for value in values)
 
 
-def _has_same_rules(cls: Any, note: Note) -> bool:
+def _has_noted_fields(cls: Any, note: Note) -> bool:
     """Returns whether a class has all the noted fields, as it does if it has only been renamed."""
     return bool(note.rules) and note.rules.items() <= records.field_rules(cls).items()

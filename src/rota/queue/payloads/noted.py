@@ -46,7 +46,9 @@ class ReceivedJson(NotedJson):
     def __new__(cls, text: str, note: Note, received: Received | None = None) -> Self:
         """Takes the text and its stored note."""
         self = super().__new__(cls, text)
-        self.note, self._stored, self._parts = note, note, {}
+        self.note = note
+        self._stored = note
+        self._parts = {}
         self.received = received or Received()
         return self
 
@@ -59,9 +61,10 @@ class ReceivedJson(NotedJson):
 
     def part(self, key: str, text: str, note: Note = NO_NOTE) -> str:
         """Returns the text of one field, whose snapshot belongs to this value. `note` is the field's newer note."""
-        own = self.note.part(key)
-        note = own if note is NO_NOTE else msgspec.structs.replace(note, snapshot=own.snapshot)
-        return self._parts.setdefault(key, ReceivedJson(text, note, self.received))
+        part_note = self.note.part(key)
+        if note is not NO_NOTE:
+            part_note = msgspec.structs.replace(note, snapshot=part_note.snapshot)
+        return self._parts.setdefault(key, ReceivedJson(text, part_note, self.received))
 
     def new_notes(self) -> str | None:
         """Returns the notes that must be stored before a step depends on the value, or None if they are."""
@@ -82,17 +85,23 @@ def noted(text: str, notes: Note | str | None) -> str:
 
 def note_of(text: str | None) -> Note:
     """Returns the note of JSON text, which may be empty."""
-    return text.note if isinstance(text, NotedJson) else NO_NOTE
+    if isinstance(text, NotedJson):
+        return text.note
+    return NO_NOTE
 
 
 def notes_of(text: str | None) -> str | None:
     """Returns the notes of JSON text as they are stored."""
-    return format_notes(text.note) if isinstance(text, NotedJson) else None
+    if isinstance(text, NotedJson):
+        return format_notes(text.note)
+    return None
 
 
 def with_its_notes(text: str | None) -> tuple[str | None, str | None]:
     """Returns plain text and its notes, for a statement or another process."""
-    return (str(text), format_notes(text.note)) if isinstance(text, NotedJson) else (text, None)
+    if isinstance(text, NotedJson):
+        return str(text), format_notes(text.note)
+    return text, None
 
 
 def json_values(text: str) -> Any:
@@ -110,29 +119,32 @@ def with_snapshot(text: str, value: Any, annotation: Any) -> Note:
     except PayloadError:
         # The value has a part without a JSON form, which only validation can create.
         received = str(text)
-    source, used = checksum_of(msgspec.json.decode(str(text))), checksum_of(msgspec.json.decode(received))
-    fields, old = _fields_checksum(annotation), note.snapshot
+    source = checksum_of(msgspec.json.decode(str(text)))
+    used = checksum_of(msgspec.json.decode(received))
+    fields = _fields_checksum(annotation)
+    old = note.snapshot
     if old is not None and (old.source, old.fields, old.note.checksum) == (source, fields, used):
         return note
     sent = msgspec.structs.replace(note, snapshot=None)
-    if (
-        sent.checksum == source == used
-        and sent.valid_as == records.rules_checksum(annotation)
-        and _describes(sent, value)
-    ):
+    is_as_sent = sent.checksum == source == used and sent.valid_as == records.rules_checksum(annotation)
+    if is_as_sent and _describes(sent, value):
+        # Reusing the sender's note saves a walk over a large value.
         final = msgspec.structs.replace(sent, is_final=True, merge_rules=None)
     else:
         final = note_on(value, received, Use.REPLAYED, again=value, valid_as=annotation)
     snapshot = Snapshot(source, fields, final)
     if used != source:
-        snapshot.text, snapshot.is_partial = received, not _is_complete(value, received, final, annotation)
+        snapshot.text = received
+        snapshot.is_partial = not _is_complete(value, received, final, annotation)
     return msgspec.structs.replace(note, snapshot=snapshot)
 
 
 def _describes(note: Note, value: Any) -> bool:
-    """Returns whether a record, or a list of them, was sent as such. Its note then saves a walk over a large value."""
+    """Returns whether a note has the class and today's rules of a record, or of the records in a list."""
     if type(value) is list:
-        return all(_describes(note.part(n), item) for n, item in enumerate(value if note.parts else value[:1]))
+        # If all items share one note, the first stands for the others.
+        items = value if note.parts else value[:1]
+        return all(_describes(note.part(index), item) for index, item in enumerate(items))
     cls = value.__class__
     return note.type == records.name_of(cls) and note.rules.items() <= records.field_rules(cls).items()
 
@@ -149,12 +161,16 @@ def _is_complete(value: Any, text: str, note: Note, annotation: Any) -> bool:
 
 def _has_all_fields(note: Note, classes: dict[str, Any]) -> bool:
     cls = classes.get(note.type or "")
-    if note.rules.keys() != (records.fields(cls) if cls else {}).keys():
+    declared = records.fields(cls) if cls else {}
+    if note.rules.keys() != declared.keys():
         return False
     return all(_has_all_fields(part, classes) for part in (note.each, *note.parts.values()) if part)
 
 
 @annotations.cached
 def _fields_checksum(annotation: Any) -> int:
-    classes = filter(annotations.is_record, annotations.classes_in(annotation))
-    return checksum_of(sorted(f"{cls.__name__}.{name}" for cls in classes for name in annotations.of_fields(cls)))
+    names = []
+    for cls in annotations.classes_in(annotation):
+        if annotations.is_record(cls):
+            names += [f"{cls.__name__}.{field}" for field in annotations.of_fields(cls)]
+    return checksum_of(sorted(names))

@@ -12,37 +12,58 @@ from rota.queue.payloads.subclasses import descendants
 
 def find_class(name: str | None, decoded_as: Any, declared: Sequence[Any]) -> type | None:
     """Returns the noted class. One that is declared may have moved to another module."""
-    if name is None or name == records.name_of(decoded_as):
-        return None if name is None else decoded_as
-    known = [decoded_as, *_classes(tuple(declared))]
-    subclasses = [one for cls in known if annotations.is_record(cls) for one in descendants(cls)]
+    if name is None:
+        return None
+    decoded_class: type = decoded_as
+    if name == records.name_of(decoded_class):
+        return decoded_class
+    known = [decoded_class, *_classes(tuple(declared))]
+    subclasses: list[type] = []
+    for cls in known:
+        if annotations.is_record(cls):
+            subclasses += descendants(cls)
     # The last subclass of a name counts, because `slots=True` replaces a class.
-    found = [cls for cls in (*known, *reversed(subclasses)) if records.name_of(cls) == name]
+    subclasses.reverse()
+    for cls in known + subclasses:
+        if records.name_of(cls) == name:
+            return cls
     if name.startswith("__main__:"):  # The sender ran as a script the module that this process has imported.
-        known += [cls for cls in reversed(subclasses) if cls.__module__ == decoded_as.__module__]
-    return next(
-        iter(found or (cls for cls in known if records.bare_name(cls.__name__) == records.bare_name(name))), None
-    )
+        known += [cls for cls in subclasses if cls.__module__ == decoded_class.__module__]
+    for cls in known:
+        if records.bare_name(cls.__name__) == records.bare_name(name):
+            return cls
+    return None
 
 
 @annotations.cached
 def _classes(declared: tuple[Any, ...]) -> list[type]:
-    classes = [typing.get_origin(one) or one for each in declared for one in annotations.alternatives(each)]
-    return [cls for cls in classes if isinstance(cls, type)]
+    classes = []
+    for annotation in declared:
+        for one in annotations.alternatives(annotation):
+            cls = typing.get_origin(one) or one
+            if isinstance(cls, type):
+                classes.append(cls)
+    return classes
 
 
 @annotations.cached
 def takes_only_records(declared: tuple[Any, ...]) -> bool:
     """Returns whether a JSON object can only stand for a record."""
-    return any(map(annotations.is_record, _classes(declared))) and container_class(declared, {}, keep=False) is None
+    if not any(map(annotations.is_record, _classes(declared))):
+        return False
+    return container_class(declared, {}, keep=False) is None
 
 
 def container_class(declared: Sequence[Any], stored: Any, *, keep: bool) -> Any:
     """Returns the class that is declared for a JSON array or object. With `keep`, it need not be declared."""
+    containers = dict if isinstance(stored, dict) else (list, tuple, deque, Set)
     for cls in _classes(tuple(declared)):
-        if cls is Any or hasattr(cls, "__required_keys__") or inspect.isabstract(cls):
+        is_typed_dict = hasattr(cls, "__required_keys__")
+        if cls is Any or is_typed_dict or inspect.isabstract(cls):
             if not annotations.is_record(cls):
                 return type(stored)
-        elif issubclass(cls, dict if isinstance(stored, dict) else list | tuple | deque | Set):
+        elif issubclass(cls, containers):
             return cls
-    return type(stored) if keep else None
+    if keep:
+        return type(stored)
+    return None

@@ -13,6 +13,7 @@ from rota.queue.payloads.codec import encode
 from rota.queue.payloads.copies import copied
 
 _given: Final[ContextVar[Mapping[str, Any]]] = ContextVar("given fields")
+"""Passes the values of the given fields to a cached validator, which knows only their names."""
 
 
 def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
@@ -20,11 +21,13 @@ def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
 
     A model validates its other fields from the JSON value `stored`. In other records, they get their defaults.
     """
-    given = copied(given) if records.has_hooks(cls) else given  # A hook may change a list in place.
+    if records.has_hooks(cls):
+        given = copied(given)  # A hook may change a list in place.
     if getattr(cls, "__pydantic_root_model__", False) and not given:
         return cls.model_validate_json(encode(stored))
     if not records.is_pydantic(cls):
-        return cls(**{name: value for name, value in given.items() if records.fields(cls)[name].is_parameter})
+        arguments = {name: value for name, value in given.items() if records.fields(cls)[name].is_parameter}
+        return cls(**arguments)
     token = _given.set(given)
     try:
         return _validator_of_rest(cls, frozenset(given)).validate_json(encode(stored))
@@ -34,11 +37,15 @@ def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
 
 @functools.lru_cache(maxsize=1024)
 def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
+    """Returns a validator of a model in which the fields `given` take their values from `_given`."""
     from pydantic_core import SchemaValidator, core_schema  # noqa: PLC0415 - optional
 
-    root, config = cls.__pydantic_core_schema__, {"populate_by_name": True, "validate_by_name": True}
+    root = cls.__pydantic_core_schema__
+    config = {"populate_by_name": True, "validate_by_name": True}
 
     def constant(name: str) -> Any:
+        """Returns the schema of a field that has its given value, whatever is stored for it."""
+
         def get(*_: Any) -> Any:
             return _given.get()[name]
 
@@ -53,7 +60,8 @@ def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
         schema = {key: part for key, part in schema.items() if key != "ref"}
         match schema["type"]:
             case "definition-ref":
-                return changed(next(one for one in root["definitions"] if one["ref"] == schema["schema_ref"]))
+                definition = next(one for one in root["definitions"] if one["ref"] == schema["schema_ref"])
+                return changed(definition)
             case "model" if schema.get("custom_init"):
                 raise TypeError(f"{cls.__name__} can only be validated as a whole")
             case "model" if schema.get("root_model"):

@@ -40,11 +40,13 @@ class Received:
     def records_with(self, field: _Field) -> set[int]:
         """Returns a number for each record that has this field."""
         # Two threads may index the same value, which changes no answer.
-        while (position := self._indexed) < len(self._values):
+        while True:
+            position = self._indexed
+            if position >= len(self._values):
+                return self._records_with.get(field, set())
             text, note = self._values[position]
             self._index(msgspec.json.decode(text), note)
             self._indexed = position + 1
-        return self._records_with.get(field, set())
 
     def _index(self, stored: Any, note: Note) -> None:
         if "root" in note.rules and not (isinstance(stored, dict) and "root" in stored):
@@ -52,7 +54,8 @@ class Received:
         if note is NO_NOTE or not isinstance(stored, dict | list):
             return
         number = next(self._numbers)
-        for key, item in stored.items() if isinstance(stored, dict) else enumerate(stored):
+        entries = stored.items() if isinstance(stored, dict) else enumerate(stored)
+        for key, item in entries:
             if note.type and note.rules:
                 self._records_with[note.type, str(key), checksum_of(item)].add(number)
             self._index(item, note.part(key))
@@ -76,17 +79,25 @@ _OF_STEPS: Final[WeakKeyDictionary[object, Received]] = WeakKeyDictionary()
 def from_steps() -> Received:
     """Returns what the step calls of the running job have returned in this run. It is empty outside a job."""
     context = CONTEXT.get()
-    if context is None or (run := context._host.steps) is None:
+    if context is None:
         return Received()
-    return _OF_STEPS.get(run) or _OF_STEPS.setdefault(run, Received())
+    run = context._host.steps
+    if run is None:
+        return Received()
+    known = _OF_STEPS.get(run)
+    if known is not None:
+        return known
+    return _OF_STEPS.setdefault(run, Received())
 
 
 def match(record: Any) -> Match:
     """Compares a record with those in the running job's payload, step results, signals, messages and joins."""
-    if (context := CONTEXT.get()) is None:
+    context = CONTEXT.get()
+    if context is None:
         return Match()
     sources = [from_steps()]
-    if (payload := context._host.payload_text) is not None:
+    payload = context._host.payload_text
+    if payload is not None:
         sources.append(payload.received)
     # The result of a step is stored with its aliases and computed fields, if its class can read them.
     forms = [_stored_fields(record, as_input=True), _stored_fields(record, as_input=False)]
@@ -95,7 +106,9 @@ def match(record: Any) -> Match:
     for source, fields in product(sources, filter(None, forms)):
         found = {name: source.records_with(field) for name, field in fields.items()}
         shared.update(name for name, numbers in found.items() if numbers)
-        is_whole = is_whole or bool(set.intersection(*sorted(found.values(), key=len)))
+        smallest_first = sorted(found.values(), key=len)
+        if not is_whole and set.intersection(*smallest_first):
+            is_whole = True
     return Match(frozenset(shared), is_whole)
 
 
@@ -105,7 +118,9 @@ def _stored_fields(record: Any, *, as_input: bool) -> dict[str, _Field]:
         stored = records.as_object(cls, msgspec.json.decode(encode(record, as_input=as_input)))
     except PayloadError:
         return {}
-    keys = {name: records.key_of(cls, name, stored) for name in fields_of(record) or ()}
-    return {
-        name: (records.name_of(cls), key, checksum_of(stored[key])) for name, key in keys.items() if key is not None
-    }
+    fields = {}
+    for name in fields_of(record) or ():
+        key = records.key_of(cls, name, stored)
+        if key is not None:
+            fields[name] = (records.name_of(cls), key, checksum_of(stored[key]))
+    return fields

@@ -21,6 +21,7 @@ _CODE_IN_SCHEMA: Final = re.compile(
     r"'function-|'now_op'|'post_init'|'custom_init': True|"
     r"'default_factory': (?!<class '(list|dict|set)'>)|MockCoreSchema"
 )
+"""Finds validators, hooks, varying defaults and checks against the clock in the text of a model's core schema."""
 _CONSTRAINTS: Final = ("gt", "ge", "lt", "le", "multiple_of", "min_length", "max_length", "pattern")
 
 
@@ -42,49 +43,75 @@ class Field(NamedTuple):
 def fields(cls: Any) -> Mapping[str, Field]:
     """Returns the fields of a record's class by name."""
     if is_pydantic(cls):
-        return {
-            name: Field(one.default, one.is_required(), one.default_factory not in _CONSTANT_FACTORIES, True)
-            for name, one in cls.model_fields.items()
-        }
+        return {name: _model_field(field) for name, field in cls.model_fields.items()}
     if hasattr(cls, "__attrs_attrs__"):
-        nothing = sys.modules["attr"].NOTHING
-        return {
-            one.name: Field(one.default, one.init and one.default is nothing, hasattr(one.default, "factory"), one.init)
-            for one in cls.__attrs_attrs__
-        }
-    found = {}
-    for one in dataclasses.fields(cls) if dataclasses.is_dataclass(cls) else msgspec.structs.fields(cls):
-        is_parameter = getattr(one, "init", True)
-        is_required = is_parameter and one.default_factory in _ABSENT and one.default is one.default_factory
-        found[one.name] = Field(one.default, is_required, one.default_factory not in _CONSTANT_FACTORIES, is_parameter)
-    return found
+        return {field.name: _attrs_field(field) for field in cls.__attrs_attrs__}
+    if dataclasses.is_dataclass(cls):
+        return {field.name: _dataclass_field(field) for field in dataclasses.fields(cls)}
+    return {field.name: _dataclass_field(field) for field in msgspec.structs.fields(cls)}
+
+
+def _model_field(field: Any) -> Field:
+    return Field(
+        default=field.default,
+        is_required=field.is_required(),
+        is_generated=field.default_factory not in _CONSTANT_FACTORIES,
+        is_parameter=True,
+    )
+
+
+def _attrs_field(field: Any) -> Field:
+    return Field(
+        default=field.default,
+        is_required=field.init and field.default is sys.modules["attr"].NOTHING,
+        is_generated=hasattr(field.default, "factory"),
+        is_parameter=field.init,
+    )
+
+
+def _dataclass_field(field: Any) -> Field:
+    """Converts the field of a dataclass or a Struct. Each library marks a missing default and factory alike."""
+    is_parameter = getattr(field, "init", True)
+    has_no_default = field.default_factory in _ABSENT and field.default is field.default_factory
+    return Field(
+        default=field.default,
+        is_required=is_parameter and has_no_default,
+        is_generated=field.default_factory not in _CONSTANT_FACTORIES,
+        is_parameter=is_parameter,
+    )
 
 
 def attributes_of(record: Any) -> dict[str, Any]:
     """Returns the attributes that a record has beside its fields, including a model's private ones."""
     declared = fields(record.__class__)
     own = {name: value for name, value in getattr(record, "__dict__", {}).items() if name not in declared}
-    return own | (getattr(record, "__pydantic_private__", None) or {})
+    private = getattr(record, "__pydantic_private__", None) or {}
+    return own | private
 
 
 @functools.lru_cache(maxsize=1024)
 def has_hooks(cls: Any) -> bool:
     """Returns whether a class has code that may set any field, such as `__post_init__` or a model validator."""
     hooks = ("__post_init__", "__attrs_post_init__", "__pydantic_post_init__", "__pydantic_custom_init__")
-    converters = [one for one in getattr(cls, "__attrs_attrs__", ()) if one.converter]
-    return bool(any(getattr(cls, hook, None) for hook in hooks) or converters or _validators(cls, None))
+    if any(getattr(cls, hook, None) for hook in hooks):
+        return True
+    if any(field.converter for field in getattr(cls, "__attrs_attrs__", ())):
+        return True
+    return bool(_validators(cls, None))
 
 
 @functools.lru_cache(maxsize=1024)
 def convertible_fields(cls: Any) -> frozenset[str]:
     """Returns the fields that code of the class, or of their own types, may change."""
-    if has_hooks(cls) or (not is_pydantic(cls) and any(map(_is_validator, parts_of(cls)))):
+    if has_hooks(cls):
         return frozenset(fields(cls))
-    return frozenset(
-        name
-        for name, annotation in annotations.of_fields(cls).items()
-        if _validators(cls, name) or runs_code(annotation) or any(map(_is_validator, _metadata(cls, name)))
-    )
+    if not is_pydantic(cls) and any(map(_is_validator, parts_of(cls))):
+        return frozenset(fields(cls))
+    names = set()
+    for name, annotation in annotations.of_fields(cls).items():
+        if _validators(cls, name) or runs_code(annotation) or any(map(_is_validator, _metadata(cls, name))):
+            names.add(name)
+    return frozenset(names)
 
 
 def validators_set_private(cls: Any) -> bool:
@@ -97,9 +124,12 @@ def skips_validation(model: Any) -> bool:
 
     Either it lacks a required field, or its class has its own `model_construct`, as in the SDKs of OpenAI and others.
     """
-    cls, given = model.__class__, model.model_fields_set
-    is_incomplete = any(field.is_required and name not in given for name, field in fields(cls).items())
-    return is_incomplete or cls.model_construct.__module__.partition(".")[0] != "pydantic"
+    cls = model.__class__
+    given = model.model_fields_set
+    if any(field.is_required and name not in given for name, field in fields(cls).items()):
+        return True
+    package = cls.model_construct.__module__.partition(".")[0]
+    return bool(package != "pydantic")
 
 
 def is_pydantic(cls: type) -> bool:
@@ -110,8 +140,11 @@ def is_pydantic(cls: type) -> bool:
 @functools.lru_cache(maxsize=1024)
 def name_of(cls: type) -> str:
     """Returns the name by which a note refers to a class."""
+    module = cls.__module__
     # A child process imports the main script under another name, which also has underscores around it.
-    return f"{'__main__' if cls.__module__.startswith('__') else cls.__module__}:{cls.__name__}"
+    if module.startswith("__"):
+        module = "__main__"
+    return f"{module}:{cls.__name__}"
 
 
 def bare_name(name: str) -> str:
@@ -154,7 +187,8 @@ def field_rules(cls: Any) -> Mapping[str, int]:
 
 def _validators(cls: Any, field: str | None) -> list[str]:
     """Returns the names of the methods that validate a field, or with None, the whole record."""
-    if (decorators := getattr(cls, "__pydantic_decorators__", None)) is None:
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    if decorators is None:
         return []
     if field is None:
         return [*decorators.root_validators, *decorators.model_validators]
@@ -163,7 +197,9 @@ def _validators(cls: Any, field: str | None) -> list[str]:
 
 
 def _metadata(cls: Any, field: str) -> list[Any]:
-    return list(cls.model_fields[field].metadata) if is_pydantic(cls) else []
+    if not is_pydantic(cls):
+        return []
+    return list(cls.model_fields[field].metadata)
 
 
 def _is_validator(metadata: Any) -> bool:
@@ -172,13 +208,18 @@ def _is_validator(metadata: Any) -> bool:
 
 def rules_checksum(*rules: Any) -> int:
     """Returns a checksum of annotations and their metadata that is the same in every process."""
-    words, todo = set(), list(rules)
+    words = set()
+    todo = list(rules)
     while todo:
-        todo += typing.get_args(rule := todo.pop())
+        rule = todo.pop()
+        arguments = typing.get_args(rule)
+        todo += arguments
         if isinstance(rule, str | int):
             words.add(str(rule))
-        elif not typing.get_args(rule):
-            words.add(bare_name(getattr(getattr(rule, "func", rule), "__name__", "")))
+        elif not arguments:
+            # A validator such as `AfterValidator(check)` goes by the name of its function.
+            named = getattr(rule, "func", rule)
+            words.add(bare_name(getattr(named, "__name__", "")))
             words |= {f"{key}={getattr(rule, key)}" for key in _CONSTRAINTS if getattr(rule, key, None) is not None}
     return zlib.crc32(" ".join(sorted(words)).encode()) & 0xFFFF
 
@@ -187,14 +228,19 @@ def key_of(cls: type, name: str, stored: Mapping[str, Any]) -> str | None:
     """Returns the key under which a field is stored, which may be its alias or its index."""
     if name in stored:
         return name
-    return alias if (alias := _aliases(cls).get(name)) in stored else None
+    alias = _aliases(cls).get(name)
+    if alias in stored:
+        return alias
+    return None
 
 
 @functools.lru_cache(maxsize=1024)
 def _aliases(cls: Any) -> Mapping[str, str]:
     if issubclass(cls, msgspec.Struct):
-        if (config := cls.__struct_config__).array_like:
-            return {name: str(index) for index, name in enumerate(cls.__struct_fields__, config.tag is not None)}
+        config = cls.__struct_config__
+        if config.array_like:
+            first_index = 0 if config.tag is None else 1
+            return {name: str(index) for index, name in enumerate(cls.__struct_fields__, first_index)}
         return dict(zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True))
     return {name: field.serialization_alias for name, field in getattr(cls, "model_fields", {}).items()}
 
@@ -205,7 +251,9 @@ def as_object(cls: type, stored: Any) -> dict[str, Any]:
         return {"root": stored}
     if isinstance(stored, list):
         return {str(index): item for index, item in enumerate(stored)}
-    return stored if isinstance(stored, dict) else {}
+    if isinstance(stored, dict):
+        return stored
+    return {}
 
 
 def assign(record: Any, name: str, value: Any) -> None:
@@ -228,7 +276,9 @@ def construct(cls: Any, values: Mapping[str, Any], fields_set: set[str] | None =
     if is_pydantic(cls):
         # The SDKs of OpenAI and others override this method with one that converts its arguments.
         return sys.modules["pydantic"].BaseModel.model_construct.__func__(cls, fields_set, **values)
-    if issubclass(cls, msgspec.Struct) or (not hasattr(cls, "__post_init__") and not instructs_pydantic(cls)):
+    if issubclass(cls, msgspec.Struct):
+        return cls(**values)
+    if not hasattr(cls, "__post_init__") and not instructs_pydantic(cls):
         return cls(**values)
     record = object.__new__(cls)
     for name, value in values.items():

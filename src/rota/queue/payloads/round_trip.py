@@ -53,7 +53,9 @@ Write = Callable[..., str]
 """`encode`, with the options for the place where a value is stored."""
 
 _SIMPLE: Final = tuple(SCALARS - {datetime})
+"""The scalars that need no notes. A datetime may need one on its time zone."""
 _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
+"""A sample of the field `batch`, which the database adds to the payload of a batch's follow-up."""
 
 
 class PayloadType:
@@ -77,7 +79,8 @@ class PayloadType:
         *,
         kind: str | None = None,
     ) -> None:
-        self.kind, self.root = kind, "$"
+        self.kind = kind
+        self.root = "$"
         self.annotation = annotation
         self._adapter = adapter or Adapter(annotation)
         self._decode = decode or decoder(annotation, catches_all=True, adapter=self._adapter)
@@ -138,20 +141,28 @@ class PayloadType:
         if type(value) is dict and self._takes_json and _is_flat(value):
             if not _is_flat(value, ATOMS):
                 decoded[text] = self._decode(text)
-            return text if finished else _with_order(value, text), None
+            if not finished:
+                text = _with_order(value, text)
+            return text, None
         if is_plain(value, text):
-            return text if finished or self._is_simple else noted(text, note_on_json(value)), None
+            if not finished and not self._is_simple:
+                text = noted(text, note_on_json(value))
+            return text, None
         difference = self._difference(value, text, finished=finished, decoded=decoded)
-        if difference is not None and self.annotation is not Any:
-            # The usual dump of a pydantic model has computed fields and aliases that its class may not read.
-            other = write(value, what=what, as_input=True)
-            if other != text:
-                left = self._difference(value, other, finished=finished, decoded=decoded)
-                is_readable = finished and not self._fits(text) and self._fits(other)
-                if left is None or is_readable or (left.is_base64 and not difference.is_base64):
-                    return self._with_notes(value, other, left, finished=finished, decoded=decoded)
-            if not self._fits(text) and self._adapter.fills_gap:
-                return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
+        if difference is None or self.annotation is Any:
+            return self._with_notes(value, text, difference, finished=finished, decoded=decoded)
+
+        # The usual dump of a pydantic model has computed fields and aliases that its class may not read.
+        other = write(value, what=what, as_input=True)
+        if other != text:
+            left = self._difference(value, other, finished=finished, decoded=decoded)
+            only_other_fits = finished and not self._fits(text) and self._fits(other)
+            # Of all differences, only bytes that arrive as text may be accepted.
+            is_better = left is None or (left.is_base64 and not difference.is_base64)
+            if only_other_fits or is_better:
+                return self._with_notes(value, other, left, finished=finished, decoded=decoded)
+        if not self._fits(text) and self._adapter.fills_gap:
+            return self._adapted(value, write, what=what, finished=finished, decoded=decoded)
         return self._with_notes(value, text, difference, finished=finished, decoded=decoded)
 
     def _with_notes(
@@ -173,8 +184,12 @@ class PayloadType:
         self, value: Any, write: Write, *, what: str, finished: bool, decoded: dict[str, Any]
     ) -> tuple[str, Difference | None]:
         """Returns the valid JSON form from which pydantic restores the most records, or raises `PayloadError`."""
-        errors, restorable, records = [], None, count_records(value)
+        records = count_records(value)
+        # The texts that arrive unchanged, each with the number of records that the reader gets from it.
         accepted: dict[str, int] = {}
+        # The first text that arrives unchanged only with its notes.
+        restorable = None
+        errors = []
         # pydantic leaves out the fields of a subclass, which the value's usual form has.
         for form in chain(self._adapter.dumps(value), [value]):
             try:
@@ -197,9 +212,8 @@ class PayloadType:
             else:
                 errors.append(refusal(what, difference))
         if accepted:
-            return self._with_notes(
-                value, max(accepted, key=accepted.__getitem__), None, finished=finished, decoded=decoded
-            )
+            best = max(accepted, key=accepted.__getitem__)
+            return self._with_notes(value, best, None, finished=finished, decoded=decoded)
         if restorable is None:
             raise errors[0]
         return restorable, None
@@ -215,7 +229,9 @@ class PayloadType:
             PayloadError: The added field would make the payload invalid.
         """
         if text == "null":
-            return "{}" if self._fits(_with_counts("{}")) else text
+            if self._fits(_with_counts("{}")):
+                return "{}"
+            return text
         if text.startswith("{") and self._fits(text) and not self._fits(_with_counts(text)):
             raise PayloadError(
                 "The follow-up of a batch gets the counts in $.batch, which the task's type does not accept: "
@@ -232,18 +248,11 @@ class PayloadType:
         return True
 
     def _difference(self, value: Any, text: str, *, finished: bool, decoded: dict[str, Any]) -> Difference | None:
+        """Decodes a text as the reader will, and returns the first way in which the result differs from the value."""
         try:
             got = self._decode(text)
         except PayloadError as error:
-            loss = _first(find_losses(value), finished=finished)
-            if text.startswith("{") and self._fits(_with_counts(text)):
-                # The follow-up of a batch: the database will fill in the missing field.
-                return loss
-            reason = str(error).partition(f"{short_path(error.path)}: ")[2] or str(error)
-            reason = f"does not fit the task's type: {reason.rstrip('.')}"
-            unfit = Difference(error.path, reason, of_type=True, minor=True)
-            # A masked secret or an excluded field is the better explanation.
-            return unfit if loss is None or (loss.path == unfit.path and loss.reason != MASKED) else loss
+            return self._why_unfit(value, text, error, finished=finished)
         try:
             if self._trusts_eq and got == value:
                 decoded[text] = value
@@ -253,10 +262,24 @@ class PayloadType:
         decoded[text] = got
         if self.annotation is Any:
             # Of all that a model leaves out, only a masked secret is not minor.
-            changes = find_losses(value, in_models=not finished or "*****" in text)
+            may_have_secret = "*****" in text
+            changes = find_losses(value, in_models=may_have_secret or not finished)
         else:
             changes = find_differences(value, got, self.annotation)
         return _first(chain(changes, find_base64(value, got)), finished=finished)
+
+    def _why_unfit(self, value: Any, text: str, error: PayloadError, *, finished: bool) -> Difference | None:
+        """Returns the difference that best explains why the reader's type refuses a text."""
+        loss = _first(find_losses(value), finished=finished)
+        if text.startswith("{") and self._fits(_with_counts(text)):
+            # The follow-up of a batch: the database will fill in the missing field.
+            return loss
+        # A masked secret or an excluded field is the better explanation.
+        if loss is not None and (loss.path != error.path or loss.reason == MASKED):
+            return loss
+        after_path = str(error).partition(f"{short_path(error.path)}: ")[2]
+        reason = after_path or str(error)
+        return Difference(error.path, f"does not fit the task's type: {reason.rstrip('.')}", of_type=True, minor=True)
 
 
 def encode_for_unknown_handler(value: Any) -> str:
@@ -270,13 +293,16 @@ def encode_for_unknown_handler(value: Any) -> str:
     """
     if value is None:
         return "{}"
-    text, difference = (_own_type(value.__class__) or UNTYPED).try_encode(value, encode, what="payload")
+    payload_type = _own_type(value.__class__) or UNTYPED
+    text, difference = payload_type.try_encode(value, encode, what="payload")
     if difference is not None and difference.of_type:
         difference = _first(find_losses(value))
     if difference is not None:
         raise refusal("payload", difference)
+    if type(text) is str:  # It has no notes.
+        return text
     # The handler may well take another class.
-    return noted(text, msgspec.structs.replace(note_of(text), is_required=False)) if type(text) is not str else text
+    return noted(text, msgspec.structs.replace(note_of(text), is_required=False))
 
 
 def encode_job_result(value: Any) -> str:
@@ -297,13 +323,17 @@ def encode_sent(value: Any, write: Write, *, what: str) -> str:
     text = encode_output(value, write, what=what, whole_models=True)
     if is_plain(value, text):
         return text
-    if (difference := _first(find_unreadable(value))) is not None:
+    difference = _first(find_unreadable(value))
+    if difference is not None:
         raise refusal(what, difference)
     return noted(text, note_on(value, text, Use.SIGNAL))
 
 
 def _with_order(flat: dict[str, Any], text: str) -> str:
-    return noted(text, note_on_keys(tuple(flat))) if len(flat) > 1 else text
+    """Adds the note on the order of the keys to the text of a dict of scalars."""
+    if len(flat) <= 1:
+        return text
+    return noted(text, note_on_keys(tuple(flat)))
 
 
 def encode_output(value: Any, write: Write = encode, *, what: str = "result", whole_models: bool = False) -> str:
@@ -313,14 +343,22 @@ def encode_output(value: Any, write: Write = encode, *, what: str = "result", wh
         PayloadError: The value has no JSON form, its keys collide, or with `whole_models`, a model has a secret.
     """
     text = write(value, what=what)
-    if not (type(value) in SCALARS or (type(value) is dict and _is_flat(value))):
-        _check_output(value, text, what=what, whole_models=whole_models)
+    if type(value) in SCALARS:
+        return text
+    if type(value) is dict and _is_flat(value):
+        return text
+    _check_output(value, text, what=what, whole_models=whole_models)
     return text
 
 
 def _check_output(value: Any, text: str, *, what: str, whole_models: bool) -> None:
-    may_lose = not is_plain(value, text) if whole_models else _may_repeat_keys(text)
-    for loss in find_losses(value, in_models=whole_models) if may_lose else ():
+    """Refuses colliding keys and secrets, and warns about any other data that the text lacks."""
+    if whole_models:
+        if is_plain(value, text):
+            return
+    elif not _may_repeat_keys(text):
+        return
+    for loss in find_losses(value, in_models=whole_models):
         if loss.is_collision or loss.reason == MASKED:
             raise refusal(what, loss)
         warn_once(describe(what, loss))
@@ -329,24 +367,31 @@ def _check_output(value: Any, text: str, *, what: str, whole_models: bool) -> No
 def _may_repeat_keys(text: str) -> bool:
     """Returns whether decoding drops a string from JSON text. This is ten times faster than searching the value."""
     try:
-        return msgspec.json.encode(msgspec.json.decode(text)).count(b'"') != text.count('"')
+        rewritten = msgspec.json.encode(msgspec.json.decode(text))
     except (msgspec.DecodeError, RecursionError):
         return True
+    return rewritten.count(b'"') != text.count('"')
 
 
 def _first(differences: Iterable[Difference], *, finished: bool = False) -> Difference | None:
-    if finished:
-        # Only a secret is refused then, so no other difference may hide it.
-        return max((one for one in differences if not one.minor), key=lambda one: one.reason == MASKED, default=None)
-    return next(iter(differences), None)
+    """Returns the difference to report. For finished work, minor ones do not count."""
+    if not finished:
+        return next(iter(differences), None)
+    major = [one for one in differences if not one.minor]
+    # Only a secret is refused then, so no other difference may hide it.
+    for difference in major:
+        if difference.reason == MASKED:
+            return difference
+    return next(iter(major), None)
 
 
 @functools.lru_cache(maxsize=1024)
 def _own_type(cls: type) -> PayloadType | None:
-    try:
-        return PayloadType(cls) if annotations.is_record(cls) and not needs_adapter(cls) else None
-    except (TypeError, NameError):
-        return None
+    """Returns the payload type for the class of a record, if msgspec can decode it."""
+    with suppress(TypeError, NameError):
+        if annotations.is_record(cls) and not needs_adapter(cls):
+            return PayloadType(cls)
+    return None
 
 
 def _is_flat(value: dict[Any, Any], scalars: Collection[object] = SCALARS) -> bool:
@@ -373,12 +418,16 @@ def _with_counts(text: str) -> str:
 
 
 def _is_simple(annotation: Any, outer: tuple[type, ...] = ()) -> bool:
-    """Returns whether a type has no place for a mapping, a model or a time zone, which need notes."""
+    """Returns whether a type has no place for a mapping, a model or a time zone, which need notes.
+
+    `outer` are the types that contain this one. A type that contains itself does not count as simple.
+    """
     for one in annotations.alternatives(annotation):
         inner: Iterable[Any] = [item for item in get_args(one) if item is not ...]
+        is_typed_collection = bool(inner) and get_origin(one) in (list, tuple, set, frozenset)
         if isinstance(one, type) and annotations.is_record(one) and not is_pydantic(one):
             inner = annotations.of_fields(one).values() or [Any]
-        elif not (inner and get_origin(one) in (list, tuple, set, frozenset)) and one not in _SIMPLE:
+        elif not is_typed_collection and one not in _SIMPLE:
             return False
         if one in outer or not all(_is_simple(each, (*outer, one)) for each in inner):
             return False

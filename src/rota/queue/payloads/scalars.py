@@ -38,9 +38,16 @@ def _call(cls: type, value: Any) -> Any:
 
 # datetime comes before date, its base class.
 _COPY_AS: Final[Mapping[type, Callable[[Any, Any], Any]]] = {
-    str: _call, int: _call, float: _call, bytes: _call, Decimal: _call,
-    datetime: _datetime, date: _date, time: _time, timedelta: _timedelta,
-}  # fmt: skip
+    str: _call,
+    int: _call,
+    float: _call,
+    bytes: _call,
+    Decimal: _call,
+    datetime: _datetime,
+    date: _date,
+    time: _time,
+    timedelta: _timedelta,
+}
 
 
 def to_builtin(value: Any) -> Any:
@@ -55,9 +62,13 @@ def to_builtin(value: Any) -> Any:
         if issubclass(cls, base):
             return copy_as(base, value)
     django = sys.modules.get("django.utils.functional")
-    if django is not None and issubclass(cls, django.Promise) and value == (text := str(value)):
-        return str.__str__(text)
-    return _from_numpy(value) if _is_numpy(cls, "generic") or _is_numpy(cls, "ndarray") else value
+    if django is not None and issubclass(cls, django.Promise):
+        text = str(value)
+        if value == text:  # Otherwise it is a lazy value of another type.
+            return str.__str__(text)
+    if _is_numpy(cls, "generic") or _is_numpy(cls, "ndarray"):
+        return _from_numpy(value)
+    return value
 
 
 def _is_numpy(cls: type, base: str) -> bool:
@@ -67,12 +78,23 @@ def _is_numpy(cls: type, base: str) -> bool:
 def _from_numpy(value: Any) -> Any:
     """Converts a scalar or an array, unless that would lose precision, a unit or the names of fields."""
     kind = value.dtype.kind
-    if kind in "Mm":
-        # `tolist` returns a bare number for a time that Python's types cannot hold, such as one in nanoseconds.
-        usual = value.astype(f"{kind}8[us]") if value.dtype.name.endswith("[ns]") else value
-        is_exact = usual.astype(value.dtype).tobytes() == value.tobytes()
-        return usual.tolist() if is_exact and int not in map(type, usual.ravel().tolist()) else value
-    return value.tolist() if kind in "biufUTSO" and value.dtype.char != "g" else value
+    if kind in "Mm":  # datetime64 and timedelta64
+        return _from_numpy_time(value)
+    is_long_double = value.dtype.char == "g"
+    if kind in "biufUTSO" and not is_long_double:  # Booleans, real numbers, strings, bytes and objects
+        return value.tolist()
+    return value
+
+
+def _from_numpy_time(value: Any) -> Any:
+    usual = value
+    if value.dtype.name.endswith("[ns]"):
+        usual = value.astype(f"{value.dtype.kind}8[us]")
+    is_exact = usual.astype(value.dtype).tobytes() == value.tobytes()
+    # `tolist` returns a bare number for a time that Python's types cannot hold, such as one in nanoseconds.
+    if not is_exact or int in map(type, usual.ravel().tolist()):
+        return value
+    return usual.tolist()
 
 
 def from_json(wanted: Any, value: Any) -> Any:

@@ -27,7 +27,9 @@ def with_subclasses(decode: Callable[[str], Any], annotation: Any) -> Callable[[
             return got
         return rebuilt(got, msgspec.json.decode(text), partial(_as_subclass, warns=warns), skips_json=True)
 
-    return restoring if records else decode
+    if not records:
+        return decode
+    return restoring
 
 
 def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, skips_json: bool = False) -> Any:
@@ -48,7 +50,8 @@ def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, ski
             return {key: visit(item, stored.get(str(key)), path + key_step(key)) for key, item in got.items()}
         assign: Any = msgspec.structs.force_setattr if isinstance(got, msgspec.Struct) else object.__setattr__
         for name, value in (fields_of(got) or {}).items():
-            if (restored := visit(value, stored.get(name), f"{path}.{name}")) is not value:
+            restored = visit(value, stored.get(name), f"{path}.{name}")
+            if restored is not value:
                 assign(got, name, restored)
         return got
 
@@ -56,7 +59,11 @@ def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, ski
 
 
 def _as_subclass(got: Any, stored: Any, _path: str, *, warns: bool) -> Any:
-    if not isinstance(stored, dict) or (fields := fields_of(got)) is None or stored.keys() <= fields.keys():
+    """Returns a record as the one subclass that has exactly the stored fields, and anything else unchanged."""
+    if not isinstance(stored, dict):
+        return got
+    fields = fields_of(got)
+    if fields is None or stored.keys() <= fields.keys():
         return got
     if not type(got).__subclasses__() or stored.keys() <= _stored_names(got):
         return got
@@ -68,19 +75,27 @@ def _as_subclass(got: Any, stored: Any, _path: str, *, warns: bool) -> Any:
             if stored.keys() in (_stored_names(value), _stored_names(value, as_input=True)):
                 fitting[cls.__module__, cls.__qualname__] = value
     # A subclass that adds no field arrives as its base class.
-    found = [one for one in fitting.values() if sum(isinstance(one, type(other)) for other in fitting.values()) == 1]
+    found = []
+    for value in fitting.values():
+        has_fitting_base = any(other is not value and isinstance(value, type(other)) for other in fitting.values())
+        if not has_fitting_base:
+            found.append(value)
+    if len(found) == 1:
+        return found[0]
     if len(found) > 1 and warns:
         names = " and ".join(type(one).__name__ for one in found)
         warn_once(
             f"A stored {type(got).__name__} fits {names} equally well, so it may arrive without their fields: "
             "declare only one, or make their fields differ."
         )
-    return found[0] if len(found) == 1 else got
+    return got
 
 
 def _stored_names(record: Any, *, as_input: bool = False) -> set[str]:
     stored = msgspec.json.decode(encode(record, as_input=as_input))
-    return set(stored) if isinstance(stored, dict) else set()
+    if not isinstance(stored, dict):
+        return set()
+    return set(stored)
 
 
 def descendants(cls: type[object]) -> Iterator[type]:
