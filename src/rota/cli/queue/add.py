@@ -29,6 +29,7 @@ from rota.io.native import streams
 from rota.queue.admin.manual import check_kind
 from rota.queue.arguments.after import checked_after
 from rota.queue.client.io.results import Results
+from rota.queue.io.store import Store
 from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.noted import json_values
 
@@ -104,16 +105,7 @@ def add(  # noqa: PLR0917 - the options of a command
 
     Either all jobs are added or none. The limits are 1,000,000 jobs and 128 MiB.
     """
-    if kind == STANDARD_INPUT and payload is None:
-        kind, payload = None, STANDARD_INPUT
-    if payload is not None and file is not None:
-        raise SettingsError("Give the payload either as an argument or with --file, not both.")
-    if payload == STANDARD_INPUT:
-        payload, file = None, STANDARD_INPUT
-    if payload is None and file is None and _has_piped_input():
-        raise SettingsError("Standard input has data. Add - to read the jobs from it, or give the payload, such as {}.")
-    if kind is None and file is None:
-        raise SettingsError(f"Missing argument TASK. For example: {ROTA} jobs add send_email '{{\"user_id\": 7}}'")
+    kind, payload, file = _sources(kind, payload, file)
     if if_failed not in ("cancel", "run"):
         raise SettingsError(f"Invalid --if-failed {if_failed!r}: use cancel or run.")
     if if_failed != "cancel" and not after and kind is not None:
@@ -129,14 +121,35 @@ def add(  # noqa: PLR0917 - the options of a command
         raise SettingsError("--key would allow only one of the jobs. Leave out TASK, and give each line its own key.")
     if len(jobs) != 1 and wait:
         raise SettingsError(f"--wait works with one job, and the input has {len(jobs):,}.")
-    if database := _database_for(app, jobs, predecessors):
+    database = _database_for(app, jobs, predecessors)
+    if database:
         app = app.on(database)
     asyncio.run(_enqueue(app, jobs, predecessors, validated=name is not None, wait=wait, as_json=as_json))
 
 
+def _sources(kind: str | None, payload: str | None, file: str | None) -> tuple[str | None, str | None, str | None]:
+    """Checks the task, the payload and the file, and returns them. A `-` for one of the first two becomes the file."""
+    if kind == STANDARD_INPUT and payload is None:
+        kind = None
+        payload = STANDARD_INPUT
+    if payload is not None and file is not None:
+        raise SettingsError("Give the payload either as an argument or with --file, not both.")
+    if payload == STANDARD_INPUT:
+        payload = None
+        file = STANDARD_INPUT
+    if payload is None and file is None and _has_piped_input():
+        raise SettingsError("Standard input has data. Add - to read the jobs from it, or give the payload, such as {}.")
+    if kind is None and file is None:
+        raise SettingsError(f"Missing argument TASK. For example: {ROTA} jobs add send_email '{{\"user_id\": 7}}'")
+    return kind, payload, file
+
+
 def _predecessors(values: Sequence[str]) -> list[str]:
     """Splits the values of `--after` at commas and spaces, and checks that each looks like an id."""
-    texts = [text for value in values for text in value.replace(",", " ").split() or [value]]
+    texts = []
+    for value in values:
+        words = value.replace(",", " ").split()
+        texts += words or [value]  # An empty value is an error.
     for text in texts:
         try:
             job_ids.id_range(text)
@@ -157,8 +170,12 @@ def _database_for(app: App, jobs: Sequence[NewJob], predecessors: Sequence[str])
         finally:
             await app.stop()
 
-    is_free = bool(predecessors) and not any(app._router.home_of(job.tenant) for job in jobs)
-    return (asyncio.run(search()) if is_free else None) or app._router.name_for_all(jobs)
+    # Unless a tenant decides the database, it is the one that has the jobs of --after.
+    if predecessors and not any(app._router.home_of(job.tenant) for job in jobs):
+        name = asyncio.run(search())
+        if name:
+            return name
+    return app._router.name_for_all(jobs)
 
 
 def app_for_jobs(name: str | None, *, dsn: str | None, schema: str | None) -> App:
@@ -182,7 +199,9 @@ def _has_piped_input() -> bool:
 def job_from_argument(builder: JobBuilder, text: str | None) -> NewJob:
     """Builds the job for a payload on the command line. Raises `SettingsError` if it is invalid."""
     try:
-        return builder.build(None if text is None else json_input.checked(text))
+        if text is None:
+            return builder.build(None)
+        return builder.build(json_input.checked(text))
     except json_input.InvalidJson as error:
         hint = "Put the JSON in single quotes, as in '{\"user_id\": 7}', or read a file with --file."
         raise SettingsError(f"{error} {hint}") from None
@@ -191,12 +210,16 @@ def job_from_argument(builder: JobBuilder, text: str | None) -> NewJob:
 
 
 def _from_file(builder: JobBuilder, path: str, *, as_json: bool) -> list[NewJob]:
-    source = "Standard input" if path == STANDARD_INPUT else path
+    source = path
+    if path == STANDARD_INPUT:
+        source = "Standard input"
+        path = "/dev/stdin"
     try:
-        text = read_text("/dev/stdin" if path == STANDARD_INPUT else path, bytes_max=json_input.INPUT_BYTES_MAX)
+        text = read_text(path, bytes_max=json_input.INPUT_BYTES_MAX)
     except TextFileError as error:
         raise SettingsError(f"{source} cannot be read: {error}.") from None
-    values, jobs = json_input.split(text, source=source), []
+    values = json_input.split(text, source=source)
+    jobs = []
     with progress_bar("Checking", total=len(values), hidden=as_json or len(values) <= CHUNK_JOBS) as advance:
         for line, value in values:
             try:
@@ -205,7 +228,9 @@ def _from_file(builder: JobBuilder, path: str, *, as_json: bool) -> list[NewJob]
                     builder.refuse_array_of_jobs(checked)
                 jobs.append(builder.build(checked))
             except (EnqueueError, PayloadError) as error:
-                number = line + (error.lines_before if isinstance(error, json_input.InvalidJson) else 0)
+                number = line
+                if isinstance(error, json_input.InvalidJson):
+                    number += error.lines_before
                 raise SettingsError(
                     f"{source}, line {number}: {json_input.with_fix(error)} No job was added."
                 ) from None
@@ -217,16 +242,11 @@ async def _enqueue(
     app: App, jobs: Sequence[NewJob], predecessors: Sequence[str], *, validated: bool, wait: bool, as_json: bool
 ) -> None:
     async with app:
-        store, kinds = await app.store(), dict.fromkeys(job.kind for job in jobs)
+        store = await app.store()
         if not validated:
-            passes = {row.name for row in await store.passes() if row.removed_at is None}
-            for kind in kinds:
-                try:
-                    check_kind(kind, passes=passes, run_now=f"{ROTA} schedules run {kind}")
-                except EnqueueError as error:
-                    raise SettingsError(str(error)) from None
-            await warn_about_unknown_kinds(store.database, kinds, as_json=as_json)
-        if after := [(await job_ids.find(store, text)).id for text in predecessors]:
+            await _check_kinds(store, jobs, as_json=as_json)
+        if predecessors:
+            after = [(await job_ids.find(store, text)).id for text in predecessors]
             jobs = [structs.replace(job, after=checked_after([*job.after, *after])) for job in jobs]
         added: list[Enqueued] = []
         with progress_bar("Adding", total=len(jobs), hidden=as_json or len(jobs) <= CHUNK_JOBS) as advance:
@@ -235,23 +255,45 @@ async def _enqueue(
                     chunk = jobs[start : start + CHUNK_JOBS]
                     added += await app.enqueue_many(chunk, conn=conn)
                     advance(len(chunk))
-        if len(jobs) == 1 and jobs[0].after and added[0].created and not (wait or as_json):
+        if wait:
+            await _print_result(store, added[0], as_json=as_json)
+            return
+        # A job is cancelled at once if one that it runs after has already ended without success.
+        may_be_cancelled = len(jobs) == 1 and jobs[0].after and added[0].created
+        if may_be_cancelled and not as_json:
             for row in await store.show(added[0].id):
                 if row.state is State.CANCELLED:
                     terminal.out.print(terminal.plain(f"{row.id} was cancelled: {row.last_error}"), soft_wrap=True)
                     return
-        if not wait:
-            _report(added, as_json=as_json)
-            return
-        if not as_json:
-            sys.stderr.write(f"{_describe(added[0])}. Waiting for its result; Ctrl-C does not cancel it.\n")
-        # `app.result` would convert the stored JSON to the task's return type.
-        results = Results(store.results, lambda _, text: json_values(text))
+        _report(added, as_json=as_json)
+
+
+async def _check_kinds(store: Store, jobs: Sequence[NewJob], *, as_json: bool) -> None:
+    """Checks the tasks of jobs that no app has validated: refuses a schedule's name, and warns about an unknown one."""
+    kinds = dict.fromkeys(job.kind for job in jobs)
+    passes = {row.name for row in await store.passes() if row.removed_at is None}
+    for kind in kinds:
         try:
-            result = await results.wait(added[0].id, timeout_s=None)
-        finally:
-            await results.stop()
-        terminal.print_json([_as_json(added[0]) | {"result": result}] if as_json else result)
+            check_kind(kind, passes=passes, run_now=f"{ROTA} schedules run {kind}")
+        except EnqueueError as error:
+            raise SettingsError(str(error)) from None
+    await warn_about_unknown_kinds(store.database, kinds, as_json=as_json)
+
+
+async def _print_result(store: Store, job: Enqueued, *, as_json: bool) -> None:
+    """Waits for a job to end, and prints its result."""
+    if not as_json:
+        sys.stderr.write(f"{_describe(job)}. Waiting for its result; Ctrl-C does not cancel it.\n")
+    # `app.result` would convert the stored JSON to the task's return type.
+    results = Results(store.results, lambda _, text: json_values(text))
+    try:
+        result = await results.wait(job.id, timeout_s=None)
+    finally:
+        await results.stop()
+    if as_json:
+        terminal.print_json([_as_json(job) | {"result": result}])
+    else:
+        terminal.print_json(result)
 
 
 def _report(added: Sequence[Enqueued], *, as_json: bool) -> None:
@@ -261,12 +303,16 @@ def _report(added: Sequence[Enqueued], *, as_json: bool) -> None:
         terminal.write(f"{_describe(added[0])}\n")
     else:
         held = sum(not one.created for one in added)
-        duplicates = f", {held:,} not added because another job holds the key" if held else ""
-        terminal.write(f"{len(added) - held:,} queued{duplicates}\n")
+        line = f"{len(added) - held:,} queued"
+        if held:
+            line += f", {held:,} not added because another job holds the key"
+        terminal.write(f"{line}\n")
 
 
 def _describe(job: Enqueued) -> str:
-    return f"{job.id} is queued" if job.created else f"{job.id} holds this key, so no job was added"
+    if job.created:
+        return f"{job.id} is queued"
+    return f"{job.id} holds this key, so no job was added"
 
 
 def _as_json(job: Enqueued) -> dict[str, Any]:

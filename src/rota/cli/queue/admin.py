@@ -55,33 +55,46 @@ def jobs(
     if not overview.counts:
         terminal.out.print("No jobs yet.")
         return
-    kinds = sorted({entry.kind for entry in overview.counts})
-    counts = {(entry.kind, entry.state): entry.count for entry in overview.counts}
-    states = [state for state in State if any((kind, state) in counts for kind in kinds)]
-    terminal.print_table(
-        ("task", *map(label, states)),
-        [(kind, *(_count_cell(counts.get((kind, state), 0)) for state in states)) for kind in kinds],
-        right=tuple(map(label, states)),
-    )
-    for substate in (Substate.RETRYING, Substate.SUSPENDED, Substate.WAITING_FOR_KEY):
-        if parts := [f"{jobs:,} {one.kind}" for one in overview.counts if (jobs := one.substates.get(substate))]:
-            terminal.out.print(terminal.plain(f"Queued and {substate.replace('_', ' ')}: {', '.join(parts)}."))
+    _print_counts(overview)
     if overview.as_of is not None:
         terminal.out.print(f"Queued jobs as of {overview.as_of:%H:%M:%S} UTC.", style="dim")
     if overview.failed:
         terminal.out.print()
-        terminal.print_table(
-            ("failed", "id", "task", "tenant", "tries", "error"),
-            [
-                (
-                    f"{entry.finished_at:%Y-%m-%d %H:%M}", ids[entry.id], entry.kind, entry.tenant or "",
-                    str(entry.tries), terminal.plain(entry.error),
-                )
-                for entry in overview.failed
-            ],
-            right=("tries",), whole=("id",),
-        )  # fmt: skip
+        _print_failures(overview, ids)
+
+
+def _print_counts(overview: Overview) -> None:
+    """Prints a row for each task, and a column for each state that has jobs."""
+    kinds = sorted({entry.kind for entry in overview.counts})
+    counts = {(entry.kind, entry.state): entry.count for entry in overview.counts}
+    states_in_use = {entry.state for entry in overview.counts}
+    states = [state for state in State if state in states_in_use]
+    rows: list[list[str | Text]] = []
+    for kind in kinds:
+        cells = [_count_cell(counts.get((kind, state), 0)) for state in states]
+        rows.append([kind, *cells])
+    headings = [label(state) for state in states]
+    terminal.print_table(("task", *headings), rows, right=headings)
+
+    for substate in (Substate.RETRYING, Substate.SUSPENDED, Substate.WAITING_FOR_KEY):
+        parts = []
+        for entry in overview.counts:
+            count = entry.substates.get(substate)
+            if count:
+                parts.append(f"{count:,} {entry.kind}")
+        if parts:
+            terminal.out.print(terminal.plain(f"Queued and {substate.replace('_', ' ')}: {', '.join(parts)}."))
+
+
+def _print_failures(overview: Overview, ids: dict[JobId, str]) -> None:
+    rows = []
+    for job in overview.failed:
+        failed_at = f"{job.finished_at:%Y-%m-%d %H:%M}"
+        rows.append((failed_at, ids[job.id], job.kind, job.tenant or "", str(job.tries), terminal.plain(job.error)))
+    terminal.print_table(("failed", "id", "task", "tenant", "tries", "error"), rows, right=("tries",), whole=("id",))
 
 
 def _count_cell(count: int) -> Text:
-    return Text(f"{count:,}" if count else "·", style="" if count else "dim")
+    if not count:
+        return Text("·", style="dim")
+    return Text(f"{count:,}")

@@ -13,8 +13,10 @@ from rota.errors import DatabaseError, SettingsError
 
 async def record(program: App, action: str, details: dict[str, Any], *, as_json: bool) -> None:
     """Adds an entry where the console would. The change has been made, so a failure is only a warning."""
-    settings, database = program.settings, await program.database()
-    if (name := database.target.name) is not None:
+    settings = program.settings
+    database = await program.database()
+    name = database.target.name
+    if name is not None:
         details = {"database": name, **details}
         # If the database that has the audit log is unknown or unavailable, the one that was changed stores the entry.
         with contextlib.suppress(SettingsError, DatabaseError):

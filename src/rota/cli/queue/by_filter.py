@@ -75,40 +75,46 @@ class FilterCommand:
         try:
             finished = asyncio.run(self._apply(selected, excluded, actor, total, outcomes))
         except RotaError:
-            if done := sum(outcomes[outcome] for outcome in CHANGES):
+            done = sum(outcomes[outcome] for outcome in CHANGES)
+            if done:
                 messages.warn(f"Stopped after {_jobs(done)}. Run the command again for the rest.", as_json=self.as_json)
             raise
         self._report(counts, outcomes, interrupted=not finished)
         if not finished:
             raise typer.Exit(INTERRUPTED)
-        if outcomes.keys() - CHANGES.keys() - HARMLESS:
+        if any(outcome not in CHANGES and outcome not in HARMLESS for outcome in outcomes):
             raise typer.Exit(1)
 
     async def _count(self, actor: Actor) -> tuple[SearchFilter, set[JobId], Counter[State]]:
+        """Returns the filter as of now, the runs of schedules that it spares, and the matching jobs by state."""
         async with App(settings=self.settings) as app:
             store = await app.store()
             now = await store.clock()
             wanted = self.job_filter.as_search(now=now)
             if self.action is Action.RETRY:
-                # Its --since is about the failure.
+                # The --since of a retry is about when a job ended, not when it was added.
                 wanted = replace(wanted, since=None, ended_since=wanted.since)
             selected = selection(self.action, wanted, actor=actor, as_of=now)
             if selected is None:
-                raise SettingsError(
-                    f"--state selects no job to {self.action}: use {', '.join(map(label, APPLIES_TO[self.action]))}."
-                    + (" Cancel a running job before you delete it." if self.action is Action.DELETE else "")
-                )
+                states = ", ".join(map(label, APPLIES_TO[self.action]))
+                message = f"--state selects no job to {self.action}: use {states}."
+                if self.action is Action.DELETE:
+                    message += " Cancel a running job before you delete it."
+                raise SettingsError(message)
             excluded = spared_runs(await store.passes(), wanted)
-            jobs, counts = MatchingJobs(store.database, selected, actor=actor, excluded=excluded), Counter[State]()
+            jobs = MatchingJobs(store.database, selected, actor=actor, excluded=excluded)
+            counts = Counter[State]()
             with progress_bar("Counting", total=None, hidden=self.as_json) as advance:
                 async for state, ids in jobs.by_state():
                     counts[state] += await self._count_page(store.database, ids)
                     advance(len(ids))
             if not counts.total() or len(wanted.kinds) > 1:
                 await warn_about_unknown_kinds(store.database, wanted.kinds, as_json=self.as_json)
-            return selected, excluded, +counts
+            without_zeros = +counts
+            return selected, excluded, without_zeros
 
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
+        """Returns how many of these matching jobs count. A subclass also collects what its plan needs."""
         return len(ids)
 
     def _print_plan(self) -> None:
@@ -121,30 +127,38 @@ class FilterCommand:
         outcomes.update(result.outcome for result in results)
 
     def _print_counts(self, counts: Counter[State]) -> None:
+        if not counts:
+            terminal.out.print("No matching jobs.", soft_wrap=True)
+            return
         by_state = ", ".join(f"{count:,} {label(state)}" for state, count in counts.items())
-        found = f"Found {_jobs(counts.total())}: {by_state}."
-        terminal.out.print(found if counts else "No matching jobs.", soft_wrap=True)
+        terminal.out.print(f"Found {_jobs(counts.total())}: {by_state}.", soft_wrap=True)
 
     def _confirm(self, counts: Counter[State]) -> None:
         jobs = _jobs(counts.total())
-        if self.action is Action.DELETE and (queued := counts[State.QUEUED]):
-            jobs += f", of which {queued:,} {'has' if queued == 1 else 'have'} yet to run"
+        queued = counts[State.QUEUED]
+        if self.action is Action.DELETE and queued:
+            verb = "has" if queued == 1 else "have"
+            jobs += f", of which {queued:,} {verb} yet to run"
         if self.to_queue is not None:
             jobs += f" to the queue {self.to_queue}"
         if self.as_json or not sys.stdin.isatty():
             raise SettingsError(f"This would {self.action} {jobs}: add --yes to confirm.")
-        warning = " This cannot be undone." if self.action is Action.DELETE else ""
-        if not typer.confirm(f"{self.action.capitalize()} {jobs}?{warning}", err=True):
+        question = f"{self.action.capitalize()} {jobs}?"
+        if self.action is Action.DELETE:
+            question += " This cannot be undone."
+        if not typer.confirm(question, err=True):
             raise typer.Exit(1)
 
     async def _apply(
         self, selected: SearchFilter, excluded: set[JobId], actor: Actor, total: int, outcomes: Counter[ActionOutcome]
     ) -> bool:
         """Adds the outcome of each job to `outcomes`. Returns False if a signal stopped it between two transactions."""
-        stopping, task = asyncio.Event(), asyncio.current_task()
+        stopping = asyncio.Event()
+        task = asyncio.current_task()
         assert task is not None
 
         def stop() -> None:
+            # The first signal lets the current transaction finish, and the second does not.
             if stopping.is_set():
                 task.cancel()
             stopping.set()
@@ -201,4 +215,5 @@ class FilterCommand:
 
 
 def _jobs(count: int) -> str:
-    return f"{count:,} job{'' if count == 1 else 's'}"
+    noun = "job" if count == 1 else "jobs"
+    return f"{count:,} {noun}"

@@ -41,7 +41,7 @@ def correct(  # noqa: PLR0917 - the options of a command
 
     A job with steps needs one of --restart, --from-step and --keep-steps.
     """
-    if restart + keep_steps + (from_step is not None) > 1:
+    if [restart, keep_steps, from_step is not None].count(True) > 1:
         raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
     choice = checked_choice(StepChoice(from_step, restart, keep_steps, keep_signals))
     text = _read(payload)
@@ -66,24 +66,26 @@ def correct(  # noqa: PLR0917 - the options of a command
                 if job.dedupe_key:
                     warn(f"The job keeps its uniqueness key, {job.dedupe_key}.", as_json=as_json)
         reasons = REFUSALS | {ActionOutcome.QUEUED: NOT_ENDED}
+        refusal = reasons.get(result.outcome)
         if as_json:
-            terminal.print_json(
-                msgspec.to_builtins({"id": result.id, "outcome": result.outcome, "holder": result.holder})
-            )
-        elif result.outcome in reasons:
-            terminal.write(f"{job.id} was not changed. {reasons[result.outcome]}\n")
+            report = {"id": result.id, "outcome": result.outcome, "holder": result.holder}
+            terminal.print_json(msgspec.to_builtins(report))
+        elif refusal is not None:
+            terminal.write(f"{job.id} was not changed. {refusal}\n")
         else:
             terminal.write(f"{job.id} is queued with the new payload\n")
-        if result.outcome in reasons:
+        if refusal is not None:
             raise typer.Exit(1)
 
     asyncio.run(run())
 
 
 def _read(payload: str) -> str:
+    """Returns the JSON text of the argument, or of standard input."""
     try:
-        text = read_text("/dev/stdin", bytes_max=4 * PAYLOAD_BYTES_MAX) if payload == "-" else payload
-        return json_input.checked(text)
+        if payload == "-":
+            payload = read_text("/dev/stdin", bytes_max=4 * PAYLOAD_BYTES_MAX)
+        return json_input.checked(payload)
     except TextFileError as error:
         raise SettingsError(f"Standard input cannot be read: {error}.") from None
     except PayloadError as error:

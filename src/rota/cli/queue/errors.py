@@ -55,34 +55,51 @@ def errors(  # noqa: PLR0917 - the options of a command
 
     async def work(program: App) -> None:
         groups = ErrorGroups(await program.database(), EVERYTHING)
-        if shown is not None:
-            details = await groups.details(shown, tenant=wanted.tenant)
-            if details is None:
-                raise JobNotFound(f"There is no error group {shown}. Its jobs may be older than their retention.")
-            if as_json:
-                terminal.print_json(msgspec.to_builtins(details))
-            else:
-                _print_details(details)
-                if details.group.failed_jobs:
-                    _print_retry_hint(shown, tenant)
-            return
-        found = await groups.page(wanted, order=order, limit=limit + 1)
-        if as_json:
-            terminal.print_json({"groups": msgspec.to_builtins(found[:limit]), "more": len(found) > limit})
-        elif not found:
-            terminal.out.print("No errors." if wanted == ErrorFilter() else "No errors match.")
+        if shown is None:
+            await _list_groups(groups, wanted, order=order, limit=limit, as_json=as_json)
         else:
-            _print_groups(found[:limit])
-            if len(found) > limit:
-                terminal.out.print("There are more. Raise --limit to see them.", style="dim")
-            if any(group.failed_jobs for group in found[:limit]):
-                _print_retry_hint("GROUP", tenant)
+            await _show_group(groups, shown, tenant=tenant, as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 
 
+async def _list_groups(
+    groups: ErrorGroups, wanted: ErrorFilter, *, order: ErrorOrder, limit: int, as_json: bool
+) -> None:
+    found = await groups.page(wanted, order=order, limit=limit + 1)
+    has_more = len(found) > limit
+    listed = found[:limit]
+    if as_json:
+        terminal.print_json({"groups": msgspec.to_builtins(listed), "more": has_more})
+        return
+    if not listed:
+        message = "No errors." if wanted == ErrorFilter() else "No errors match."
+        terminal.out.print(message)
+        return
+    _print_groups(listed)
+    if has_more:
+        terminal.out.print("There are more. Raise --limit to see them.", style="dim")
+    if any(group.failed_jobs for group in listed):
+        _print_retry_hint("GROUP", wanted.tenant)
+
+
+async def _show_group(groups: ErrorGroups, fingerprint: str, *, tenant: str | None, as_json: bool) -> None:
+    details = await groups.details(fingerprint, tenant=tenant)
+    if details is None:
+        raise JobNotFound(f"There is no error group {fingerprint}. Its jobs may be older than their retention.")
+    if as_json:
+        terminal.print_json(msgspec.to_builtins(details))
+        return
+    _print_details(details)
+    if details.group.failed_jobs:
+        _print_retry_hint(fingerprint, tenant)
+
+
 def _print_retry_hint(group: str, tenant: str | None) -> None:
-    options = shlex.join(["--error-group", group, *(() if tenant is None else ("--tenant", tenant))])
+    arguments = ["--error-group", group]
+    if tenant is not None:
+        arguments += ["--tenant", tenant]
+    options = shlex.join(arguments)
     terminal.out.print()
     terminal.out.print(terminal.plain(f"To retry the failed jobs: {ROTA} jobs retry {options}"), soft_wrap=True)
 
@@ -92,18 +109,13 @@ def _ago(at: datetime | None) -> str:
 
 
 def _print_groups(groups: list[ErrorGroup]) -> None:
-    terminal.print_table(
-        ("group", "task", "tries", "failed", "last seen", "error"),
-        [
-            (
-                one.fingerprint, one.kind, f"{one.failed_tries:,}", f"{one.failed_jobs:,}", _ago(one.last_seen_at),
-                one.error,
-            )
-            for one in groups
-        ],
-        right=("tries", "failed"),
-        whole=("group",),
-    )  # fmt: skip
+    rows = []
+    for group in groups:
+        tries = f"{group.failed_tries:,}"
+        failed = f"{group.failed_jobs:,}"
+        rows.append((group.fingerprint, group.kind, tries, failed, _ago(group.last_seen_at), group.error))
+    columns = ("group", "task", "tries", "failed", "last seen", "error")
+    terminal.print_table(columns, rows, right=("tries", "failed"), whole=("group",))
 
 
 def _print_details(details: ErrorDetails) -> None:

@@ -82,8 +82,15 @@ class Selection:
 
     def as_search(self, *, now: datetime) -> SearchFilter:
         """Converts it. Ages count back from `now`."""
-        wanted = replace(search_filter(self.jobs, now=now), fingerprint=self.fingerprint, metadata=self.metadata)
-        return replace(wanted, payload=self.payload, substates=self.substates, worker=self.worker, queues=self.queues)
+        return replace(
+            search_filter(self.jobs, now=now),
+            fingerprint=self.fingerprint,
+            metadata=self.metadata,
+            payload=self.payload,
+            substates=self.substates,
+            worker=self.worker,
+            queues=self.queues,
+        )
 
 
 def parse_filter(
@@ -100,29 +107,39 @@ def parse_filter(
 ) -> Selection:
     """Validates the options, and returns them as a filter."""
     wanted, substates = split_states(parse_states(states or ()))
+    names = tuple(kinds) if kinds else None
     jobs = JobFilter(
-        kinds=tuple(kinds) if kinds else None,
+        kinds=names,
         states=wanted or None,
         tenant=tenant,
         older_s=parse_age(older, "--older"),
         newer_s=parse_age(newer, "--newer"),
     )
-    names = tuple(checked_option("queue", name) for name in queues or ())
-    fields = tuple(PayloadMatch.parse(text, "metadata") for text in metadata or ())
-    return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker, names, metadata=fields)
+    return Selection(
+        jobs=jobs,
+        queues=tuple(checked_option("queue", name) for name in queues or ()),
+        metadata=tuple(PayloadMatch.parse(text, "metadata") for text in metadata or ()),
+        payload=tuple(PayloadMatch.parse(text) for text in payload or ()),
+        substates=substates,
+        worker=worker,
+    )
 
 
 def parse_error_group(text: str | None) -> str | None:
     """Returns the fingerprint for the ID of an error group."""
+    if text is None:
+        return None
     try:
-        return None if text is None else parse_fingerprint(text)
+        return parse_fingerprint(text)
     except ValueError as error:
         raise SettingsError(str(error)) from None
 
 
 def parse_age(text: str | None, option: str) -> float | None:
     """Returns the value of an option such as `--older 2h` in seconds."""
+    if text is None:
+        return None
     try:
-        return None if text is None else terminal.parse_age(text)
+        return terminal.parse_age(text)
     except ValueError as error:
         raise SettingsError(f"{option}: {error}.") from None

@@ -30,18 +30,24 @@ def plain(
     """Adds the job's tries, and its log records if they were requested, to its JSON form."""
     formatted["tries_kept"] = [_jsonable(attempt) for attempt in tries if attempt.job_id == row.id]
     if records is not None:
-        formatted["logs"] = [
-            {**_jsonable(record), "fields": None if record.fields is None else readable(record.fields, exact=True)}
-            for record in records
-            if record.job_id == row.id
-        ]
+        formatted["logs"] = [_log_as_json(record) for record in records if record.job_id == row.id]
     return formatted
+
+
+def _log_as_json(record: StoredLogEntry) -> dict[str, Any]:
+    values = _jsonable(record)
+    if record.fields is not None:
+        values["fields"] = readable(record.fields, exact=True)
+    return values
 
 
 def _jsonable(entry: Try | StoredLogEntry) -> dict[str, Any]:
     values = dataclasses.asdict(entry)
     del values["job_id"]
-    return {key: value.isoformat() if hasattr(value, "isoformat") else value for key, value in values.items()}
+    for key, value in values.items():
+        if hasattr(value, "isoformat"):
+            values[key] = value.isoformat()
+    return values
 
 
 def print_tries(row: JobRow, tries: Sequence[Try]) -> None:
@@ -50,21 +56,8 @@ def print_tries(row: JobRow, tries: Sequence[Try]) -> None:
     if not matching:
         return
     terminal.out.print()
-    terminal.print_table(
-        ("epoch", "started", "ran", "outcome", "worker", "details"),
-        [
-            (
-                str(attempt.epoch),
-                f"{attempt.started_at:%Y-%m-%d %H:%M:%S}",
-                measured(((attempt.stopped_at or attempt.ended_at) - attempt.started_at).total_seconds()),
-                OUTCOME_LABELS.get(attempt.ended, attempt.ended.value),
-                attempt.holder,
-                terminal.plain(_details(attempt)),
-            )
-            for attempt in matching
-        ],
-        right=("epoch",),
-    )
+    rows = [_try_row(attempt) for attempt in matching]
+    terminal.print_table(("epoch", "started", "ran", "outcome", "worker", "details"), rows, right=("epoch",))
     # A job may fail a hundred times for one reason, so only the last try of each cause is shown.
     last_by_cause = {attempt.fingerprint: attempt for attempt in matching if attempt.fingerprint is not None}
     for attempt in sorted(last_by_cause.values(), key=lambda attempt: attempt.epoch):
@@ -81,9 +74,19 @@ def print_traceback(text: str) -> None:
         terminal.out.print(Text(visible(line)), soft_wrap=True)
 
 
-def _details(attempt: Try) -> str:
-    overlap = f"It overlapped another run by {attempt.overlap_s:.3f} s. " if attempt.overlap_s else ""
-    return overlap + (attempt.error or "")
+def _try_row(attempt: Try) -> Sequence[str | Text]:
+    stopped_at = attempt.stopped_at or attempt.ended_at
+    details = attempt.error or ""
+    if attempt.overlap_s:
+        details = f"It overlapped another run by {attempt.overlap_s:.3f} s. {details}"
+    return (
+        str(attempt.epoch),
+        f"{attempt.started_at:%Y-%m-%d %H:%M:%S}",
+        measured((stopped_at - attempt.started_at).total_seconds()),
+        OUTCOME_LABELS.get(attempt.ended, attempt.ended.value),
+        attempt.holder,
+        terminal.plain(details),
+    )
 
 
 def print_log(row: JobRow, records: Sequence[StoredLogEntry]) -> None:
@@ -95,7 +98,8 @@ def print_log(row: JobRow, records: Sequence[StoredLogEntry]) -> None:
     runs = len({record.epoch for record in matching})
     for record in matching:
         fields = json.loads(record.fields) if record.fields else {}
-        message = Text(f"{record.logged_at:%H:%M:%S.%f}"[:-3] + " ", style="dim")
+        with_milliseconds = f"{record.logged_at:%H:%M:%S.%f}"[:-3]
+        message = Text(f"{with_milliseconds} ", style="dim")
         if runs > 1:
             message.append(f"{record.epoch} ", style="dim")
         message.append(f"{record.level:<8} ", style=LEVEL_STYLES.get(record.level, "dim"))
@@ -105,8 +109,9 @@ def print_log(row: JobRow, records: Sequence[StoredLogEntry]) -> None:
             formatted = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
             message.append("  ").append_text(terminal.plain(f"{key}={formatted}"))
         terminal.out.print(message, soft_wrap=True)
-        for part in str(trace).splitlines() if trace else ():
-            terminal.out.print(Text("    ").append_text(terminal.plain(part)), soft_wrap=True, style="dim")
+        if trace:
+            for line in str(trace).splitlines():
+                terminal.out.print(Text("    ").append_text(terminal.plain(line)), soft_wrap=True, style="dim")
 
 
 def progress(text: str | None, *, facts: bool = True) -> str | None:
@@ -116,8 +121,13 @@ def progress(text: str | None, *, facts: bool = True) -> str | None:
     stored = readable(text)
     if not isinstance(stored, dict):
         return text if facts else None
-    fraction, message = stored.pop("fraction", None), stored.pop("text", None)
-    parts = [f"{fraction:.0%}"] if isinstance(fraction, int | float) else []
-    parts += [message] if isinstance(message, str) and message else []
-    parts += [json.dumps(stored, ensure_ascii=False)] if stored and facts else []
+    fraction = stored.pop("fraction", None)
+    message = stored.pop("text", None)
+    parts = []
+    if isinstance(fraction, int | float):
+        parts.append(f"{fraction:.0%}")
+    if isinstance(message, str) and message:
+        parts.append(message)
+    if stored and facts:
+        parts.append(json.dumps(stored, ensure_ascii=False))
     return ", ".join(parts) or None

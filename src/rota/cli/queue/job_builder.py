@@ -66,16 +66,21 @@ class JobBuilder:
         value = None if text is None else msgspec.json.decode(text)
         fields = self._fields_of(value) if self._whole_jobs else self._defaults
         decode = self._decoder_of(fields.task)
-        payload = fields.payload if self._whole_jobs else value
-        job = self._app.new(
-            fields.task, payload, **(as_options(given_fields(fields)) if self._whole_jobs else self._options)
-        )
+        if self._whole_jobs:
+            payload = fields.payload
+            options = as_options(given_fields(fields))
+        else:
+            payload = value
+            options = self._options
+        job = self._app.new(fields.task, payload, **options)
         if text is not None and payload is not None:
-            # Decoding has rounded the numbers.
-            exact = bytes(split_fields(text)["payload"]).decode() if self._whole_jobs else text
+            # Decoding has rounded the numbers, so the given text is stored unless the app has changed the payload.
+            exact = text
+            if self._whole_jobs:
+                exact = bytes(split_fields(text)["payload"]).decode()
             if exact != job.payload and msgspec.json.decode(job.payload) == payload:
                 job = msgspec.structs.replace(job, payload=exact)
-        decode(job.payload)
+        decode(job.payload)  # This raises if the payload does not fit the task's type.
         return job
 
     def refuse_array_of_jobs(self, text: str) -> None:
@@ -93,7 +98,8 @@ class JobBuilder:
         if "kind" in value:
             if "task" in value:
                 raise EnqueueError("Give task or kind, not both.")
-            value = {"task" if name == "kind" else name: item for name, item in value.items()}
+            value = dict(value)
+            value["task"] = value.pop("kind")
         names = JobFields.__struct_fields__
         for name in value:
             if name not in names:
@@ -109,16 +115,19 @@ class JobBuilder:
             raise EnqueueError(f"{error}.") from None
 
     def _decoder_of(self, kind: str) -> Callable[[str], Any]:
-        if kind not in self._decoders:
-            if kind.lstrip().startswith("{"):
-                raise EnqueueError(f"The task is missing. It comes before the payload: {ROTA} jobs add TASK JSON.")
-            check_kind(kind, passes=self._app.passes, run_now=f"{ROTA} schedules run {kind}")
-            handlers = self._app.handlers
-            if self._program is not None and kind not in handlers:
-                hint = suggestion(kind, handlers) or f" Its tasks: {shortened(', '.join(sorted(handlers))) or 'none'}."
-                raise EnqueueError(
-                    f"{self._program} has no task {shortened(kind)!r}.{hint} For another program's task, add --no-app."
-                )
-            payload_type = handlers[kind].kind.payload_type if kind in handlers else Any
-            self._decoders[kind] = decoder(payload_type, catches_all=True)
+        """Checks the name of a task, and returns the decoder of its payloads."""
+        if kind in self._decoders:
+            return self._decoders[kind]
+        if kind.lstrip().startswith("{"):
+            raise EnqueueError(f"The task is missing. It comes before the payload: {ROTA} jobs add TASK JSON.")
+        check_kind(kind, passes=self._app.passes, run_now=f"{ROTA} schedules run {kind}")
+        handlers = self._app.handlers
+        if self._program is not None and kind not in handlers:
+            tasks = shortened(", ".join(sorted(handlers))) or "none"
+            hint = suggestion(kind, handlers) or f" Its tasks: {tasks}."
+            raise EnqueueError(
+                f"{self._program} has no task {shortened(kind)!r}.{hint} For another program's task, add --no-app."
+            )
+        payload_type = handlers[kind].kind.payload_type if kind in handlers else Any
+        self._decoders[kind] = decoder(payload_type, catches_all=True)
         return self._decoders[kind]

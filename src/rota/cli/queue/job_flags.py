@@ -1,6 +1,7 @@
 """The flags for job options that `rota jobs add` and `rota schedules set` share, and their conversion to fields."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any, get_args
 
@@ -42,11 +43,10 @@ def time_option(name: str, *, help: str) -> Any:
     """Declares an option that takes a time with its UTC offset."""
 
     def parse(text: str) -> datetime:
-        try:
-            if (time := datetime.fromisoformat(text.strip().upper().replace(" UTC", "Z"))).tzinfo:
+        with suppress(ValueError):
+            time = datetime.fromisoformat(text.strip().upper().replace(" UTC", "Z"))
+            if time.tzinfo:
                 return time
-        except ValueError:
-            pass
         raise typer.BadParameter(f"{text!r}: use a time with its offset, such as 2030-01-31T14:00Z or …T15:00+01:00.")
 
     return typer.Option(name, parser=parse, help=help, metavar="WHEN")

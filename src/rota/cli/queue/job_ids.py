@@ -46,7 +46,8 @@ async def find(store: Store, text: str) -> JobRow:
 
 async def database_with(app: App, texts: Sequence[str]) -> str | None:
     """Returns the name of the database that has all these jobs, or None if there is no choice to make."""
-    if len(names := covered(app.settings)) < 2 or not texts:
+    names = covered(app.settings)
+    if len(names) < 2 or not texts:
         return None
     ranges = [id_range(text) for text in texts]
     found: dict[str, set[str]] = {text: set() for text in texts}
@@ -64,7 +65,8 @@ async def database_with(app: App, texts: Sequence[str]) -> str | None:
     await asyncio.gather(*map(search, names))
     for text, (low, high) in zip(texts, ranges, strict=True):
         # The first digits may also be those of a job in the database that did not answer.
-        if failures and (not found[text] or low != high):
+        is_prefix = low != high
+        if failures and (is_prefix or not found[text]):
             name = min(failures)
             raise RotaError(f"Cannot look for job {text} in the database {name}: {failures[name]} {SELECT_ADVICE}")
         if not found[text]:
@@ -79,13 +81,15 @@ async def holder_of(app: App, key: str) -> JobId:
     """Returns the one job that holds a key, in any scope and in the databases that the command covers. Stops `app`."""
     found: list[JobId] = []
     try:
-        for program in [app.on(name) for name in covered(app.settings) if name is not None] or [app]:
+        programs = [app.on(name) for name in covered(app.settings) if name is not None]
+        for program in programs or [app]:
             await program.start()
-            jobs = [
-                await program.find(Dedupe(key, scope, window_s=1 if scope is Scope.THROTTLE else None))
-                for scope in Scope
-            ]
-            found += [job.id for job in jobs if job is not None]
+            for scope in Scope:
+                # A throttle needs a window, although the search ignores it.
+                window_s = 1 if scope is Scope.THROTTLE else None
+                job = await program.find(Dedupe(key, scope, window_s=window_s))
+                if job is not None:
+                    found.append(job.id)
     finally:
         await app.stop()
     if not found:
@@ -107,4 +111,6 @@ def id_range(text: str) -> tuple[JobId, JobId]:
     digits = text.strip().strip("\"'{}").lower().replace("-", "")
     if not re.fullmatch(rf"[0-9a-f]{{{PREFIX_DIGITS_MIN},32}}", digits):
         raise SettingsError(f"Invalid job id {text!r}: give the id, or at least its first {PREFIX_DIGITS_MIN} digits.")
-    return JobId(UUID(digits.ljust(32, "0"))), JobId(UUID(digits.ljust(32, "f")))
+    lowest = UUID(digits.ljust(32, "0"))
+    highest = UUID(digits.ljust(32, "f"))
+    return JobId(lowest), JobId(highest)

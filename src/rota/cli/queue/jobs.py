@@ -3,6 +3,7 @@
 import dataclasses
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
+from uuid import UUID
 
 import typer
 from rich.text import Text
@@ -30,6 +31,7 @@ from rota.queue.monitor.conditions import limit_of
 from rota.queue.monitor.io.listing import list_page
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import EVERYTHING
+from rota.queue.monitor.search import SearchPage
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import readable
@@ -101,33 +103,28 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         )
         rows = page.jobs
         listed = {row.kind for row in rows}
-        await warn_about_unknown_kinds(
-            store.database, (name for name in kind or () if name not in listed), as_json=as_json
-        )
+        unlisted = [name for name in kind or () if name not in listed]
+        await warn_about_unknown_kinds(store.database, unlisted, as_json=as_json)
         queries = WaitQueries(store.database)
-        waits, substates = await queries.waits(rows), await queries.substates(rows)
+        waits = await queries.waits(rows)
+        substates = await queries.substates(rows)
         if as_json:
-            jobs = [_as_json(row, waits.get(row.id, ()), substates.get(row.id), whole=False) for row in rows]
-            is_bounded = payload or metadata or worker or queue
-            terminal.print_json(
-                {"jobs": jobs, "next": page.next and str(page.next)}
-                | ({"examined": page.examined, "partial": page.partial} if is_bounded else {})
-            )
+            report: dict[str, Any] = {
+                "jobs": [_as_json(row, waits.get(row.id, ()), substates.get(row.id), whole=False) for row in rows],
+                "next": _id_text(page.next),
+            }
+            is_bounded_by_scan = any((payload, metadata, worker, queue))
+            if is_bounded_by_scan:
+                report.update(examined=page.examined, partial=page.partial)
+            terminal.print_json(report)
             return
         if rows:
             await _print_list(store, rows, waits, substates)
         elif not page.partial:
-            filtered = wanted != filters.Selection() or cursor
-            terminal.out.print("No matching jobs." if filtered else "No jobs yet.")
-        if page.partial:
-            reached = f", back to {page.reached:%Y-%m-%d %H:%M:%S} UTC" if page.reached else ""
-            terminal.out.print(
-                f"{'Searched' if rows else 'No match in'} {page.examined:,} jobs{reached}. "
-                f"To search further, raise --scan or add: --cursor {page.next}",
-                soft_wrap=True,
-            )
-        elif page.next is not None:
-            terminal.out.print(f"More: --cursor {page.next}", style="dim", soft_wrap=True)
+            is_filtered = wanted != filters.Selection() or cursor
+            message = "No matching jobs." if is_filtered else "No jobs yet."
+            terminal.out.print(message)
+        _print_how_to_continue(page)
 
     run_on_store(work, dsn=dsn, schema=schema)
 
@@ -136,18 +133,25 @@ async def _print_list(
     store: Store, rows: list[JobRow], waits: Mapping[JobId, Sequence[Waiting]], substates: Mapping[JobId, Substate]
 ) -> None:
     ids = await job_ids.for_list(store.database, [row.id for row in rows])
-    terminal.print_table(
-        ("id", "task", "state", "tries", "added", "details"),
-        [
-            (
-                ids[row.id], row.kind, terminal.state(substates.get(row.id, row.state)),
-                f"{row.tries}/{row.max_tries or '–'}", terminal.between(row.created_at, row.now),
-                _details(row, waits.get(row.id, ())),
-            )
-            for row in rows
-        ],
-        right=("tries",), whole=("id",),
-    )  # fmt: skip
+    table = []
+    for row in rows:
+        state = terminal.state(substates.get(row.id, row.state))
+        tries = f"{row.tries}/{row.max_tries or '–'}"
+        added = terminal.between(row.created_at, row.now)
+        details = _details(row, waits.get(row.id, ()))
+        table.append((ids[row.id], row.kind, state, tries, added, details))
+    terminal.print_table(("id", "task", "state", "tries", "added", "details"), table, right=("tries",), whole=("id",))
+
+
+def _print_how_to_continue(page: SearchPage) -> None:
+    if page.partial:
+        outcome = "Searched" if page.jobs else "No match in"
+        searched = f"{outcome} {page.examined:,} jobs"
+        if page.reached:
+            searched += f", back to {page.reached:%Y-%m-%d %H:%M:%S} UTC"
+        terminal.out.print(f"{searched}. To search further, raise --scan or add: --cursor {page.next}", soft_wrap=True)
+    elif page.next is not None:
+        terminal.out.print(f"More: --cursor {page.next}", style="dim", soft_wrap=True)
 
 
 @app.command(short_help="Show jobs in full, with their steps, tries and logs.")
@@ -169,7 +173,9 @@ def show(  # noqa: PLR0917 - the options of a command
         tries = await store.tries({row.id for row in rows})
         records = await store.logs({row.id for row in rows}) if logs else None
         inspector = JobInspector(store.database, EVERYTHING, payloads=True)
-        waits, substates, reports = await inspector.waits(rows), await inspector.substates(rows), []
+        waits = await inspector.waits(rows)
+        substates = await inspector.substates(rows)
+        reports = []
         for number, row in enumerate(rows):
             steps, related = await timeline.read(inspector, row, everything=everything or as_json, as_json=as_json)
             tail = await inspector.stream(row)
@@ -249,13 +255,13 @@ def retry(  # noqa: PLR0917 - the options of a command
     fingerprint = filters.parse_error_group(error_group)
     if fingerprint is not None and not state:
         failed = True
-    many = any((failed, state, kind, queue, tenant, payload, metadata, worker, since is not None))
-    if many == bool(ids):
+    has_filter = any((failed, state, kind, queue, tenant, payload, metadata, worker, since is not None))
+    if has_filter == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
-    if many and failed == bool(state):
+    if has_filter and failed == bool(state):
         raise SettingsError("A filter needs the state of the jobs: add --failed or --state, but not both.")
     choice = retries.checked_choice(StepChoice(from_step, restart, keep_steps, keep_signals))
-    if many:
+    if has_filter:
         wanted = filters.parse_filter(
             kinds=kind,
             queues=queue,
@@ -293,25 +299,44 @@ def _details(row: JobRow, waits: Sequence[Waiting]) -> Text:
     if row.state is State.LEASED:
         progress = history.progress(row.progress, facts=False)
         reported = terminal.between(row.heartbeat_at, row.now)
-        return terminal.plain(f"{progress + ', ' if progress else ''}on {row.leased_by}, last progress {reported}")
-    if (waiting := _waiting_for(row, waits)) is not None:
-        error = next((f"; {wait.error}" for wait in waits if wait.error is not None), "")
-        return terminal.plain(f"waiting for {waiting}{error}")
+        running = f"on {row.leased_by}, last progress {reported}"
+        if progress:
+            running = f"{progress}, {running}"
+        return terminal.plain(running)
+    waiting = _waiting_for(row, waits)
+    if waiting is not None:
+        errors = [wait.error for wait in waits if wait.error is not None]
+        if errors:
+            waiting += f"; {errors[0]}"
+        return terminal.plain(f"waiting for {waiting}")
     if is_deferred(row):
         due = f"due {terminal.between(row.run_after, row.now)}"
-        return terminal.plain(due if row.last_error is None else f"{due}; {row.last_error}")
+        if row.last_error is not None:
+            due += f"; {row.last_error}"
+        return terminal.plain(due)
     if row.state is State.DONE and row.finished_at is not None and row.started_at is not None:
         return terminal.plain(f"took {measured((row.finished_at - row.started_at).total_seconds())}")
     return terminal.plain(row.last_error)
 
 
 def _waiting_for(row: JobRow, waits: Sequence[Waiting]) -> str | None:
-    if key := awaited_key(row):
+    key = awaited_key(row)
+    if key:
         return key
-    return describe_waits(waits, row.now) if waits or (is_deferred(row) and due_at(row) is None) else None
+    if waits or (is_deferred(row) and due_at(row) is None):
+        return describe_waits(waits, row.now)
+    return None
 
 
 def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -> None:
+    # A fact whose value is None is not printed.
+    expires_at = None if row.started_at else row.expires_at
+    due = due_at(row) if row.state is State.QUEUED else None
+    epoch = str(row.lease_epoch) if row.lease_epoch else None
+    key = f"{row.dedupe_key} ({row.dedupe_scope})" if row.dedupe_key else None
+    payload = row.payload
+    if payload:
+        payload = HiddenFields().mask(payload)
     terminal.out.print(Text(str(row.id), style="bold"), soft_wrap=True)
     terminal.print_facts(
         [
@@ -324,23 +349,23 @@ def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -
             ("tries", f"{row.tries} of {row.max_tries or 'the default of its task'}"),
             *labelled(row),
             ("key limit", limit_of(row)),
-            ("expires", None if row.started_at else _time(row.expires_at, row)),
+            ("expires", _time(expires_at, row)),
             ("added", _time(row.created_at, row)),
-            ("due", _time(due_at(row), row) if row.state is State.QUEUED else None),
+            ("due", _time(due, row)),
             ("started", _time(row.started_at, row)),
             ("ended", _time(row.finished_at, row)),
-            ("parent", None if row.parent_id is None else str(row.parent_id)),
-            ("batch", None if row.batch_id is None else str(row.batch_id)),
+            ("parent", _id_text(row.parent_id)),
+            ("batch", _id_text(row.batch_id)),
             ("worker", row.leased_by),
             ("lease until", _time(row.lease_until, row)),
-            ("epoch", str(row.lease_epoch) if row.lease_epoch else None),
+            ("epoch", epoch),
             ("last progress", _time(row.heartbeat_at, row)),
             ("cancel requested", _time(row.cancel_asked_at, row)),
             ("compensating since", _time(row.compensation_asked_at, row)),
-            ("key", f"{row.dedupe_key} ({row.dedupe_scope})" if row.dedupe_key else None),
+            ("key", key),
             ("error", row.last_error),
             ("progress", history.progress(row.progress)),
-            ("payload", _json_text(row.payload and HiddenFields().mask(row.payload))),
+            ("payload", _json_text(payload)),
             ("metadata", _json_text(metadata_json(row.trace))),
             ("result", _json_text(row.result)),
         ]
@@ -349,14 +374,23 @@ def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -
 
 def _json_text(stored: str | None) -> Text | None:
     """Formats stored JSON for the terminal. Unlike `terminal.plain`, this keeps the spaces inside strings."""
-    return None if stored is None else Text(visible(stored))
+    if stored is None:
+        return None
+    return Text(visible(stored))
 
 
 def _time(when: Any, row: JobRow) -> str | None:
-    return None if when is None else f"{when:%Y-%m-%d %H:%M:%S} UTC ({terminal.between(when, row.now)})"
+    if when is None:
+        return None
+    return f"{when:%Y-%m-%d %H:%M:%S} UTC ({terminal.between(when, row.now)})"
+
+
+def _id_text(value: UUID | None) -> str | None:
+    return None if value is None else str(value)
 
 
 def _as_json(row: JobRow, waits: Sequence[Waiting], substate: Substate | None, *, whole: bool) -> dict[str, Any]:
+    """Returns a job as JSON values. Without `whole`, its payload, result and metadata are left out, as in a list."""
     values = {name: value for name, value in dataclasses.asdict(row).items() if not name.startswith("_")}
     values.update(run_after=due_at(row), waiting_for=timeline.plain(waits), substate=substate)
     for name in ("progress", "payload", "result"):
@@ -371,5 +405,5 @@ def _as_json(row: JobRow, waits: Sequence[Waiting], substate: Substate | None, *
         if hasattr(value, "isoformat"):
             values[name] = value.isoformat()
     for name in ("id", "parent_id", "batch_id"):
-        values[name] = None if values[name] is None else str(values[name])
+        values[name] = _id_text(values[name])
     return values

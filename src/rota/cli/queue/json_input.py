@@ -28,8 +28,10 @@ def split(text: str, *, source: str) -> list[tuple[int, str]]:
         SettingsError: There are more than `JOBS_MAX` lines.
     """
     lines = [(number, line) for number, line in enumerate(text.split("\n"), start=1) if line.strip()]
-    if len(lines) > 1 and _is_one_document(lines[0][1], text):
-        return [(lines[0][0], text.strip())]
+    if len(lines) > 1:
+        first_number, first_line = lines[0]
+        if _is_one_document(first_line, text):
+            return [(first_number, text.strip())]
     if len(lines) > JOBS_MAX:
         raise SettingsError(f"{source} has {len(lines):,} lines, and the limit is {JOBS_MAX:,}. Split it.")
     return lines
@@ -63,6 +65,7 @@ def checked(text: str) -> str:
     try:
         return payload_text(text.encode(errors="surrogateescape"), Any)
     except PayloadError:
+        # Python's parser gives the line and the column of a syntax error. Any other error is raised as it is.
         try:
             _refuse_non_finite(text)
             json.loads(text)
@@ -75,13 +78,16 @@ def checked(text: str) -> str:
 
 def with_fix(error: Exception) -> str:
     """Returns the message for an invalid job, and adds the format of a date if that is the cause."""
-    return f"{error} {_DATE_FIX}" if _DATE_ERROR.search(str(error)) else str(error)
+    if _DATE_ERROR.search(str(error)):
+        return f"{error} {_DATE_FIX}"
+    return str(error)
 
 
 def _refuse_non_finite(text: str) -> None:
     """Raises `JSONDecodeError` at a NaN or an Infinity, which Python's json module both writes and reads."""
     for found in _STRING_OR_NON_FINITE.finditer(text):
-        if word := found["word"]:
+        word = found["word"]
+        if word:
             reason = f"the value {word} is not allowed. Write a number, or null for a missing value"
             raise json.JSONDecodeError(reason, text, found.start())
 

@@ -49,7 +49,8 @@ def list_keys(
         if found.sampled:
             terminal.out.print("The keys come from a sample of the jobs, so short backlogs may be missing.")
         elif not found.keys:
-            terminal.out.print("No job waits for a key." if key is None else "No queued or running job has this key.")
+            message = "No job waits for a key." if key is None else "No queued or running job has this key."
+            terminal.out.print(message)
 
     with_app(work, dsn=dsn, schema=schema)
 
@@ -73,7 +74,8 @@ def set_limit(  # noqa: PLR0917 - the options of a command
     """
     if concurrency is None and rate is None:
         raise SettingsError("Nothing to change: give --concurrency, --rate, or both.")
-    limit = KeyLimit(key, concurrency=concurrency, rate=None if rate is None else parse_rate(rate))
+    new_rate = None if rate is None else parse_rate(rate)
+    limit = KeyLimit(key, concurrency=concurrency, rate=new_rate)
 
     async def work(program: App) -> None:
         store = await program.store()
@@ -93,9 +95,16 @@ def set_limit(  # noqa: PLR0917 - the options of a command
 
 
 def _print(one: KeyBacklog) -> None:
-    oldest = "" if one.oldest_wait_s is None else f", the oldest for {duration(one.oldest_wait_s)}"
-    backlog = f" ({one.rule}): {'' if one.exact else 'at least '}{one.waiting:,} waiting{oldest}"
-    terminal.out.print(Text.assemble((visible(one.key), "bold"), backlog), soft_wrap=True)
-    advice = [] if one.first_id is None else [f"→ {ROTA} jobs why {one.first_id}"]
-    for line in ([hold.words for hold in one.held_by] or ["Nothing holds it."]) + advice:
+    backlog = f"{one.waiting:,} waiting"
+    if not one.exact:
+        backlog = f"at least {backlog}"
+    if one.oldest_wait_s is not None:
+        backlog += f", the oldest for {duration(one.oldest_wait_s)}"
+    terminal.out.print(Text.assemble((visible(one.key), "bold"), f" ({one.rule}): {backlog}"), soft_wrap=True)
+    lines = [hold.words for hold in one.held_by]
+    if not lines:
+        lines.append("Nothing holds it.")
+    if one.first_id is not None:
+        lines.append(f"→ {ROTA} jobs why {one.first_id}")
+    for line in lines:
         terminal.print_hanging(Text(), Text(line), indent=2)

@@ -44,10 +44,12 @@ def limit(  # noqa: PLR0917 - the options of a command
 
     Without options, this lists the limits that were set.
     """
-    limits = Override(worker_limit, fleet_limit, None if rate is None else parse_rate(rate))
+    new_rate = None if rate is None else parse_rate(rate)
+    limits = Override(worker_limit, fleet_limit, new_rate)
     if reset and limits:
         raise SettingsError("Give either --reset or new limits, not both.")
-    if (reset or limits) and not (kind or "").strip():
+    has_task = kind is not None and kind.strip() != ""
+    if (reset or limits) and not has_task:
         raise SettingsError(f"Give the task, as in: {ROTA} limit send_email --rate 5/s")
     check_text("The task", kind)
     if kind and limits:
@@ -68,7 +70,8 @@ def limit(  # noqa: PLR0917 - the options of a command
             else:
                 hint = suggestion(kind, [one.kind for one in await read_overrides(database)])
                 warn(f"No limits were set for {kind}.{hint}", as_json=as_json)
-        _print([one for one in await read_overrides(database) if kind in (None, one.kind)], kind, as_json=as_json)
+        overrides = [one for one in await read_overrides(database) if kind in (None, one.kind)]
+        _print(overrides, kind, as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 
@@ -76,8 +79,10 @@ def limit(  # noqa: PLR0917 - the options of a command
 def parse_rate(text: str, *, flag: str = "--rate") -> Rate:
     """Reads a rate such as `5/s`. Raises `SettingsError` if it is invalid."""
     count, _, window = (part.strip() for part in text.partition("/"))
+    if re.match("[A-Za-z]", window):  # `5/s` means `5/1s`.
+        window = f"1{window}"
     try:
-        return Rate(int(count), parse_duration(f"1{window}" if re.match("[A-Za-z]", window) else window))
+        return Rate(int(count), parse_duration(window))
     except ValueError:
         raise SettingsError(f"Invalid {flag} {text!r}: write jobs per time, such as 5/s or 100/15m.") from None
 

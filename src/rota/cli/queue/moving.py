@@ -1,5 +1,6 @@
 """`rota jobs move`: changes the queue, the priority or the start time of queued jobs."""
 
+from collections.abc import Sequence
 from typing import Annotated
 
 import typer
@@ -15,9 +16,9 @@ from rota.io import terminal
 from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, is_built_in
 from rota.queue.arguments.validation import checked_option
 from rota.queue.io.store import Store
-from rota.queue.job import State
+from rota.queue.job import JobRow, State
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import describe_waits
+from rota.queue.monitor.waits import Waiting, describe_waits
 from rota.queue.new_job import check_times
 
 
@@ -84,20 +85,27 @@ def move(  # noqa: PLR0917 - the options of a command
         for row in found:
             if to_queue is not None and (row.place != "worker" or is_built_in(row.kind)):
                 raise SettingsError(f"Job {row.id} cannot be moved. {REFUSALS[ActionOutcome.NO_QUEUE]}")
+        # A new delay does not end a wait, which the output then points out.
         waits = {} if delay_s is None else await WaitQueries(store.database).waits(found)
         states = await store.move([row.id for row in found], priority=priority, delay_s=delay_s, queue=to_queue)
         if as_json:
             terminal.print_json([{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found])
-        for row in found:
-            still = f", but still waits for {describe_waits(waits[row.id], row.now)}" if row.id in waits else ""
-            outcome = {
-                State.QUEUED: f"was moved{still}",
-                State.LEASED: f"is running on {row.leased_by} and was not changed",
-                None: f"has already ended: {row.state}",
-            }[states.get(row.id)]
-            if not as_json:
+        else:
+            for row in found:
+                outcome = _describe(row, states.get(row.id), waits.get(row.id))
                 terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
         if any(states.get(row.id) is not State.QUEUED for row in found):
             raise typer.Exit(1)
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids)
+
+
+def _describe(row: JobRow, state: State | None, waits: Sequence[Waiting] | None) -> str:
+    """Describes what the command has done to a job. `state` is None if the job had ended."""
+    if state is None:
+        return f"has already ended: {row.state}"
+    if state is State.LEASED:
+        return f"is running on {row.leased_by} and was not changed"
+    if waits is not None:
+        return f"was moved, but still waits for {describe_waits(waits, row.now)}"
+    return "was moved"

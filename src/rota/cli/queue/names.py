@@ -25,7 +25,17 @@ _SYNONYMS: Final[Mapping[State | Substate, tuple[str, ...]]] = {
     Substate.WAITING_FOR_KEY: (),
     Substate.SCHEDULED: ("delayed",),
 }
-_STATES: Final = {word: state for state, words in _SYNONYMS.items() for word in (state.value, *words)}
+
+
+def _states_by_word() -> dict[str, State | Substate]:
+    states = {}
+    for state, synonyms in _SYNONYMS.items():
+        for word in (state.value, *synonyms):
+            states[word] = state
+    return states
+
+
+_STATES: Final = _states_by_word()
 
 
 def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
@@ -36,7 +46,8 @@ def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
     """
     states = []
     for value in values:
-        for word in value.replace(",", " ").split() or [value]:
+        words = value.replace(",", " ").split()
+        for word in words or [value]:  # An empty value is an error.
             if word.lower() not in _STATES:
                 known = ", ".join(map(label, _SYNONYMS))
                 raise typer.BadParameter(
@@ -51,11 +62,13 @@ def suggestion(name: str, known: Iterable[str]) -> str:
     by_lower_case = {one.lower(): one for one in known}
     # Celery names a task `module.function`.
     for spelling in (name, name.rpartition(".")[2]):
-        if close := difflib.get_close_matches(spelling.lower(), by_lower_case, n=1):
+        close = difflib.get_close_matches(spelling.lower(), by_lower_case, n=1)
+        if close:
             return f" Did you mean {by_lower_case[close[0]]}?"
     # So does Django, and a user may type only the function.
     by_function = {lower.rpartition(".")[2]: one for lower, one in by_lower_case.items()}
-    if close := difflib.get_close_matches(name.lower(), by_function, n=1):
+    close = difflib.get_close_matches(name.lower(), by_function, n=1)
+    if close:
         return f" Did you mean {by_function[close[0]]}?"
     return ""
 
@@ -64,7 +77,8 @@ async def warn_about_unknown_kinds(
     database: Database, kinds: Iterable[str], *, as_json: bool, otherwise: str = ""
 ) -> None:
     """Warns about each kind that is not in use. This is not an error, because its worker may not be deployed yet."""
-    if not (given := dict.fromkeys(kinds)):
+    given = dict.fromkeys(kinds)
+    if not given:
         return
     known = await MonitorQueries(database).known_kinds()
     for kind in given:

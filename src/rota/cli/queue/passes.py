@@ -70,13 +70,15 @@ def resume(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema 
 
 async def declared(program: App, *, prefix: str = "") -> list[PeriodicRow]:
     """Returns the schedules that workers have registered, and whose names begin with `prefix`."""
-    rows = await (await program.store()).passes()
+    store = await program.store()
+    rows = await store.passes()
     return [row for row in rows if row.removed_at is None and row.name.startswith(prefix)]
 
 
 async def print_list(program: App, rows: list[PeriodicRow], *, as_json: bool) -> None:
     """Prints schedules, with the next run of each."""
-    orphans = {orphan.kind for orphan in await (await program.store()).orphan_kinds() if not orphan.queues}
+    store = await program.store()
+    orphans = {orphan.kind for orphan in await store.orphan_kinds() if not orphan.queues}
     if as_json:
         terminal.print_json([_as_json(row, orphan=row.name in orphans) for row in rows])
     elif not rows:
@@ -93,16 +95,18 @@ async def run_each(program: App, names: list[str], *, as_json: bool) -> None:
     """Requests an extra run of each schedule, and prints its job."""
     store = await program.store()
     await _require_passes(program, names)
-    runs = [(name, await store.run_pass(name)) for name in names]
+    runs = []
+    for name in names:
+        started = await store.run_pass(name)
+        if started is not None:
+            job_id, state = started
+            runs.append((name, job_id, state))
     if as_json:
-        terminal.print_json(
-            [{"pass": name, "id": str(run[0]), "state": run[1].value} for name, run in runs if run is not None]
-        )
+        terminal.print_json([{"pass": name, "id": str(job_id), "state": state.value} for name, job_id, state in runs])
         return
-    for name, run in runs:
-        if run is not None:
-            status = "is already running" if run[1] is State.LEASED else "is due now"
-            terminal.out.print(terminal.plain(f"{name} {status}: job {run[0]}"), soft_wrap=True)
+    for name, job_id, state in runs:
+        status = "is already running" if state is State.LEASED else "is due now"
+        terminal.out.print(terminal.plain(f"{name} {status}: job {job_id}"), soft_wrap=True)
 
 
 async def pause_each(
@@ -115,10 +119,8 @@ async def pause_each(
         if not as_json:
             terminal.out.print(terminal.plain(f"{name} is paused."))
     if as_json:
-        paused = [
-            paused for paused in await program.pauses() if paused.scope is PauseScope.KIND and paused.name in names
-        ]
-        terminal.print_json([plain(pause) for pause in paused])
+        pauses = await program.pauses()
+        terminal.print_json([plain(one) for one in pauses if one.scope is PauseScope.KIND and one.name in names])
 
 
 async def resume_each(program: App, names: list[str], *, as_json: bool) -> None:
@@ -127,8 +129,10 @@ async def resume_each(program: App, names: list[str], *, as_json: bool) -> None:
     ended = [(name, await program.resume(name)) for name in names]
     if as_json:
         terminal.print_json([{"pass": name, "was_paused": ended_pause is not None} for name, ended_pause in ended])
-    for name, ended_pause in () if as_json else ended:
-        terminal.out.print(terminal.plain(f"{name} is resumed." if ended_pause else f"{name} was not paused."))
+    else:
+        for name, ended_pause in ended:
+            outcome = "is resumed" if ended_pause else "was not paused"
+            terminal.out.print(terminal.plain(f"{name} {outcome}."))
     if not all(ended_pause for _, ended_pause in ended):
         raise typer.Exit(1)
 
@@ -152,7 +156,9 @@ def _next_run(row: PeriodicRow) -> str | Text:
 
 
 def _details(row: PeriodicRow, *, orphan: bool) -> str:
-    details = ["paused"] if row.paused else []
+    details = []
+    if row.paused:
+        details.append("paused")
     details += remarks_on(row, orphan=orphan)
     if row.open_tries:
         details.append(f"{row.open_tries} tries")
@@ -160,6 +166,7 @@ def _details(row: PeriodicRow, *, orphan: bool) -> str:
 
 
 def _as_json(row: PeriodicRow, *, orphan: bool) -> dict[str, Any]:
+    missing_since = row.missing_since.isoformat() if row.missing_since else None
     return {
         "name": row.name,
         "schedule": row.schedule,
@@ -168,12 +175,13 @@ def _as_json(row: PeriodicRow, *, orphan: bool) -> dict[str, Any]:
         "extra": row.extra,
         "paused": row.paused,
         "taken": not orphan,
-        "missing_since": row.missing_since.isoformat() if row.missing_since else None,
-        "open": None
-        if row.open_id is None or row.open_run_after is None
-        else {
-            "id": str(row.open_id),
-            "state": row.open_state,
-            "run_after": None if row.open_run_after == NEVER else row.open_run_after.isoformat(),
-        },
+        "missing_since": missing_since,
+        "open": _open_run_as_json(row),
     }
+
+
+def _open_run_as_json(row: PeriodicRow) -> dict[str, Any] | None:
+    if row.open_id is None or row.open_run_after is None:
+        return None
+    run_after = None if row.open_run_after == NEVER else row.open_run_after.isoformat()
+    return {"id": str(row.open_id), "state": row.open_state, "run_after": run_after}

@@ -1,7 +1,7 @@
 """`rota pause` and `rota resume`: stop and restart the claiming of a kind, a queue, a tenant, or all jobs."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Annotated, Any
 
 import typer
@@ -70,25 +70,7 @@ def pause(  # noqa: PLR0917 - the options of a command
             await _consider_queue(program, kind, as_json=as_json)
         if queue is not None:
             await _warn_if_empty(program, queue, as_json=as_json)
-        pauses = await program.pauses()
-        if as_json:
-            terminal.print_json([plain(pause) for pause in pauses])
-        elif not pauses:
-            terminal.out.print("Nothing is paused.")
-        else:
-            terminal.print_table(
-                ("paused", "since (UTC)", "until (UTC)", "by", "note"),
-                [
-                    (
-                        describe_scope(pause),
-                        _time(pause.paused_at),
-                        _time(pause.until),
-                        pause.paused_by,
-                        pause.note or "",
-                    )
-                    for pause in pauses
-                ],
-            )
+        _print_pauses(await program.pauses(), as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 
@@ -114,35 +96,69 @@ def resume(  # noqa: PLR0917 - the options of a command
     async def work(program: App) -> None:
         before = await program.pauses()
         ended = await program.resume(kind, queue=queue, tenant=tenant, everything=everything)
-        namesake = next((one for one in before if (one.scope, one.name) == (PauseScope.QUEUE, kind)), None)
-        if namesake is not None and namesake in await program.pauses():
-            if ended is None and kind not in await MonitorQueries(await program.database()).known_kinds():
+        # `rota pause NAME` may also have paused the queue of that name.
+        namesake = _pause_of_queue(before, kind)
+        if namesake is not None:
+            if namesake not in await program.pauses():
+                # It has ended together with the pause of the task.
+                if not as_json:
+                    ended = namesake
+            elif ended is None and kind not in await MonitorQueries(await program.database()).known_kinds():
                 ended = await program.resume(queue=kind)
             else:
                 warn(f"The queue {kind} stays paused. To resume it: {ROTA} resume --queue {kind}", as_json=as_json)
-        elif namesake is not None and not as_json:
-            ended = namesake
-        if as_json:
-            terminal.print_json(None if ended is None else plain(ended))
-            if ended is None:
-                raise typer.Exit(1)
-            return
         if ended is None:
-            scope = PauseScope.KIND if kind else PauseScope.QUEUE if queue else PauseScope.TENANT
-            paused = [pause.name for pause in before if pause.scope is scope and pause.name]
-            hint = suggestion(kind or queue or tenant or "", paused)
-            terminal.out.print(terminal.plain(f"That was not paused.{hint} `{ROTA} pause` lists the pauses."))
+            if as_json:
+                terminal.print_json(None)
+            else:
+                hint = _similar_pause(before, kind, queue, tenant)
+                terminal.out.print(terminal.plain(f"That was not paused.{hint} `{ROTA} pause` lists the pauses."))
             raise typer.Exit(1)
-        terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
+        if as_json:
+            terminal.print_json(plain(ended))
+        else:
+            terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
 
     with_app(work, dsn=dsn, schema=schema)
+
+
+def _print_pauses(pauses: Sequence[Pause], *, as_json: bool) -> None:
+    if as_json:
+        terminal.print_json([plain(one) for one in pauses])
+    elif not pauses:
+        terminal.out.print("Nothing is paused.")
+    else:
+        rows = [
+            (describe_scope(one), _time(one.paused_at), _time(one.until), one.paused_by, one.note or "")
+            for one in pauses
+        ]
+        terminal.print_table(("paused", "since (UTC)", "until (UTC)", "by", "note"), rows)
+
+
+def _pause_of_queue(pauses: Sequence[Pause], name: str | None) -> Pause | None:
+    for one in pauses:
+        if one.scope is PauseScope.QUEUE and one.name == name:
+            return one
+    return None
+
+
+def _similar_pause(pauses: Sequence[Pause], kind: str | None, queue: str | None, tenant: str | None) -> str:
+    """Returns ` Did you mean X?` if the name of a pause in the same scope is close to the given one."""
+    if kind:
+        scope, name = PauseScope.KIND, kind
+    elif queue:
+        scope, name = PauseScope.QUEUE, queue
+    else:
+        scope, name = PauseScope.TENANT, tenant or ""
+    return suggestion(name, [one.name for one in pauses if one.scope is scope and one.name])
 
 
 async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
     store = MachineStore(await program.database())
     services = await store.resume(machine)
     if as_json:
-        terminal.print_json({"machine": machine, "services": services} if services else None)
+        report = {"machine": machine, "services": services} if services else None
+        terminal.print_json(report)
     elif services:
         terminal.out.print(terminal.plain(f"Resumed {machine} for {', '.join(services)}."))
     else:
@@ -159,10 +175,12 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
     """
     database = await program.database()
     queries = MonitorQueries(database)
-    is_queue, is_kind = (await queries.queues(name=name)).total > 0, name in await queries.known_kinds()
+    matching_queues = await queries.queues(name=name)
+    is_queue = matching_queues.total > 0
+    is_kind = name in await queries.known_kinds()
     if is_queue and not is_kind:
         await queue_statements(database).fetch("guess_queue_pause.sql", name)
-    if any((one.scope, one.name) == (PauseScope.QUEUE, name) for one in await program.pauses()):
+    if _pause_of_queue(await program.pauses(), name) is not None:
         if not is_kind:
             warn(f"No task is named {name}, so the queue {name} is paused too.", as_json=as_json)
     elif is_queue:
@@ -172,13 +190,19 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
 
 
 async def _warn_if_empty(program: App, queue: str, *, as_json: bool) -> None:
-    queues = {one.queue: one for one in (await MonitorQueries(await program.database()).queues()).queues}
-    if (own := queues.pop(queue, None)) and not own.running + own.due + own.waiting_for_key + own.later + own.done:
-        warn(f"The queue {queue} is paused, but has no jobs.{suggestion(queue, queues)}", as_json=as_json)
+    page = await MonitorQueries(await program.database()).queues()
+    others = {one.queue: one for one in page.queues}
+    own = others.pop(queue, None)
+    if own is None:
+        return
+    jobs = own.running + own.due + own.waiting_for_key + own.later + own.done
+    if jobs == 0:
+        warn(f"The queue {queue} is paused, but has no jobs.{suggestion(queue, others)}", as_json=as_json)
 
 
 def _require_one(kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> None:
-    if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
+    given = [kind is not None, queue is not None, tenant is not None, everything]
+    if given.count(True) != 1:
         raise SettingsError("Give exactly one of a task, --queue Q, --tenant T and --all.")
 
 
@@ -194,20 +218,25 @@ def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema:
 
 def describe_scope(pause: Pause) -> str:
     """Names the jobs that a pause applies to."""
-    return "all work" if pause.scope is PauseScope.ALL else f"{label(pause.scope)} {pause.name}"
+    if pause.scope is PauseScope.ALL:
+        return "all work"
+    return f"{label(pause.scope)} {pause.name}"
 
 
 def plain(pause: Pause) -> dict[str, Any]:
     """Returns a pause as JSON values."""
+    until = pause.until.isoformat() if pause.until else None
     return {
         "scope": pause.scope.value,
         "name": pause.name,
         "note": pause.note,
         "paused_by": pause.paused_by,
         "paused_at": pause.paused_at.isoformat(),
-        "until": pause.until.isoformat() if pause.until else None,
+        "until": until,
     }
 
 
 def _time(when: Any) -> str:
-    return "until resumed" if when is None else f"{when:%Y-%m-%d %H:%M}"
+    if when is None:
+        return "until resumed"
+    return f"{when:%Y-%m-%d %H:%M}"

@@ -14,11 +14,15 @@ def progress_bar(label: str, *, total: int | None, hidden: bool = False) -> Iter
     from rich import progress  # noqa: PLC0415 - slow to import
     from rich.console import Console  # noqa: PLC0415
 
-    count = "{task.completed:,}" if total is None else f"{{task.completed:,}} of {total:,}"
+    count = "{task.completed:,}"  # A template that rich fills in.
+    if total is not None:
+        count += f" of {total:,}"
     columns = (
-        progress.TextColumn(label), progress.BarColumn(bar_width=None), progress.TextColumn(count),
+        progress.TextColumn(label),
+        progress.BarColumn(bar_width=None),
+        progress.TextColumn(count),
         progress.TimeRemainingColumn(),
-    )  # fmt: skip
+    )
     with progress.Progress(*columns, console=Console(stderr=True), transient=True, redirect_stdout=False) as bar:
         task = bar.add_task(label, total=total)
         yield lambda done: bar.advance(task, done)

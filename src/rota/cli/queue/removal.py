@@ -18,7 +18,7 @@ from rota.io.actor import current_actor
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, Actor
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.io.store import Store
-from rota.queue.job import State
+from rota.queue.job import JobRow, State
 from rota.queue.payloads.codec import check_text
 
 Ids = Annotated[list[str] | None, typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
@@ -143,32 +143,39 @@ async def _cancel_each(
     found = [(await find(store, job_id)) for job_id in ids]
     states = await store.cancel([row.id for row in found], children=children, reason=reason, force=force)
     named = {row.id for row in found}
-    others = {job_id: state for job_id, state in states.items() if job_id not in named}
+    descendants = {job_id: state for job_id, state in states.items() if job_id not in named}
     if as_json:
-        terminal.print_json(
-            [{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found]
-            + [{"id": str(job_id), "state": state} for job_id, state in sorted(others.items())]
-        )
-    for row in found:
-        state = states.get(row.id)
-        outcome = {
-            State.CANCELLED: "is cancelled",
-            State.QUEUED: _COMPENSATES,
-            State.LEASED: f"is running on {row.leased_by}, which was asked to stop it",
-            None: f"has already ended: {row.state}",
-        }[state]
-        if state is State.LEASED and not force and any(one.compensation_asked_at for one in await store.show(row.id)):
-            outcome = _COMPENSATES
-        if not as_json:
+        reports = [{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found]
+        reports += [{"id": str(job_id), "state": state} for job_id, state in sorted(descendants.items())]
+        terminal.print_json(reports)
+    else:
+        for row in found:
+            outcome = await _describe_cancel(store, row, states.get(row.id), force=force)
             terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
-    if others and not as_json:
-        counts = Counter(others.values())
-        terminal.out.print(
-            f"Their children: {counts[State.CANCELLED]} cancelled, {counts[State.LEASED]} running and asked to stop"
-            + (f", {counts[State.QUEUED]} asked to compensate" if counts[State.QUEUED] else "")
-        )
-    if any(row.id not in states for row in found) and not others:
+        if descendants:
+            _print_descendants(Counter(descendants.values()))
+    if any(row.id not in states for row in found) and not descendants:
         raise typer.Exit(1)
+
+
+async def _describe_cancel(store: Store, row: JobRow, state: State | None, *, force: bool) -> str:
+    """Describes what the command has done to a job. `state` is its new state, or None if it had ended."""
+    if state is None:
+        return f"has already ended: {row.state}"
+    if state is State.CANCELLED:
+        return "is cancelled"
+    if state is State.QUEUED:
+        return _COMPENSATES
+    if not force and any(one.compensation_asked_at for one in await store.show(row.id)):
+        return _COMPENSATES
+    return f"is running on {row.leased_by}, which was asked to stop it"
+
+
+def _print_descendants(counts: Counter[State]) -> None:
+    line = f"Their children: {counts[State.CANCELLED]} cancelled, {counts[State.LEASED]} running and asked to stop"
+    if counts[State.QUEUED]:
+        line += f", {counts[State.QUEUED]} asked to compensate"
+    terminal.out.print(line)
 
 
 async def _delete_each(store: Store, ids: Sequence[str], *, as_json: bool) -> None:

@@ -69,53 +69,78 @@ async def retry_each(
         StepError: One of the jobs lacks the chosen step. No job was changed.
     """
     if choice.from_step is not None:
-        for job_id in ids:
-            await _require_step(store, job_id, choice.from_step)
+        await _require_step(store, ids, choice.from_step)
     database = store.database
-    others = await read_dependents(database, ids)
-    plans = await preview(database, ids, choice, dependents=others)
-    own = {job_id: await read_dependents(database, [job_id]) if as_json and others else [] for job_id in ids}
-    reports = {}
+    dependent_ids = await read_dependents(database, ids)
+    plans = await preview(database, ids, choice, dependents=dependent_ids)
+    # The JSON output lists the dependents under each job. A retry changes them, so they are read first.
+    dependents_of = {}
+    if as_json and dependent_ids:
+        dependents_of = {job_id: await read_dependents(database, [job_id]) for job_id in ids}
+
+    descriptions = {}
+    results = {}
     for job_id in awaited_first(ids, await read_awaited(database, ids)):
         if not dry_run:
-            plans[job_id], words = await _retry(store, job_id, choice)
-            reports[job_id] = Retried(job_id, plans[job_id].outcome, plans[job_id].holder), words
-        elif plan := plans.get(job_id):
-            reports[job_id] = Retried(job_id, plan.outcome, plan.holder), _predict(plan)
+            plans[job_id], descriptions[job_id] = await _retry(store, job_id, choice)
+        elif job_id in plans:
+            descriptions[job_id] = _predict(plans[job_id])
+        else:
+            continue
+        results[job_id] = Retried(job_id, plans[job_id].outcome, plans[job_id].holder)
     if with_dependents and not dry_run:
-        plans |= await JobActions(database).retry_dependents(others, actor=Actor(current_actor(), None))
-    dependents = [plans[job_id] for job_id in others if job_id in plans]
-    results = [reports[job_id] for job_id in ids if job_id in reports]
+        plans |= await JobActions(database).retry_dependents(dependent_ids, actor=Actor(current_actor(), None))
+
+    dependents = [plans[job_id] for job_id in dependent_ids if job_id in plans]
+    reported = [results[job_id] for job_id in ids if job_id in results]
     if as_json:
         terminal.print_json(
-            [_as_json(result) | _details_json(result.id, own[result.id], plans) for result, _ in results]
+            [_as_json(one) | _details_json(one.id, dependents_of.get(one.id, ()), plans) for one in reported]
         )
     else:
-        for result, words in results:
-            _print(f"{result.id} {words}")
+        for result in reported:
+            _print(f"{result.id} {descriptions[result.id]}")
             _print_details(plans.get(result.id))
-        title = "Dependents" if with_dependents else "Dependents, if you add --dependents"
-        _print_plans(title, dependents, _describe if with_dependents and not dry_run else _predict)
+        _print_dependents(dependents, with_dependents=with_dependents, dry_run=dry_run)
         if dry_run:
             _print("Dry run: nothing was changed.")
-    outcomes = {result.outcome for result, _ in results}
-    if with_dependents and dependents:
-        # An earlier command may have retried the job itself.
-        outcomes = (outcomes - {"leased", "done"}) | {plan.outcome for plan in dependents}
-    if outcomes - {"queued"} and not dry_run:
+    if not dry_run and not _are_all_queued(reported, dependents, with_dependents=with_dependents):
         raise typer.Exit(1)
 
 
-async def _require_step(store: Store, job_id: JobId, name: str) -> None:
-    names = [step.name for step in (await store.steps.load(job_id)).steps if step.number is not None]
-    if name not in names:
-        known = f" Its steps: {shortened(', '.join(names))}" if names else " It has no steps."
-        raise StepError(f"Job {job_id} has no step {shortened(name)!r}.{suggestion(name, names) or known}")
+def _print_dependents(plans: Sequence[RetryPlan], *, with_dependents: bool, dry_run: bool) -> None:
+    if not with_dependents:
+        _print_plans("Dependents, if you add --dependents", plans, _predict)
+    elif dry_run:
+        _print_plans("Dependents", plans, _predict)
+    else:
+        _print_plans("Dependents", plans, _describe)
+
+
+def _are_all_queued(results: Sequence[Retried], dependents: Sequence[RetryPlan], *, with_dependents: bool) -> bool:
+    outcomes: set[str] = {result.outcome for result in results}
+    if with_dependents and dependents:
+        # An earlier command may have retried the job itself.
+        outcomes -= {"leased", "done"}
+        outcomes |= {plan.outcome for plan in dependents}
+    return outcomes <= {"queued"}
+
+
+async def _require_step(store: Store, ids: Sequence[JobId], name: str) -> None:
+    """Raises `StepError` unless each of the jobs has a step of this name."""
+    for job_id in ids:
+        stored = await store.steps.load(job_id)
+        names = [step.name for step in stored.steps if step.number is not None]
+        if name in names:
+            continue
+        hint = " It has no steps."
+        if names:
+            hint = suggestion(name, names) or f" Its steps: {shortened(', '.join(names))}"
+        raise StepError(f"Job {job_id} has no step {shortened(name)!r}.{hint}")
 
 
 async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[RetryPlan, str]:
     """Retries one job. Returns the plan and its description, which says so if the job still cannot continue."""
-    from_step, restart = choice.from_step, choice.restart
     queries = WaitQueries(store.database)
     before = (await queries.waits_by_id([job_id])).get(job_id, [])
     result = plan_of(job_id, await store._retry_jobs([job_id], choice))
@@ -127,11 +152,19 @@ async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[Retry
         return result, f"was cancelled again: {row.last_error}"
     waits = (await queries.waits(rows)).get(job_id, [])
     if not waits and choice.clears:
-        return result, f"is queued, and runs again from {'its first step' if restart else f'step {from_step}'}"
+        return result, f"is queued, and runs again from {_starting_point(choice)}"
     # A retry cuts short only the backoff of a step. At any other wait, the job is suspended again.
     if not waits and outlasts_run_now(before):
         waits = before
-    return result, f"is queued, but still waits for {describe_waits(waits, row.now)}" if waits else _describe(result)
+    if waits:
+        return result, f"is queued, but still waits for {describe_waits(waits, row.now)}"
+    return result, _describe(result)
+
+
+def _starting_point(choice: StepChoice) -> str:
+    if choice.restart:
+        return "its first step"
+    return f"step {choice.from_step}"
 
 
 @dataclass(frozen=True)
@@ -141,6 +174,7 @@ class RetryMatching(FilterCommand):
     with_dependents: bool = False
     matching: set[JobId] = field(default_factory=set)
     noted: list[RetryPlan] = field(default_factory=list)
+    """The plans of the matching jobs that have notes for the user."""
     dependents: set[JobId] = field(default_factory=set)
     left: list[RetryPlan] = field(default_factory=list)
     """The dependents that could not be retried."""
@@ -154,19 +188,24 @@ class RetryMatching(FilterCommand):
         return len(ids)
 
     def _print_plan(self) -> None:
-        _print_plans("Jobs to check", sorted(self.noted, key=lambda plan: plan.outcome == "queued"), _predict)
+        refused_first = sorted(self.noted, key=lambda plan: plan.outcome == "queued")
+        _print_plans("Jobs to check", refused_first, _predict)
         if self.choice.clears and self.matching:
-            start = "its first step" if self.choice.restart else f"step {self.choice.from_step}"
+            start = _starting_point(self.choice)
             _print(f"Every job runs again from {start}, and repeats the effects of its finished steps.")
         if self.dependents:
             verb = "are retried too if they can continue" if self.with_dependents else "need --dependents"
             _print(f"Dependents that {verb}: {listed('job', sorted(self.dependents))}")
 
     async def _finish(self, database: Database, actor: Actor, outcomes: Counter[ActionOutcome]) -> None:
-        if self.with_dependents:
-            plans = (await JobActions(database).retry_dependents(sorted(self.dependents), actor=actor)).values()
-            outcomes.update(ActionOutcome.RETRIED for plan in plans if plan.outcome == "queued")
-            self.left.extend(plan for plan in plans if plan.outcome != "queued")
+        if not self.with_dependents:
+            return
+        plans = await JobActions(database).retry_dependents(sorted(self.dependents), actor=actor)
+        for plan in plans.values():
+            if plan.outcome == "queued":
+                outcomes[ActionOutcome.RETRIED] += 1
+            else:
+                self.left.append(plan)
 
     def _report(self, counts: Counter[State], outcomes: Counter[ActionOutcome], **flags: bool) -> None:
         super()._report(counts, outcomes, **flags)
@@ -199,22 +238,30 @@ class RetryFailed(RetryMatching):
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         await super()._count_page(database, ids)
         rows = await admin_statements(database).fetch("kinds.sql", ids)
+        total = 0
         for kind, for_runner, jobs in rows:
-            (self.skipped if for_runner else self.failed)[kind] += jobs
-        return sum(jobs for _, for_runner, jobs in rows if not for_runner)
+            if for_runner:
+                self.skipped[kind] += jobs
+            else:
+                self.failed[kind] += jobs
+                total += jobs
+        return total
 
     def _tally(self, outcomes: Counter[ActionOutcome], results: list[ActionResult]) -> None:
-        outcomes.update(one.outcome for one in results if one.outcome is not ActionOutcome.RUNNER_JOB)
-        self.held.extend(
-            Retried(one.id, "held", one.holder) for one in results if one.outcome is ActionOutcome.KEY_HELD
-        )
+        for result in results:
+            if result.outcome is not ActionOutcome.RUNNER_JOB:
+                outcomes[result.outcome] += 1
+            if result.outcome is ActionOutcome.KEY_HELD:
+                self.held.append(Retried(result.id, "held", result.holder))
 
     def _print_counts(self, counts: Counter[State]) -> None:
-        for by_kind, words in ((self.failed, "failed"), (self.skipped, f"skipped: {RUNNER_REASON}")):
-            for kind, count in sorted(by_kind.items()):
-                _print(f"{kind}: {count:,} {words}")
+        for kind, count in sorted(self.failed.items()):
+            _print(f"{kind}: {count:,} failed")
+        for kind, count in sorted(self.skipped.items()):
+            _print(f"{kind}: {count:,} skipped: {RUNNER_REASON}")
         if not counts:
-            _print("No job was retried." if self.skipped else "No matching failed jobs.")
+            message = "No job was retried." if self.skipped else "No matching failed jobs."
+            _print(message)
 
     def _confirm(self, counts: Counter[State]) -> None:
         total = counts.total()
@@ -225,12 +272,14 @@ class RetryFailed(RetryMatching):
         self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool
     ) -> dict[str, object]:
         skipped = [{"kind": kind, "count": n, "reason": RUNNER_REASON} for kind, n in sorted(self.skipped.items())]
-        optional = {"skipped": skipped, **{one.value: outcomes[one] for one in _SKIPS}, **self._plan_json(), **flags}
-        return {
+        summary: dict[str, object] = {
             "failed": dict(sorted(self.failed.items())),
             "queued": outcomes[ActionOutcome.RETRIED],
             "held": [_as_json(one) for one in reversed(self.held)],
-        } | {name: value for name, value in optional.items() if value}
+        }
+        refusals = {outcome.value: outcomes[outcome] for outcome in _SKIPS}
+        optional = {"skipped": skipped, **refusals, **self._plan_json(), **flags}
+        return summary | {name: value for name, value in optional.items() if value}
 
     def _print_outcomes(self, outcomes: Counter[ActionOutcome]) -> None:
         _print(f"{outcomes[ActionOutcome.RETRIED]:,} queued")
@@ -262,8 +311,10 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
         _print(f"It continues at {listed('step', plan.repeats)}.", indent)
     if plan.awaited:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
-    for line in [*plan.notes, CHOOSE] if plan.outcome == "needs_choice" else plan.notes:
-        _print(line, indent)
+    for note in plan.notes:
+        _print(note, indent)
+    if plan.outcome == "needs_choice":
+        _print(CHOOSE, indent)
     if plan.signals:
         _print(KEEP_SIGNALS, indent)
 
@@ -279,11 +330,15 @@ def _plan_as_json(plan: RetryPlan) -> dict[str, object]:
 
 
 def _predict(plan: RetryPlan) -> str:
+    """Like `_describe`, for a retry that has not happened."""
     return _describe(plan).replace("is queued", "would be queued").replace("was not", "would not be")
 
 
 def _as_json(result: Retried) -> dict[str, object]:
-    return msgspec.structs.asdict(result) | ({"reason": RUNNER_REASON} if result.outcome == "runner" else {})
+    fields = msgspec.structs.asdict(result)
+    if result.outcome == "runner":
+        fields["reason"] = RUNNER_REASON
+    return fields
 
 
 def _describe(result: Retried | RetryPlan) -> str:

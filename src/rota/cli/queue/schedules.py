@@ -83,7 +83,8 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     database = loaded.settings.database if database_option.given else loaded._router.name_for(tenant)
 
     async def work() -> None:
-        async with loaded.on(database) if database else loaded as opened:
+        target = loaded.on(database) if database else loaded
+        async with target as opened:
             try:
                 stored = await opened.schedules.set(name, job, cron=cron, tz=tz, every_s=every)
             except (EnqueueError, PayloadError) as error:
@@ -123,18 +124,11 @@ def list_schedules(  # noqa: PLR0917 - the options of a command
             await passes.print_list(program, await passes.declared(program, prefix=prefix), as_json=as_json)
             return
         found = await program.schedules.list(tenant=tenant, prefix=prefix, limit=limit + 1)
-        if declared := [] if as_json else await _also_in_code(program, tenant, prefix=prefix):
-            terminal.out.print("In the code:")
-            await passes.print_list(program, declared, as_json=False)
         if as_json:
             terminal.print_json(msgspec.to_builtins(found[:limit]))
-        elif found:
-            if declared:
-                terminal.out.print("\nStored in the database:")
-            rows = [(one.name, one.tenant or "", one.kind, _timing(one), _next_run(one)) for one in found[:limit]]
-            terminal.print_table(("name", "tenant", "task", "schedule", "next run"), rows, whole=("name", "tenant"))
-        elif not declared:
-            terminal.out.print("No matching schedules." if prefix or tenant else passes.NONE_FOUND)
+        else:
+            declared = await _also_in_code(program, tenant, prefix=prefix)
+            await _print_list(program, declared, found[:limit], is_filtered=bool(prefix or tenant))
         if len(found) > limit:
             warn(f"Only the first {limit:,} are listed. Raise --limit for more.", as_json=as_json)
 
@@ -199,12 +193,29 @@ def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = 
     _change("delete", name, tenant, in_code=False, as_json=as_json, dsn=dsn, schema=schema)
 
 
+async def _print_list(program: App, declared: list[PeriodicRow], stored: list[Schedule], *, is_filtered: bool) -> None:
+    if not declared and not stored:
+        message = "No matching schedules." if is_filtered else passes.NONE_FOUND
+        terminal.out.print(message)
+        return
+    if declared:
+        terminal.out.print("In the code:")
+        await passes.print_list(program, declared, as_json=False)
+    if declared and stored:
+        terminal.out.print("\nStored in the database:")
+    if stored:
+        rows = [(one.name, one.tenant or "", one.kind, _timing(one), _next_run(one)) for one in stored]
+        terminal.print_table(("name", "tenant", "task", "schedule", "next run"), rows, whole=("name", "tenant"))
+
+
 async def _also_in_code(program: App, tenant: str | None, *, prefix: str = "") -> list[PeriodicRow]:
     """Returns the schedules in the code. A tenant has none, and an enqueuer's database role sees only stored ones."""
     if tenant is not None:
         return []
     (access,) = await monitor_statements(await program.database()).fetch("may_read_passes.sql")
-    return await passes.declared(program, prefix=prefix) if access["allowed"] else []
+    if not access["allowed"]:
+        return []
+    return await passes.declared(program, prefix=prefix)
 
 
 def _check_selection(tenant: str | None, *, in_code: bool) -> None:
@@ -232,7 +243,9 @@ async def _require_in_code(program: App, verb: str, name: str, tenant: str | Non
     """Raises `JobNotFound` unless a command that found no stored schedule clearly means one in the code."""
     names = [row.name for row in await _also_in_code(program, tenant)]
     if name not in names:
-        hint = "" if tenant else f"{suggestion(name, names)} A tenant's schedule needs --tenant."
+        hint = ""
+        if not tenant:
+            hint = f"{suggestion(name, names)} A tenant's schedule needs --tenant."
         raise JobNotFound(f"There is no schedule {label_of(tenant, name)}.{hint} See `{ROTA} schedules list`.")
     if any(one.name == name for one in await program.schedules.list(prefix=name, limit=NAMESAKES_MAX)):
         flags = "--tenant" if verb == "delete" else "--tenant or --in-code"
@@ -245,21 +258,28 @@ async def _require_in_code(program: App, verb: str, name: str, tenant: str | Non
 
 async def _change_stored(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> bool:
     """Changes a stored schedule and prints the outcome. Returns False if it does not exist."""
-    if not (result := await getattr(program.schedules, verb)(name, tenant=tenant)):
+    change = getattr(program.schedules, verb)
+    result = await change(name, tenant=tenant)
+    if not result:
         return False
-    details = {"name": name, "tenant": tenant} | (dict(result) if verb == "run" else {})
+    details = {"name": name, "tenant": tenant}
+    if verb == "run":
+        details |= dict(result)
     await audit.record(program, f"{verb}_schedule", details, as_json=as_json)
     if as_json:
         terminal.print_json(details)
     elif verb == "run":
-        terminal.write(f"{result.id} is {'queued' if result.created else 'queued or running, so no run was added'}\n")
+        state = "queued" if result.created else "queued or running, so no run was added"
+        terminal.write(f"{result.id} is {state}\n")
     else:
         terminal.out.print(terminal.plain(f"The schedule {label_of(tenant, name)} is {verb}d."))
     return True
 
 
 def _timing(schedule: Schedule) -> str:
-    return str(Every(schedule.every_s or 0) if schedule.cron is None else Cron(schedule.cron, schedule.tz or "UTC"))
+    if schedule.cron is None:
+        return str(Every(schedule.every_s or 0))
+    return str(Cron(schedule.cron, schedule.tz or "UTC"))
 
 
 def _next_run(schedule: Schedule) -> str:

@@ -104,8 +104,11 @@ def send(  # noqa: PLR0917 - the options of a command
         async with _recipient(job_id, key, dsn=dsn, schema=schema) as (program, job):
             awaited = await _awaited(program, job, WaitType.MESSAGE)
             text = _checked(sent, lambda rounded: encode_message(name, rounded, idempotency_key))
-            is_new = await (await program.store()).steps.send(job.id, name, text, idempotency_key)
-        outcome = _got("message", name, sent, awaited) if is_new else f"has already been sent {name} with this key"
+            store = await program.store()
+            is_new = await store.steps.send(job.id, name, text, idempotency_key)
+        outcome = _got("message", name, sent, awaited)
+        if not is_new:
+            outcome = f"has already been sent {name} with this key"
         _report(job, name, sent, outcome, awaited, is_new=is_new, as_json=as_json)
 
     asyncio.run(run())
@@ -115,9 +118,12 @@ def _arguments(given: list[str | None], *, key: str | None, as_text: bool) -> tu
     """Returns the id, the name and the value. With a key, the arguments begin with the name."""
     check_text("--key", key)
     words = given if key is None else [None, *given]
-    for place, word in enumerate(words):
+    for position, word in enumerate(words):
+        is_text_value = as_text and position == 2
+        if word is None or is_text_value:
+            continue
         # Unknown options arrive as arguments, so that a negative number needs no `--` before it.
-        if word is not None and re.match(r"--?[A-Za-z]", word) and not (as_text and place == 2):
+        if re.match(r"--?[A-Za-z]", word):
             raise SettingsError(f"No such option: {shortened(word)}. To send it as the value, add --text.")
     job_id, name, value, *rest = words
     if name is None or any(word is not None for word in rest):
@@ -130,8 +136,12 @@ def _arguments(given: list[str | None], *, key: str | None, as_text: bool) -> tu
 
 
 def _value(value: str, what: str, *, as_text: bool) -> Any:
-    text = _read_input(what) if value == STANDARD_INPUT else value
-    return text if as_text else parse_value(text, may_be_text=value != STANDARD_INPUT)
+    """Returns the value to send, from the argument VALUE or from standard input."""
+    is_from_input = value == STANDARD_INPUT
+    text = _read_input(what) if is_from_input else value
+    if as_text:
+        return text
+    return parse_value(text, may_be_text=not is_from_input)
 
 
 @asynccontextmanager
@@ -139,7 +149,8 @@ async def _recipient(
     job_id: str | None, key: str | None, *, dsn: str | None, schema: str | None
 ) -> AsyncIterator[tuple[App, JobRow]]:
     if job_id is None:
-        job_id = str(await holder_of(App(settings=read_settings(dsn=dsn, schema=schema)), key or ""))
+        app = App(settings=read_settings(dsn=dsn, schema=schema))
+        job_id = str(await holder_of(app, key or ""))
     async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
         yield program, await find(await program.store(), job_id)
 
@@ -159,8 +170,9 @@ def parse_value(text: str, *, may_be_text: bool = True) -> Any:
         return readable(json_input.checked(word), exact=True)
     except PayloadError as error:
         reason = str(error).replace("The payload", "The value").removesuffix(" Put each job on one line of its own.")
-        quoting = """ Put JSON in single quotes, as in '{"by": "ann"}'.""" if may_be_text else ""
-        raise SettingsError(f"{reason}{quoting} To send a string, add --text.") from None
+        if may_be_text:
+            reason += """ Put JSON in single quotes, as in '{"by": "ann"}'."""
+        raise SettingsError(f"{reason} To send a string, add --text.") from None
 
 
 def _read_input(what: str) -> str:
@@ -174,14 +186,16 @@ def _read_input(what: str) -> str:
 
 
 async def _awaited(program: App, job: JobRow, wait_type: WaitType) -> list[str]:
-    waits = (await WaitQueries(await program.database()).waits([job])).get(job.id, ())
-    return [wait.name for wait in waits if wait.type is wait_type and wait.name is not None]
+    """Returns the names of the signals or the messages that a job is waiting for."""
+    waits = await WaitQueries(await program.database()).waits([job])
+    return [wait.name for wait in waits.get(job.id, ()) if wait.type is wait_type and wait.name is not None]
 
 
 async def _send(program: App, job: JobRow, name: str, value: Any, *, as_json: bool) -> None:
     awaited = await _awaited(program, job, WaitType.SIGNAL)
     text = _checked(value, lambda rounded: encode_signal(name, rounded))
-    is_new = await (await program.store()).steps.signal(job.id, name, text)
+    store = await program.store()
+    is_new = await store.steps.signal(job.id, name, text)
     outcome = _got("signal", name, value, awaited)
     if not is_new:
         outcome = f"already has the signal {name}, whose value was not changed"
@@ -199,8 +213,11 @@ def _checked(value: Any, check: Callable[[Any], str]) -> str:
 
 
 def _got(what: str, name: str, value: Any, awaited: list[str]) -> str:
-    then = ", and continues" if name in awaited else "; it is stored until the job waits for it"
-    return f"got the {what} {name} with the value {shortened(msgspec.json.encode(value).decode())}{then}"
+    shown = shortened(msgspec.json.encode(value).decode())
+    outcome = f"got the {what} {name} with the value {shown}"
+    if name in awaited:
+        return f"{outcome}, and continues"
+    return f"{outcome}; it is stored until the job waits for it"
 
 
 def _report(
@@ -214,5 +231,7 @@ def _report(
         raise typer.Exit(1)
     if awaited and name not in awaited:
         close = similar_name(name, awaited)
-        hint = "" if close is None else f" Did you mean {close}?"
-        warn(f"The job is waiting for {', '.join(awaited[:NAMES_SHOWN])}, not for {name}.{hint}", as_json=as_json)
+        message = f"The job is waiting for {', '.join(awaited[:NAMES_SHOWN])}, not for {name}."
+        if close is not None:
+            message += f" Did you mean {close}?"
+        warn(message, as_json=as_json)

@@ -27,7 +27,8 @@ def skip(
     async def run() -> bool:
         async with opened_app(dsn=dsn, schema=schema, ids=ids) as program:
             store = await program.store()
-            jobs = {job.id: job for job in [await find(store, job_id) for job_id in ids]}
+            found = [await find(store, job_id) for job_id in ids]
+            jobs = {job.id: job for job in found}
             skipped = await store.skip(jobs)
             for job_id in skipped:
                 await audit.record(program, "skip_job", {"id": str(job_id)}, as_json=as_json)

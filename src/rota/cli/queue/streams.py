@@ -35,7 +35,9 @@ def stream(
                 if as_json:
                     terminal.write(json.dumps(msgspec.to_builtins(item)) + "\n")
                 else:
-                    source = f"run {item.run}" + ("" if item.step is None else f", {item.step}, try {item.tries}")
+                    source = f"run {item.run}"
+                    if item.step is not None:
+                        source += f", {item.step}, try {item.tries}"
                     line = f"{item.offset}  [{source}]  {json.dumps(item.value, ensure_ascii=False)}"
                     terminal.write(visible(line) + "\n")
 
@@ -52,7 +54,8 @@ def print_tail(tail: StreamTail) -> None:
         [(str(item.offset), str(item.run), item.step or "", str(item.tries), item.value) for item in tail.last],
         right=("offset", "run", "try"),
     )
-    count = f"{tail.items:,} {'item' if tail.items == 1 else 'items'}"
+    noun = "item" if tail.items == 1 else "items"
+    count = f"{tail.items:,} {noun}"
     terminal.out.print(f"The stream has {count} ({tail.bytes:,} bytes); `{ROTA} jobs stream` prints it.", style="dim")
 
 

@@ -1,7 +1,7 @@
 """Formats a job's steps and its related jobs for `rota jobs show`."""
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -24,17 +24,25 @@ from rota.queue.payloads.codec import readable
 from rota.queue.steps import POSTPONED, STEPS_MAX, StepState, StepType
 
 STATE_STYLES = {
-    "done": "green", "failed": "bold red", "timed out": "yellow", "waiting": "cyan", "retrying": "yellow",
-    "cancelled": "yellow", "running": "cyan", "interrupted": "yellow",
-}  # fmt: skip
+    "done": "green",
+    "failed": "bold red",
+    "timed out": "yellow",
+    "waiting": "cyan",
+    "retrying": "yellow",
+    "cancelled": "yellow",
+    "running": "cyan",
+    "interrupted": "yellow",
+}
 
 
 async def read(inspector: JobInspector, row: JobRow, *, everything: bool, as_json: bool) -> tuple[Timeline, Related]:
     """Reads as much of a job's steps and related jobs as the command prints."""
-    steps = await inspector.timeline(
-        row, limit=STEPS_MAX if everything else STEPS_SHOWN, result_chars=None if as_json else RESULT_CHARS_SHOWN
-    )
-    return steps, await inspector.related(row, limit=COUNTED_MAX if everything else JOBS_SHOWN)
+    steps_max = STEPS_MAX if everything else STEPS_SHOWN
+    jobs_max = COUNTED_MAX if everything else JOBS_SHOWN
+    result_chars = None if as_json else RESULT_CHARS_SHOWN
+    steps = await inspector.timeline(row, limit=steps_max, result_chars=result_chars)
+    related = await inspector.related(row, limit=jobs_max)
+    return steps, related
 
 
 def print_steps(row: JobRow, timeline: Timeline) -> None:
@@ -43,15 +51,10 @@ def print_steps(row: JobRow, timeline: Timeline) -> None:
         terminal.out.print()
         terminal.print_table(
             ("#", "step", "type", "state", "started", "took", "details"),
-            [
-                (
-                    str(step.number), step.name, step.type.value, _state(step, row), _start(step, row),
-                    "" if step.took_s is None else measured(step.took_s), _details(step, row),
-                )
-                for step in timeline.steps
-            ],
-            right=("#", "took"), whole=("step",),
-        )  # fmt: skip
+            [_step_row(step, row) for step in timeline.steps],
+            right=("#", "took"),
+            whole=("step",),
+        )
     if len(timeline.steps) < timeline.total:
         terminal.out.print(f"{len(timeline.steps):,} of {timeline.total:,} steps; --all shows the rest.", style="dim")
     if timeline.signals:
@@ -72,6 +75,11 @@ def print_steps(row: JobRow, timeline: Timeline) -> None:
         )
 
 
+def _step_row(step: TimelineStep, row: JobRow) -> Sequence[str | Text]:
+    took = "" if step.took_s is None else measured(step.took_s)
+    return str(step.number), step.name, step.type.value, _state(step, row), _start(step, row), took, _details(step, row)
+
+
 def _state(step: TimelineStep, row: JobRow) -> Text:
     label = step.label(row.state)
     return Text(label, style=STATE_STYLES.get(label, ""))
@@ -80,68 +88,84 @@ def _state(step: TimelineStep, row: JobRow) -> Text:
 def _start(step: TimelineStep, row: JobRow) -> str:
     if step.started_at is None:
         return ""
-    return f"{step.started_at:%H:%M:%S}" if step.started_at.date() == row.now.date() else f"{step.started_at:%F %T}"
+    if step.started_at.date() == row.now.date():
+        return f"{step.started_at:%H:%M:%S}"
+    return f"{step.started_at:%F %T}"
 
 
 def _details(step: TimelineStep, row: JobRow) -> Text:
-    due = None
-    # Once the job has ended, nothing happens at a step's due time.
-    if step.due_at is not None and row.finished_at is None:
-        due = terminal.between(step.due_at, row.now) if step.due_at > row.now else "now"
+    """Returns the last column of a step's row. The first case that applies wins."""
+    due = _due(step, row)
     match step.type, step.state:
         case _ if step.abandoned:
             return Text("cancelled by the task")
         case _ if step.is_in_first_try:
             return Text("")
         case StepType.STEP, StepState.WAITING if step.error_class == POSTPONED:
-            return terminal.plain(f"{f'continues {due}: ' if due else ''}{step.error}")
+            continues = f"continues {due}: " if due else ""
+            return terminal.plain(f"{continues}{step.error}")
         case _, StepState.CANCELLED:
             return terminal.plain(step.error or "")
         case StepType.SPAWN, _:
             return Text(str(step.child_id or ""))
         case StepType.JOIN, _:
-            noun = "job" if step.jobs == 1 else "jobs"
-            ended = f"{step.jobs - step.jobs_open:,} of " if step.jobs_open else ""
-            return Text(f"{ended}{step.jobs:,} {noun} ended")
+            return _join_details(step)
         case StepType.SLEEP, _:
-            return Text(f"ends {due}" if due else "")
+            ends = f"ends {due}" if due else ""
+            return Text(ends)
         case StepType.WAIT | StepType.RECEIVE, _:
             return _wait_details(step, due)
         case StepType.STEP, StepState.WAITING | StepState.FAILED:
-            return terminal.plain(f"try {step.tries} failed{f', next {due}' if due else ''}: {step.error}")
+            next_try = f", next {due}" if due else ""
+            return terminal.plain(f"try {step.tries} failed{next_try}: {step.error}")
         case _:
-            return Text.assemble(f"try {step.tries}: " if step.tries > 1 else "", _value(step.result))
+            tries = f"try {step.tries}: " if step.tries > 1 else ""
+            return Text.assemble(tries, _value(step.result))
+
+
+def _due(step: TimelineStep, row: JobRow) -> str | None:
+    # Once the job has ended, nothing happens at a step's due time.
+    if step.due_at is None or row.finished_at is not None:
+        return None
+    if step.due_at <= row.now:
+        return "now"
+    return terminal.between(step.due_at, row.now)
+
+
+def _join_details(step: TimelineStep) -> Text:
+    noun = "job" if step.jobs == 1 else "jobs"
+    if step.jobs_open:
+        return Text(f"{step.jobs - step.jobs_open:,} of {step.jobs:,} {noun} ended")
+    return Text(f"{step.jobs:,} {noun} ended")
 
 
 def _wait_details(step: TimelineStep, due: str | None) -> Text:
-    outcome = _value(step.result)
-    if step.state is StepState.WAITING:
-        outcome = Text("no timeout" if step.due_at is None else f"times out {due}" if due else "")
-    rejected = f"{step.rejected:,} rejected: {step.error}" if step.rejected else ""
-    return Text("; ").join(filter(None, (terminal.plain(step.topic or ""), outcome, terminal.plain(rejected))))
+    parts = [terminal.plain(step.topic or "")]
+    if step.state is not StepState.WAITING:
+        parts.append(_value(step.result))
+    elif step.due_at is None:
+        parts.append(Text("no timeout"))
+    elif due:
+        parts.append(Text(f"times out {due}"))
+    if step.rejected:
+        parts.append(terminal.plain(f"{step.rejected:,} rejected: {step.error}"))
+    return Text("; ").join(part for part in parts if part)
 
 
 def _value(stored: StoredJson | None) -> Text:
-    return Text() if stored is None else Text(visible(stored.text) + ("" if stored.complete else "…"))
+    if stored is None:
+        return Text()
+    text = visible(stored.text)
+    if not stored.complete:
+        text += "…"
+    return Text(text)
 
 
 def print_related(row: JobRow, related: Related) -> None:
     """Prints the job's relatives as a tree."""
     if not related:
         return
-    # A join usually has the children, which are not listed twice.
-    children = {job.id for job in related.children.jobs}
-    branches = [] if related.parent is None else [(Text("parent"), [_job(related.parent, row)])]
-    branches += [
-        (Text.assemble(terminal.plain(title), f": {_counts(group)}"), list(_jobs(group, row, listed)))
-        for title, group, listed in (
-            ("runs after", related.predecessors, set()),
-            ("children", related.children, set()),
-            *((f"join {join.name}", join, children) for join in related.joins),
-            ("awaited by", related.dependents, set()),
-        )
-        if group.jobs
-    ]
+    branches = _branches(row, related)
     terminal.out.print()
     terminal.out.print("related jobs", style="bold")
     for (title, leaves), (fork, stem) in zip(branches, _forks(len(branches)), strict=True):
@@ -150,12 +174,38 @@ def print_related(row: JobRow, related: Related) -> None:
             _print_line(stem + twig, leaf)
 
 
+def _branches(row: JobRow, related: Related) -> list[tuple[Text, list[Text]]]:
+    """Returns the heading and the lines of each group of related jobs."""
+    branches = []
+    if related.parent is not None:
+        branches.append((Text("parent"), [_job(related.parent, row)]))
+
+    def add(title: str, group: RelatedGroup, *, already_listed: Container[JobId] = ()) -> None:
+        if group.jobs:
+            heading = Text.assemble(terminal.plain(title), f": {_counts(group)}")
+            branches.append((heading, list(_jobs(group, row, already_listed))))
+
+    add("runs after", related.predecessors)
+    add("children", related.children)
+    # A join usually has the children, which are not listed twice.
+    children = {job.id for job in related.children.jobs}
+    for join in related.joins:
+        add(f"join {join.name}", join, already_listed=children)
+    add("awaited by", related.dependents)
+    return branches
+
+
 def _forks(count: int) -> list[tuple[str, str]]:
     """Returns the prefix of each entry of a tree's level, and that of the lines below the entry."""
-    inner, last = (
-        (("|- ", "|  "), ("`- ", "   ")) if terminal.out.options.ascii_only else (("├─ ", "│  "), ("└─ ", "   "))
-    )
-    return [last if number == count - 1 else inner for number in range(count)]
+    if count == 0:
+        return []
+    if terminal.out.options.ascii_only:
+        inner = ("|- ", "|  ")
+        last = ("`- ", "   ")
+    else:
+        inner = ("├─ ", "│  ")
+        last = ("└─ ", "   ")
+    return [inner] * (count - 1) + [last]
 
 
 def _print_line(prefix: str, text: Text) -> None:
@@ -166,10 +216,12 @@ def _print_line(prefix: str, text: Text) -> None:
 
 def _counts(group: RelatedGroup) -> str:
     counts = ", ".join(f"{group.counts[state]:,} {vocabulary.label(state)}" for state in State if state in group.counts)
-    return counts if group.exact else f"{counts}, and more"
+    if not group.exact:
+        counts += ", and more"
+    return counts
 
 
-def _jobs(group: RelatedGroup, row: JobRow, listed: set[JobId]) -> Iterator[Text]:
+def _jobs(group: RelatedGroup, row: JobRow, listed: Container[JobId]) -> Iterator[Text]:
     jobs = [job for job in group.jobs if job.id not in listed]
     yield from (_job(job, row) for job in jobs)
     if jobs and group.total > len(group.jobs):
@@ -181,7 +233,8 @@ def _job(job: RelatedJob, row: JobRow) -> Text:
     if job.waits:
         state = Text.assemble(("waiting", "cyan"), " for ", terminal.plain(describe_waits(job.waits, row.now)))
     else:
-        state = Text.assemble(terminal.state(job.state), "" if job.exists else ", deleted")
+        deleted = "" if job.exists else ", deleted"
+        state = Text.assemble(terminal.state(job.state), deleted)
     if job.error is not None:
         state.append(": ").append_text(terminal.plain(quoted(job.error)))
     return Text("  ").join([Text(str(job.id)), terminal.plain(label), state])
@@ -203,7 +256,13 @@ def plain(value: Any) -> Any:
         return readable(value.text, exact=True)
     if dataclasses.is_dataclass(value):
         fields = {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
-        return fields | {"total": value.total} if isinstance(value, RelatedGroup) else fields
+        if isinstance(value, RelatedGroup):
+            fields["total"] = value.total
+        return fields
     if isinstance(value, Sequence) and not isinstance(value, str):
         return [plain(item) for item in value]
-    return value.isoformat() if isinstance(value, datetime) else str(value) if isinstance(value, UUID) else value
+    if isinstance(value, datetime):
+        return value.isoformat()
+    if isinstance(value, UUID):
+        return str(value)
+    return value

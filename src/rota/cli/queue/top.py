@@ -30,7 +30,9 @@ NAME_MIN = 12
 """The minimum width of the column of kind or worker names."""
 ROLE_MAX = 20
 GAP = 2
+KIND_COLUMNS = ("task", "running", "due", "retrying", "oldest", "done/min", "failed/min", "scheduled", "suspended")
 QUEUE_COLUMNS = ("queue", "running", "due", "for key", "oldest", "done/min", "workers", "failed/min", "later")
+WORKER_COLUMNS = ("worker", "queues", "tasks", "running", "seen")
 FRAME_LINES = 6
 """The screen lines that are not table rows: the title, headings and gaps."""
 
@@ -56,14 +58,15 @@ def top(
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             queries = MonitorQueries(await program.database())
             if as_json:
-                terminal.print_json((await read_summary(queries)).plain())
+                summary = await read_summary(queries)
+                terminal.print_json(summary.plain())
             elif once or not sys.stdout.isatty():
-                terminal.out.print(
-                    screen(await read_summary(queries), database=program.target.shown, width=terminal.out.width)
-                )
+                summary = await read_summary(queries)
+                terminal.out.print(screen(summary, database=program.target.shown, width=terminal.out.width))
             else:
                 view = FullScreen(terminal.out)
-                raise typer.Exit(await view.run(partial(_update, view, queries, program.target.shown, every)))
+                status = await view.run(partial(_update, view, queries, program.target.shown, every))
+                raise typer.Exit(status)
 
     # Ctrl-C is a normal way to quit.
     with contextlib.suppress(KeyboardInterrupt):
@@ -72,18 +75,22 @@ def top(
 
 async def read_summary(queries: MonitorQueries) -> Summary:
     """Queries the job counts and the live workers."""
-    counts, ended = await queries.counts(ended=False), await queries.ended(within_s=RATE_S)
+    counts = await queries.counts(ended=False)
+    ended = await queries.ended(within_s=RATE_S)
     store = Store(queries.database)
     now = await store.clock()
-    servers = [
-        ServerSummary(
-            server.holder, server.role, server.kinds, server.running, server.draining,
-            (now - server.seen_at).total_seconds(), server.facts,
+    servers = []
+    for server in await store.servers():
+        if not server.live:
+            continue
+        seen_ago_s = (now - server.seen_at).total_seconds()
+        servers.append(
+            ServerSummary(
+                server.holder, server.role, server.kinds, server.running, server.draining, seen_ago_s, server.facts
+            )
         )
-        for server in await store.servers()
-        if server.live
-    ]  # fmt: skip
-    summary = replace(summarize(counts, ended, servers), queues=(await queries.queues()).queues)
+    page = await queries.queues()
+    summary = replace(summarize(counts, ended, servers), queues=page.queues)
     if not any(row.later for row in summary.kinds):
         return summary
     return replace(summary, waits=await WaitQueries(queries.database).counts())
@@ -111,84 +118,127 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
         width: The terminal's width. Names are truncated to fit; numbers never are.
         lines: The terminal's height, if the view must fit it. The number of omitted kinds is shown.
     """
-    room = None if lines is None else max(2, lines - FRAME_LINES)
-    queues = sorted(now.queues, key=lambda row: -row.due - row.waiting_for_key)[: None if room is None else room // 5]
-    queue_table = [*_table(QUEUE_COLUMNS, map(_queue_row, queues), width=width), Text()] if queues else []
-    room = None if room is None else room - len(queue_table)
-    servers = now.servers if room is None else now.servers[: max(1, room // 3)]
-    kinds = now.kinds if room is None else now.kinds[: room - len(servers)]
-    left_out = f"; {len(now.kinds) - len(kinds)} more tasks" if len(kinds) < len(now.kinds) else ""
-    if len(queues) < len(now.queues):
-        left_out += f"; {_plural(len(now.queues) - len(queues), 'more queue')}"
-    due = f"{now.due:,} due" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
-    if prefetched := sum(row.prefetched for row in now.kinds):
-        due = f"{prefetched:,} prefetched, {due}"
-    if retrying := sum(row.retrying for row in now.kinds):
-        due += f", {retrying:,} retrying"
-    if keyed := sum(row.waiting_for_key for row in now.kinds):
-        due += f", {keyed:,} waiting for a key"
-    keys = "" if lines is None else "  q quits"
-    return Group(
-        _truncated(Text.assemble(("rota top", "bold"), f"  {database}  {datetime.now(UTC):%H:%M:%S} UTC{keys}"), width),
-        _truncated(
-            Text(f"{now.running - prefetched:,} running, {due}, {_plural(len(now.servers), 'worker')}{left_out}"),
-            width,
-        ),
+    title = Text.assemble(("rota top", "bold"), f"  {database}  {datetime.now(UTC):%H:%M:%S} UTC")
+    longest_first = sorted(now.queues, key=lambda row: row.due + row.waiting_for_key, reverse=True)
+    shown = replace(now, queues=longest_first)
+    if lines is not None:
+        title.append("  q quits")
+        shown = _first_rows(shown, lines)
+    parts = [
+        _truncated(title, width),
+        _truncated(Text(_totals(now) + _left_out(now, shown)), width),
         _truncated(_notice(now), width),
-        *_table(
-            ("task", "running", "due", "retrying", "oldest", "done/min", "failed/min", "scheduled", "suspended"),
-            map(_kind_row, kinds),
-            width=width,
-        ),
+        *_table(KIND_COLUMNS, map(_kind_row, shown.kinds), width=width),
         Text(),
-        *queue_table,
-        *_table(("worker", "queues", "tasks", "running", "seen"), map(_worker_row, servers), width=width),
-    )
+    ]
+    if shown.queues:
+        parts += _table(QUEUE_COLUMNS, map(_queue_row, shown.queues), width=width)
+        parts.append(Text())
+    parts += _table(WORKER_COLUMNS, map(_worker_row, shown.servers), width=width)
+    return Group(*parts)
+
+
+def _first_rows(now: Summary, lines: int) -> Summary:
+    """Keeps the rows that fit the screen: a fifth for queues, a third of the rest for workers, and then the tasks."""
+    room = max(2, lines - FRAME_LINES)
+    queues = now.queues[: room // 5]
+    if queues:
+        room -= len(queues) + 2  # Their table also has a heading and a gap.
+    servers = now.servers[: max(1, room // 3)]
+    kinds = now.kinds[: room - len(servers)]
+    return replace(now, queues=queues, servers=servers, kinds=kinds)
+
+
+def _totals(now: Summary) -> str:
+    prefetched = sum(row.prefetched for row in now.kinds)
+    retrying = sum(row.retrying for row in now.kinds)
+    waiting_for_key = sum(row.waiting_for_key for row in now.kinds)
+    parts = [f"{now.running - prefetched:,} running"]
+    if prefetched:
+        parts.append(f"{prefetched:,} prefetched")
+    if now.as_of is None:
+        parts.append(f"{now.due:,} due")
+    else:
+        parts.append(f"{now.due:,} due as of {now.as_of:%H:%M:%S}")
+    if retrying:
+        parts.append(f"{retrying:,} retrying")
+    if waiting_for_key:
+        parts.append(f"{waiting_for_key:,} waiting for a key")
+    parts.append(_plural(len(now.servers), "worker"))
+    return ", ".join(parts)
+
+
+def _left_out(now: Summary, shown: Summary) -> str:
+    kinds = len(now.kinds) - len(shown.kinds)
+    queues = len(now.queues) - len(shown.queues)
+    text = ""
+    if kinds:
+        text += f"; {kinds} more tasks"
+    if queues:
+        text += f"; {_plural(queues, 'more queue')}"
+    return text
 
 
 def _notice(now: Summary) -> Text:
-    kinds, waits = now.kinds, now.waits
-    if orphans := ", ".join(row.kind for row in kinds if row.due and not row.taken):
+    """Returns the most important reason why jobs do not start, which may be empty."""
+    orphans = ", ".join(row.kind for row in now.kinds if row.due and not row.taken)
+    if orphans:
         return Text(f"no worker runs: {terminal.plain(orphans)}", style="bold red")
-    due = {row.kind: row.due for row in kinds if row.due}
-    if full := sum(
-        row.concurrency_used >= row.facts.concurrency
-        for row in now.servers
-        if row.facts.sharing(due) and not row.draining
-    ):
+    due = {row.kind: row.due for row in now.kinds if row.due}
+    with_due_jobs = [row for row in now.servers if row.facts.sharing(due) and not row.draining]
+    full = sum(row.concurrency_used >= row.facts.concurrency for row in with_due_jobs)
+    if full:
         return Text(f"all shared slots are in use on {full:,} of {_plural(len(now.servers), 'worker')}", style="yellow")
-    if waits.jobs:
-        return Text(f"jobs are waiting: {waits}", style="dim")
+    if now.waits.jobs:
+        return Text(f"jobs are waiting: {now.waits}", style="dim")
     return Text()
 
 
 def _kind_row(row: KindSummary) -> Sequence[Text]:
-    running = Text(f"{row.started:,}" + (f"/{row.room:,}" if row.room else ""))
+    running = Text(f"{row.started:,}")
+    if row.room:
+        running.append(f"/{row.room:,}")
     if row.overdue or (row.due and not row.taken):
         running.stylize("bold red")
     oldest = "" if row.oldest_due_s is None else measured(row.oldest_due_s)
+    scheduled = row.later - row.retrying - row.suspended - row.waiting_for_key
     return (
-        terminal.plain(row.kind), running, _count(row.due), _count(row.retrying, style="yellow"), Text(oldest),
-        _count(row.done), _count(row.failed, style="bold red"),
-        _count(row.later - row.retrying - row.suspended - row.waiting_for_key), _count(row.suspended),
-    )  # fmt: skip
+        terminal.plain(row.kind),
+        running,
+        _count(row.due),
+        _count(row.retrying, style="yellow"),
+        Text(oldest),
+        _count(row.done),
+        _count(row.failed, style="bold red"),
+        _count(scheduled),
+        _count(row.suspended),
+    )
 
 
 def _queue_row(row: QueueSummary) -> Sequence[Text]:
-    running = Text("paused", style="yellow") if row.paused else _count(row.started)
-    if row.paused and row.started:
-        running.append(f", {row.started:,}")
+    running = _count(row.started)
+    if row.paused:
+        running = Text("paused", style="yellow")
+        if row.started:
+            running.append(f", {row.started:,}")
+    oldest = measured(row.oldest_wait_s) if row.oldest_wait_s else ""
+    workers_style = "bold red" if row.lacks_worker else ""
     return (
-        terminal.plain(row.queue), running, _count(row.due), _count(row.waiting_for_key),
-        Text(measured(row.oldest_wait_s) if row.oldest_wait_s else ""), _count(row.done),
-        Text(f"{row.workers:,}", style="bold red" if row.lacks_worker else ""), _count(row.failed, style="bold red"),
+        terminal.plain(row.queue),
+        running,
+        _count(row.due),
+        _count(row.waiting_for_key),
+        Text(oldest),
+        _count(row.done),
+        Text(f"{row.workers:,}", style=workers_style),
+        _count(row.failed, style="bold red"),
         _count(row.later),
-    )  # fmt: skip
+    )
 
 
 def _worker_row(row: ServerSummary) -> Sequence[Text]:
     running = f"{sum(row.running.values()):,}/{row.capacity:,}"
-    role = terminal.plain("stopping" if row.draining else row.role)
+    role = Text("stopping") if row.draining else terminal.plain(row.role)
     role.truncate(ROLE_MAX, overflow="ellipsis")
     return terminal.plain(row.holder), role, Text(f"{len(row.kinds)}"), Text(running), Text(measured(row.seen_ago_s))
 
@@ -201,14 +251,17 @@ def _table(names: Sequence[str], rows: Iterable[Sequence[Text]], *, width: int) 
     """
     cells = [[Text(name, style="bold") for name in names], *rows]
     widths = [max(row[column].cell_len for row in cells) for column in range(len(names))]
-    while len(widths) > 2 and NAME_MIN + sum(widths[1:]) + GAP * (len(widths) - 1) > width:
+
+    def room_for_name() -> int:
+        return width - sum(GAP + size for size in widths[1:])
+
+    while len(widths) > 2 and room_for_name() < NAME_MIN:
         widths.pop()
-    widths[0] = min(widths[0], max(NAME_MIN, width - sum(widths[1:]) - GAP * (len(widths) - 1)))
+    widths[0] = min(widths[0], max(NAME_MIN, room_for_name()))
     lines = []
-    for first, *numbers in cells:
-        name = first.copy()
-        name.truncate(widths[0], overflow="ellipsis", pad=True)
-        row = name
+    for name, *numbers in cells:
+        row = name.copy()
+        row.truncate(widths[0], overflow="ellipsis", pad=True)
         for number, size in zip(numbers, widths[1:], strict=False):
             row.append(" " * (GAP + size - number.cell_len))
             row.append_text(number)
@@ -223,8 +276,12 @@ def _truncated(text: Text, width: int) -> Text:
 
 
 def _count(count: int, *, style: str = "") -> Text:
-    return Text(f"{count:,}", style=style) if count else Text("·", style="dim")
+    if not count:
+        return Text("·", style="dim")
+    return Text(f"{count:,}", style=style)
 
 
 def _plural(count: int, noun: str) -> str:
-    return f"{count:,} {noun}" + ("" if count == 1 else "s")
+    if count != 1:
+        noun += "s"
+    return f"{count:,} {noun}"

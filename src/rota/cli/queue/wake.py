@@ -48,6 +48,10 @@ def wake(
 async def _why_not(program: App, job: JobRow, name: str | None) -> str:
     if job.state in ENDED:
         return f"has already ended: {job.state}"
-    waits = (await WaitQueries(await program.database()).waits([job])).get(job.id, ())
-    words = "is not sleeping" if name is None else f"is not sleeping in step {name}"
-    return f"{words}; it is waiting for {describe_waits(waits, job.now)}" if waits else words
+    words = "is not sleeping"
+    if name is not None:
+        words += f" in step {name}"
+    waits = await WaitQueries(await program.database()).waits([job])
+    if waits.get(job.id):
+        words += f"; it is waiting for {describe_waits(waits[job.id], job.now)}"
+    return words

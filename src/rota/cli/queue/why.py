@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
-from dataclasses import asdict
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
 from typing import Annotated, Any
 
 import typer
 from rich.text import Text
 
+from rota.app import App
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
@@ -36,6 +38,23 @@ KEY_DESCRIPTIONS = {
 }
 
 
+@dataclass(frozen=True, slots=True)
+class _Report:
+    """What the command prints about one job.
+
+    Attributes:
+        holder: How the job holds the key, if it was found by one.
+        row: The job, or None if it holds a key although it has been deleted.
+        explanation: Its explanation, or None if it has been deleted.
+        calls: Its calls on exec servers.
+    """
+
+    holder: KeyHolder | None
+    row: JobRow | None = None
+    explanation: Explanation | None = None
+    calls: Sequence[JobCall] = ()
+
+
 def why(
     job_id: Annotated[
         str | None, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")
@@ -56,35 +75,44 @@ def why(
     check_text("--key", key)
 
     async def run() -> None:
-        async with opened_app(dsn=dsn, schema=schema, ids=() if job_id is None else [job_id]) as program:
-            database = await program.database()
-            queries, store = MonitorQueries(database), Store(database)
-            if job_id is not None:
-                found: list[tuple[KeyHolder | None, JobRow | None]] = [(None, await find(store, job_id))]
-            else:
-                found = [(one, await _row(store, one)) for one in await queries.key_holders(key or "")]
-                if not found:
-                    raise JobNotFound(f"No job holds the key {key!r}: enqueueing with it adds a new job.")
-            runner_status = RunnerStatus(database, program.settings)
-            explained = [
-                (None, None) if row is None else await _explained(row, queries, runner_status) for _, row in found
-            ]
-            report = [(*one, explanation) for one, (explanation, _) in zip(found, explained, strict=True)]
-            calls = [await _calls(facts, program.settings) for _, facts in explained]
-        if as_json:
-            reports = [
-                _as_json(*entry) | _calls_as_json(job_calls) for entry, job_calls in zip(report, calls, strict=True)
-            ]
-            terminal.print_json(reports if key is not None else reports[0])
-            return
-        for number, entry in enumerate(report):
-            if number:
-                terminal.out.print()
-            _show(*entry)
-            for call in calls[number]:
-                _print_paragraph(call.words)
+        ids = [] if job_id is None else [job_id]
+        async with opened_app(dsn=dsn, schema=schema, ids=ids) as program:
+            reports = await _read_reports(program, job_id, key)
+        if not as_json:
+            for number, report in enumerate(reports):
+                if number:
+                    terminal.out.print()
+                _show(report)
+        elif key is None:
+            terminal.print_json(_as_json(reports[0]))
+        else:
+            terminal.print_json([_as_json(report) for report in reports])
 
     asyncio.run(run())
+
+
+async def _read_reports(program: App, job_id: str | None, key: str | None) -> list[_Report]:
+    """Explains the job with this ID, or else every job that holds the key."""
+    database = await program.database()
+    queries = MonitorQueries(database)
+    store = Store(database)
+    found: list[tuple[KeyHolder | None, JobRow | None]]
+    if job_id is not None:
+        found = [(None, await find(store, job_id))]
+    else:
+        found = [(holder, await _row(store, holder)) for holder in await queries.key_holders(key or "")]
+        if not found:
+            raise JobNotFound(f"No job holds the key {key!r}: enqueueing with it adds a new job.")
+    runner_status = RunnerStatus(database, program.settings)
+    reports = []
+    for holder, row in found:
+        if row is None:
+            reports.append(_Report(holder))
+            continue
+        explanation, facts = await _explained(row, queries, runner_status)
+        calls = await _calls(facts, program.settings)
+        reports.append(_Report(holder, row, explanation, calls))
+    return reports
 
 
 async def _explained(
@@ -111,25 +139,27 @@ async def _calls(facts: Facts | None, settings: Settings) -> list[JobCall]:
     return calls_of(str(row.id), await query_servers(options.addresses, token=options.token, tls=options.tls))
 
 
-def _calls_as_json(calls: list[JobCall]) -> dict[str, Any]:
-    return {"calls": [asdict(call) for call in calls]} if calls else {}
-
-
 async def _row(store: Store, holder: KeyHolder) -> JobRow | None:
     rows = await store.show(holder.id)
     return rows[0] if rows else None
 
 
-def _as_json(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation | None) -> dict[str, Any]:
-    report: dict[str, Any] = {}
-    if holder is not None:
-        report |= {"id": str(holder.id), "scope": holder.scope, "exists": row is not None}
-    if row is not None and explanation is not None:
-        report |= {"id": str(row.id), "kind": row.kind, "state": row.state, **plain(explanation)}
-    return report
+def _as_json(report: _Report) -> dict[str, Any]:
+    values: dict[str, Any] = {}
+    row = report.row
+    if report.holder is not None:
+        values |= {"id": str(report.holder.id), "scope": report.holder.scope, "exists": row is not None}
+    if row is not None and report.explanation is not None:
+        values |= {"id": str(row.id), "kind": row.kind, "state": row.state, **plain(report.explanation)}
+    if report.calls:
+        values["calls"] = [asdict(call) for call in report.calls]
+    return values
 
 
-def _show(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation | None) -> None:
+def _show(report: _Report) -> None:
+    holder = report.holder
+    row = report.row
+    explanation = report.explanation
     if row is None or explanation is None:
         assert holder is not None, "a job requested by ID has a row"
         _print_paragraph(
@@ -152,6 +182,8 @@ def _show(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation
     if explanation.line is not None:
         terminal.out.print()
         _print_paragraph(explanation.line)
+    for call in report.calls:
+        _print_paragraph(call.words)
 
 
 def _print_paragraph(words: str, *, indent: int = INDENT) -> None:
