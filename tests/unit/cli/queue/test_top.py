@@ -1,11 +1,14 @@
 """The layout of `rota top` on terminals of different sizes."""
 
+from dataclasses import replace
+
 import pytest
 from rich.console import Console
 
 from rota.cli.queue.top import screen
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount
+from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.summary import ServerSummary, Summary, summarize
 
 LONG = "a kind with a name that goes on and on, and on, as far as a kind's name may"
@@ -87,3 +90,12 @@ def test_an_empty_queue_has_its_headings() -> None:
     lines = rendered(Summary([], []), width=80)
     assert lines[1] == "0 running, 0 due, 0 workers"
     assert lines[3].split()[0] == "task" and lines[5].split()[0] == "worker"
+
+
+def test_the_longest_queues_get_a_fifth_of_the_screen() -> None:
+    summary = summarize([JobCount(f"kind {n}", State.QUEUED, 1, due=1) for n in range(40)], [], BUSY.servers)
+    queues = [QueueSummary(f"q{n}", 0, n, None, n % 2 * 10, None, 0, 0, 0, 1, False) for n in range(5)]
+    lines = rendered(replace(summary, queues=queues), width=120, lines=26)
+    assert len(lines) == 26
+    assert lines[1].endswith(f"; {len(summary.kinds) - 12} more tasks; 1 more queue")
+    assert [line.split()[0] for line in lines[17:22]] == ["queue", "q3", "q1", "q4", "q2"]
