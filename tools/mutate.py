@@ -26,6 +26,8 @@ WORK: Final = ROOT / "build" / "mutate"
 IMPORTED_BY_TESTS: Final = ("bench", "docs", "tools")
 MUTMUT: Final = str(Path(sys.executable).with_name("mutmut"))
 KILLED: Final = {"killed", "timeout"}
+HANG_S: Final = 30
+"""A mutant is killed if a test takes this long. mutmut itself would wait 15 times as long as all its tests take."""
 
 
 def find_modules(paths: list[Path]) -> list[Path]:
@@ -67,7 +69,7 @@ def prepare(modules: list[Path], tests: list[Path]) -> None:
         "only_mutate": [str(module) for module in modules],
         "also_copy": IMPORTED_BY_TESTS,
         "pytest_add_cli_args_test_selection": [str(test) for test in tests],
-        "pytest_add_cli_args": ["-m", "not ci and not soak", "-p", "no:cacheprovider"],
+        "pytest_add_cli_args": ["-m", "not ci and not soak", "-p", "no:cacheprovider", f"--timeout={HANG_S}"],
         # Every string also has a mutant with other text, which these two would repeat.
         "disable_mutation_types": ["string.lower", "string.upper"],
         "use_git_change_detection": False,
