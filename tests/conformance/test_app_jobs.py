@@ -14,7 +14,7 @@ from rota.queue.io.store import Store
 from rota.queue.payloads.codec import SEALED
 from rota.queue.periodic import Declared, PutPeriodic
 from rota.testing import drain, in_memory
-from tests.conformance.queues import empty
+from tests.conformance.queues import Queue, empty
 
 USER = UUID(int=7)
 
@@ -69,6 +69,20 @@ class Program:
             await Store(await self.app.database()).put_pass(schedule)
         else:
             self.memory._store.put_pass(schedule, now=self.memory.clock())
+
+    async def add_earlier(self, *, hours: int, ended_hours: int | None = None) -> UUID:
+        """Stores a job that was enqueued, and perhaps cancelled, so many hours ago."""
+        if self.memory is None:
+            queue = Queue(Store(await self.app.database()))
+        else:
+            queue = Queue(self.memory._store)
+            queue.now = self.memory.clock()
+        queue.advance(-3600 * hours)
+        job = await queue.add("load")
+        if ended_hours is not None:
+            queue.advance(3600 * (hours - ended_hours))
+            await queue.cancel(job)
+        return job
 
     async def ids(self, **conditions) -> list[UUID]:
         found = [job.id for job in await self.jobs.list(**conditions)]
@@ -172,6 +186,19 @@ async def test_queues_and_ages(program: Program) -> None:
     assert (await jobs.retry(since_s=3600)).changed == [failed]
 
 
+async def test_ages_count_from_the_enqueue_and_since_from_the_end(program: Program) -> None:
+    add, ids, jobs = program.add_earlier, program.ids, program.jobs
+    long_ago, just_ended = await add(hours=9, ended_hours=8), await add(hours=7, ended_hours=1)
+    old, middle, new = await add(hours=5), await add(hours=3), await add(hours=1)
+    two, four = timedelta(hours=2), timedelta(hours=4)
+
+    assert await ids(older_s=four) == [old, just_ended, long_ago]
+    assert await ids(newer_s=four) == [new, middle]
+    assert await ids(since_s=two) == [just_ended]
+    assert (await jobs.cancel(older_s=two, newer_s=four)).changed == [middle]
+    assert (await jobs.retry(state="cancelled", since_s=two)).changed == [middle, just_ended]
+
+
 async def test_a_cancellation_can_include_children(program: Program) -> None:
     add, jobs, mine = program.add, program.jobs, {"metadata": {"user": 3}}
     ended = await add(path="good", **mine)
@@ -195,6 +222,7 @@ async def test_a_cancellation_spares_the_next_run_of_a_schedule_unless_it_is_nam
     job = await program.add()
 
     assert await jobs.cancel(state="queued") == JobChanges([job], {})
+    assert await jobs.cancel(queue="default", children=True) == JobChanges([], {})
     assert await jobs.cancel(task="report") == JobChanges([report], {})
     assert await jobs.cancel(ids=[backup]) == JobChanges([backup], {})
 

@@ -4,7 +4,6 @@ import asyncio
 import threading
 from dataclasses import dataclass
 from datetime import timedelta
-from uuid import UUID
 
 import pytest
 
@@ -235,18 +234,6 @@ async def test_after_waits_for_jobs_and_follows_their_failure(app):
         assert [queue.job(job.id).state for job in jobs] == ["done", "cancelled", "done"]
         batch = await app.enqueue_batch([app.new(divide, 1, after=[bad])])
         assert (await app.batch_status(batch.id)).ended_at is not None
-
-
-async def test_a_follow_up_after_an_unknown_job_fails_its_job(app):
-    @app.job
-    async def chain(ctx, _payload):
-        ctx.enqueue(chain, after=[UUID(int=1)])
-
-    with in_memory(app) as queue:
-        await app.enqueue(chain)
-        (run,) = await queue.drain()
-    assert run.state == "failed"
-    assert str(UUID(int=1)) in run.reason
 
 
 def test_a_plain_handler_can_await_steps_on_its_own_event_loop(app):

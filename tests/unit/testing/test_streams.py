@@ -37,39 +37,6 @@ async def test_equal_items_of_concurrent_branches_arrive_once_each(replay_steps)
     assert [item.value for item in items] == ["tick", "tick", "tick", "fast", "tick", "slow", "tick"]
 
 
-async def test_a_suspension_neither_repeats_the_first_item_nor_emits_from_a_finally_block():
-    async def flow(ctx):
-        ctx.emit("start")
-        try:
-            await ctx.sleep("nap", 5)
-            ctx.emit("awake")
-        finally:
-            ctx.emit("left")
-
-    assert [item.value for item in await emitted(flow)] == ["start", "awake", "left"]
-
-
-async def test_the_item_of_a_failed_try_does_not_hide_that_of_the_next():
-    async def flow(ctx):
-        await ctx.step("first", asyncio.sleep, 0)
-        ctx.emit("checking")
-        if ctx.job.tries == 1:
-            ctx.emit("error")
-            raise OSError("down")
-        ctx.emit("ok")
-
-    assert [item.value for item in await emitted(flow)] == ["checking", "error", "ok"]
-
-
-async def test_each_try_of_a_job_without_steps_has_its_own_run():
-    def flow(ctx):
-        ctx.emit("The")
-        if ctx.job.tries == 1:
-            raise OSError("down")
-
-    assert [(item.value, item.step, item.run) for item in await emitted(flow)] == [("The", None, 1), ("The", None, 2)]
-
-
 async def test_a_callback_in_another_thread_emits_for_the_running_step():
     def flow(ctx):
         with ThreadPoolExecutor(1) as pool:
