@@ -59,3 +59,7 @@ async def due_at(queue, job_id):
 
 async def check_transactions(queue, lease, *rolled_back):
     return await _call(queue, "check_transactions", lease, rolled_back, timed=False)
+
+
+async def replace_notes(queue, lease, name, notes):
+    return await _call(queue, "replace_notes", lease, name, notes, timed=False)

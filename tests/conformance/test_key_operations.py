@@ -32,6 +32,13 @@ async def test_a_skip_covers_one_failure_and_returns_the_job_to_its_retention(qu
     await start_only(queue, second)
 
 
+async def test_a_job_whose_priority_is_lowered_gives_its_key_to_the_next(queue):
+    first, second = [await queue.add(conditions=ONE) for _ in range(2)]
+    await admit(queue)
+    await queue.move(first, priority=-1)
+    await start_only(queue, second)
+
+
 async def set_limit(queue, **limits):
     return await queue.call("set_key_limit", KeyLimit("shop", **limits), now=queue.now)
 

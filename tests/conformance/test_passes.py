@@ -314,3 +314,15 @@ async def test_future_run_does_not_block_due_jobs(queue: Queue) -> None:
     await put(queue, queue.at(86_400))
     ids = [await queue.add(NAME) for _ in range(10)]
     assert [job.id for job in await queue.claim(claim_request(NAME, free=10))] == ids
+
+
+async def test_a_failed_run_is_retried_beside_the_next_one(queue: Queue) -> None:
+    await put(queue, queue.now)
+    failed = await take(queue)
+    await end(queue, failed, Outcome.FAILED)
+    await put(queue, queue.at(HOUR), seen=await the_pass(queue))
+    (following,) = await runs(queue)
+    assert (await queue.retry(failed.job_id)).outcome == "queued"
+    row = await queue.row(failed.job_id)
+    assert (row.state, row.dedupe_key, row.order_key) == (State.QUEUED, None, key_of(NAME))
+    assert [run.id for run in await runs(queue)] == [following.id]

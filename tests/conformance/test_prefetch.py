@@ -4,10 +4,11 @@ import pytest
 from msgspec import structs
 
 from rota.queue.claims.claim_cursor import ClaimCursor
-from rota.queue.job import ClaimRequest, NewJob, Outcome, State, queued_key
+from rota.queue.job import ClaimRequest, Conditions, NewJob, Outcome, State, queued_key
 from rota.queue.pause import PauseScope
 from rota.worker.claiming.prefetch import give_back
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER
+from tests.conformance.test_start_conditions import admit
 
 
 def request(*, free, prefetch, kind="work", max_tries=3):
@@ -56,6 +57,16 @@ async def test_prefetching_stops_at_a_job_that_needs_a_slot(queue, options):
     assert await claimed_ids(queue, request(free=0, prefetch=9)) == [first]
     assert await claimed_ids(queue, request(free=0, prefetch=9)) == []
     assert await claimed_ids(queue, request(free=1, prefetch=9)) == [needy, last]
+
+
+@pytest.mark.parametrize(
+    "conditions", [Conditions(expires_s=60.0), Conditions(limit_key="k", key_rate_count=9, key_rate_s=60.0)]
+)
+async def test_a_job_with_a_deadline_or_the_rate_of_a_key_is_not_prefetched(queue, conditions):
+    job_id = await queue.add(conditions=conditions)
+    await admit(queue)
+    assert await claimed_ids(queue, request(free=0, prefetch=9)) == []
+    assert await claimed_ids(queue, request(free=1, prefetch=9)) == [job_id]
 
 
 async def test_a_job_that_needs_a_slot_holds_up_only_its_own_kind(queue):
