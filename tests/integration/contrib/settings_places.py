@@ -1,6 +1,7 @@
 """A program that writes each setting into each plausible place of a Django project, and prints those that get lost.
 
 A setting is lost if it has no effect, and neither a warning nor an error names it. It runs in the project's folder.
+With the argument `samples`, the settings outside `SAMPLES` and `OWN_NAMES` are written only into `ROTA`.
 """
 
 import json
@@ -8,6 +9,7 @@ import logging
 import os
 import sys
 from contextlib import chdir, contextmanager
+from itertools import islice
 from pathlib import Path
 from unittest.mock import patch
 
@@ -32,6 +34,8 @@ OWN_NAMES = {
     "keep_day": 90,
     "no_such_thing": 1,
 }
+SAMPLES = {"keep_days", "poll_s", "prefetch", "exec_token", "limits", "dsn", "schema", "database", "databases"}
+"""A setting of each type, and those that Django's own settings can also give."""
 
 
 def sample(name):
@@ -110,6 +114,7 @@ from rota.app import ignored  # noqa: E402
 from rota.contrib.django import conf, project  # noqa: E402
 from rota.contrib.django.checks import report  # noqa: E402
 
+assert {*CHECKS, *TABLE_CHECKS} >= SAMPLES
 logged, tried = [], 0
 logging.getLogger("rota").addHandler(Collector())
 sys.path.insert(0, str(PROJECT))
@@ -118,7 +123,8 @@ for name, value in {**{name: sample(name) for name in (*CHECKS, *TABLE_CHECKS)},
     if name not in OWN_NAMES:
         with override_settings(ROTA={name: value, **needs(name)}):
             wanted = getattr(load(), name)
-    for place, django_settings, context, word in places(name, value):
+    everywhere = sys.argv[1] != "samples" or name in SAMPLES or name in OWN_NAMES
+    for place, django_settings, context, word in islice(places(name, value), None if everywhere else 1):
         with override_settings(**django_settings), context:
             found, warnings, log = outcome(name)
         tried += 1

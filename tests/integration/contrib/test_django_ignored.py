@@ -60,16 +60,17 @@ def logged(done, event, field):
     return [record[field] for record in records if event in record.values()]
 
 
-def test_each_setting_in_each_place_takes_effect_or_is_named(tmp_path):
+@pytest.mark.parametrize(("scope", "tried_min"), [("samples", 250), pytest.param("all", 1500, marks=pytest.mark.soak)])
+def test_each_setting_in_each_place_takes_effect_or_is_named(tmp_path, scope, tried_min):
     folder = project(tmp_path, files={"shop/tasks.py": ""})
     done = run(
-        [sys.executable, str(Path(__file__).with_name("settings_places.py"))],
+        [sys.executable, str(Path(__file__).with_name("settings_places.py")), scope],
         folder=folder,
         environ=IN_DJANGO | {"PYTHONPATH": str(folder)},
     )
     *lost, count = done.out.splitlines() or [done.err]
     assert lost == []
-    assert int(count.removeprefix("tried ")) > 1500
+    assert int(count.removeprefix("tried ")) > tried_min
 
 
 MISTAKES = {
