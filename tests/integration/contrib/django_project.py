@@ -31,13 +31,13 @@ def run(dsn: str, *args: str, **variables: str) -> str:
 
 @pytest.fixture(scope="module")
 def shop_template(default_server: Server) -> Iterator[str]:
-    with default_server.database() as dsn:
+    with default_server.database(template=default_server.template()) as dsn:
         run(dsn, "manage.py", "migrate", "-v", "0")
         yield str(conninfo_to_dict(dsn)["dbname"])
 
 
 @pytest.fixture
 def shop(default_server: Server, shop_template: str) -> Iterator[str]:
-    """A fresh database as `manage.py migrate` leaves it."""
+    """A fresh database with the tables of Rota and of the project."""
     with default_server.database(template=shop_template) as dsn:
         yield dsn

@@ -116,10 +116,12 @@ def test_the_offline_script_upgrades(tmp_path, site, expected):
     assert site.dump() == expected
 
 
-@pytest.mark.parametrize("number", [LAST + 1, 0, "head"])
-def test_an_unknown_migration_is_refused_and_nothing_is_kept(tmp_path, site, number):
+@pytest.mark.parametrize(
+    ("name", "previous", "number"), [("new", "old", LAST + 1), ("old", None, 0), ("old", None, "head")]
+)
+def test_an_unknown_migration_is_refused_and_nothing_is_kept(tmp_path, site, name, previous, number):
     project = Project(tmp_path, site)
-    project.add("new", "old", number)
+    project.add(name, previous, number)
     with pytest.raises(SchemaError, match=f"has no migration {number!r}: use a number from 1 to {LAST}"):
         command.upgrade(project.config, "head")
     assert site.sql(f"SELECT count(*) FROM pg_namespace WHERE nspname = '{SCHEMA}'") == "0"

@@ -1,6 +1,5 @@
 """Hints name `manage.py rota` where that is the command, and `rota` elsewhere."""
 
-import json
 import os
 import re
 import shlex
@@ -9,6 +8,8 @@ import sys
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
+import rota
+from rota import testing
 from rota.contrib.django.management.launch import split_argv
 from tests.integration.programs import ROTA, run
 
@@ -45,10 +46,21 @@ def command(tmp_path, migrated_dsn):
     return command
 
 
-def test_a_hint_can_be_pasted_and_nothing_else_changes(command):
-    command(*ROTA, "jobs", "add", "broken")
-    command(*MANAGE, "rota_worker", "--burst")
-    job = re.search(r"[0-9a-f-]{36}", command(*ROTA, "jobs", "list", "--json"))[0]
+@pytest.fixture
+async def job(migrated_dsn):
+    """The ID of a failed job, whose error looks like a hint."""
+    async with rota.App(dsn=migrated_dsn) as app:
+
+        @app.task(max_tries=1)
+        def broken():
+            raise ValueError("run rota jobs list")
+
+        added = await broken.aenqueue()
+        await testing.drain(app)
+    return str(added.id)
+
+
+def test_a_hint_can_be_pasted_and_nothing_else_changes(command, job, migrated_dsn, psql):
     why = ("jobs", "why", job)
     plain, managed = command(*ROTA, *why), command(*MANAGE, "rota", *why)
     assert f"rota jobs retry {job}" in plain
@@ -56,7 +68,7 @@ def test_a_hint_can_be_pasted_and_nothing_else_changes(command):
     assert "ValueError: run rota jobs list" in managed
     assert f'"rota jobs retry {job}"' in command(*MANAGE, "rota", *why, "--json")
     command(sys.executable, *shlex.split(re.search(r"python (manage.py rota .*)", managed)[1]))
-    assert json.loads(command(*ROTA, "jobs", "show", job, "--json"))[0]["state"] == "queued"
+    assert psql(migrated_dsn, "SELECT state FROM rota.jobs") == "queued"
 
 
 def test_a_missing_schema_is_left_to_djangos_migrate_which_follows_run_before(command):

@@ -39,7 +39,7 @@ def succeed(argv, folder, environ):
 
 @pytest.fixture(scope="module")
 def template(default_server):
-    with default_server.database() as dsn:
+    with default_server.database(template=default_server.template()) as dsn:
         succeed([*MANAGE, "migrate", "--run-syncdb"], SITE, environ(dsn))
         yield conninfo_to_dict(dsn)["dbname"]
 

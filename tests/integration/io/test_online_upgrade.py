@@ -173,7 +173,7 @@ async def test_an_enqueue_that_waits_for_the_locks_of_a_migration_succeeds(dsn, 
 async def test_django_lets_the_queue_work_while_it_waits(dsn, tmp_path):
     pytest.importorskip("django")
     await install(dsn)
-    argv = [sys.executable, str(SITE / "manage.py"), "migrate", "rota"]
+    argv = [sys.executable, str(SITE / "manage.py"), "migrate", "rota", "0016"]
     variables = {name: environment(dsn)[name] for name in ("SHOP_DATABASE", "DJANGO_SETTINGS_MODULE")}
     async with connected(dsn) as writer, connected(dsn) as reader:
         await writer.execute(f"BEGIN; {ENQUEUE}")
@@ -186,7 +186,7 @@ async def test_django_lets_the_queue_work_while_it_waits(dsn, tmp_path):
             await work(dsn)
             await reader.execute("COMMIT")
             assert django.status() == 0, django.err
-    await migrate.require_current(Target(dsn))
+    assert (await migrate.status(Target(dsn)))[0][-1].number == 16
 
 
 @pytest.mark.ci

@@ -10,7 +10,9 @@ from uuid import uuid4
 
 import psycopg
 from celery import Celery
+from typer.testing import CliRunner
 
+from rota.cli.main import app as cli
 from rota.contrib.celery.messages import queue_name
 from tests.integration.celery_apps.rig import CELERY
 from tests.integration.programs import ROTA, WAIT_S, run, running, until
@@ -50,8 +52,8 @@ class Deployment:
         assert done.status == 0, done.err
 
     def rota(self, *arguments):
-        done = run([*ROTA, *arguments, "--dsn", self.url], folder=self.folder)
-        assert done.status == 0, done.err
+        done = CliRunner().invoke(cli, [*arguments, "--dsn", self.url], catch_exceptions=False)
+        assert done.exit_code == 0, done.output
 
     def sql(self, text, *args):
         """Returns the first column of a statement's rows."""
