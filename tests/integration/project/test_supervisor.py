@@ -11,7 +11,8 @@ from tests.integration.programs import lives, running, until
 
 RUN = """
 import subprocess, sys
-server = subprocess.Popen(["sh", "-c", "trap '' TERM; echo >&2 started; exec sleep 600"], start_new_session=True)
+trap = "trap '' TERM;" if sys.argv[1] == "exit" else ""
+server = subprocess.Popen(["sh", "-c", f"{trap} echo >&2 started; exec sleep 600"], start_new_session=True)
 print(server.pid, flush=True)
 if sys.argv[1] == "wait":
     server.wait()

@@ -203,7 +203,7 @@ class TestFunction:
             (NewJob("a", max_tries=0), "max_tries outside"),
             (NewJob("a", max_tries=1001), "max_tries outside"),
             (NewJob("a", delay_s=-1), "delay_s outside"),
-            (NewJob("a", "[" + "1," * 4_000_000 + "1]"), "payload over 32 MiB"),
+            pytest.param(NewJob("a", "[" + "1," * 4_000_000 + "1]"), "payload over 32 MiB", marks=pytest.mark.ci),
         ],
     )
     async def test_invalid_job_is_identified_by_its_number(

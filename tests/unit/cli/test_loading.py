@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from functools import cache
 
 import pytest
 
@@ -42,14 +43,15 @@ with contextlib.suppress(SystemExit), contextlib.redirect_stdout(io.StringIO()):
 """
 
 
-def loaded(statement: str) -> set[str]:
+@cache
+def loaded(statement: str) -> frozenset[str]:
     """Returns the modules that a fresh interpreter has imported after running this code."""
     code = LOADED.format(statement=statement)
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=60)
-    return set(done.stdout.split())
+    return frozenset(done.stdout.split())
 
 
-def rota(*words: str) -> set[str]:
+def rota(*words: str) -> frozenset[str]:
     return loaded(ROTA.format(words=", ".join(map(repr, words))))
 
 

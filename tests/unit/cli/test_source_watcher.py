@@ -3,8 +3,15 @@
 import asyncio
 import contextlib
 
+import pytest
+
 from rota.cli import source_watcher
 from rota.cli.source_watcher import SourceWatcher
+
+
+@pytest.fixture(autouse=True)
+def short_pauses(monkeypatch):
+    monkeypatch.setattr(source_watcher, "PAUSE_MIN_S", 0.01)
 
 
 def write(path, text=""):

@@ -119,7 +119,9 @@ def test_a_bad_json_body_names_its_field(body, field):
 
 
 @settings(derandomize=True, max_examples=300)
-@given(st.sampled_from(Sample.__struct_fields__), st.text() | st.from_regex(r"[-+0-9eT:. Zinfa]{1,30}", fullmatch=True))
+@given(
+    st.sampled_from(Sample.__struct_fields__), st.text() | st.text("-+0123456789eT:. Zinfa", min_size=1, max_size=30)
+)
 def test_any_text_is_accepted_or_refused_by_name(name, text):
     try:
         assert isinstance(from_text(Sample, [(name, text)]), Sample)

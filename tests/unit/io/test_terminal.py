@@ -68,7 +68,9 @@ def test_tables_and_name_value_lists_escape_control_characters(printed: Callable
 @settings(max_examples=50)
 @given(
     st.recursive(
-        st.none() | st.integers() | st.text(), lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner)
+        st.none() | st.integers() | st.text(),
+        lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
+        max_leaves=8,
     )
 )
 def test_json_round_trips_and_has_no_control_characters(value: object) -> None:
