@@ -560,3 +560,15 @@ CALLERS: Sequence[type[Caller]] = (
     DjangoOther,
     DjangoCursor,
 )
+DRIVERS: Sequence[type[Caller]] = (
+    Asyncpg,
+    PsycopgAsync,
+    SqlalchemyAsync,
+    SqlalchemyAsyncPsycopg,
+    Psycopg,
+    Psycopg2,
+    Sqlalchemy,
+    SqlalchemyPsycopg2,
+    Django,
+)
+"""One caller for each way to bind parameters and raise errors. The others only wrap a connection of these."""

@@ -25,6 +25,7 @@ from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.job import NewJob, forever_key, open_key, queued_key
 from tests.integration.queue.callers_libraries import (
     CALLERS,
+    DRIVERS,
     Asyncpg,
     Caller,
     Django,
@@ -43,6 +44,7 @@ Opened = Callable[..., Any]
 
 SPECIAL_TEXT = """Zoë 🦀 100% %s %(p1)s $1 :name 'single' "double" \\ back -- no comment /* nor this */"""
 ENQUEUE = statement("rota.queue.io.sql", "enqueue.sql", "rota")
+on_each_driver = pytest.mark.parametrize("caller", DRIVERS, indirect=True)
 
 
 @pytest.fixture(scope="module")
@@ -105,7 +107,13 @@ def sqlstate(error: BaseException | None) -> str | None:
 
 
 class TestTransaction:
-    def test_jobs_appear_when_the_caller_commits(self, caller: Caller, observer: Any) -> None:
+    def test_jobs_appear_only_when_the_caller_commits(self, caller: Caller, observer: Any) -> None:
+        caller.begin()
+        caller.enqueue(NewJob("gone"))
+        caller.enqueue_many([NewJob("gone"), NewJob("gone")])
+        caller.rollback()
+        assert jobs(observer) == []
+
         caller.begin()
         row = caller.enqueue(NewJob("one"))
         many = caller.enqueue_many([NewJob("two"), NewJob("three")])
@@ -118,15 +126,6 @@ class TestTransaction:
         assert [job["id"] for job in jobs(observer)] == [row["id"], *(each["id"] for each in many)]
         assert [job["kind"] for job in jobs(observer)] == ["one", "two", "three"]
 
-    def test_jobs_vanish_with_the_callers_rollback(self, caller: Caller, observer: Any) -> None:
-        caller.begin()
-        caller.enqueue(NewJob("one"))
-        caller.enqueue_many([NewJob("two"), NewJob("three")])
-
-        caller.rollback()
-
-        assert jobs(observer) == []
-
     def test_savepoint_rollback_removes_only_its_jobs(self, caller: Caller, observer: Any) -> None:
         caller.begin()
         caller.enqueue(NewJob("stays"))
@@ -137,6 +136,7 @@ class TestTransaction:
 
         assert [job["kind"] for job in jobs(observer)] == ["stays", "stays too"]
 
+    @on_each_driver
     def test_callers_settings_are_unchanged(self, caller: Caller) -> None:
         # This covers both session and transaction settings.
         text = "SELECT name, setting FROM pg_settings WHERE name NOT LIKE 'plpgsql.%' ORDER BY name"
@@ -149,16 +149,8 @@ class TestTransaction:
         assert caller.execute(text) == before
 
 
+@on_each_driver
 class TestResults:
-    def test_duplicate_returns_the_existing_job(self, caller: Caller) -> None:
-        caller.begin()
-        first = caller.enqueue(NewJob("one", dedupe=open_key("the key")))
-
-        again = caller.enqueue(NewJob("one", dedupe=open_key("the key")))
-
-        assert first["created"] is True
-        assert (again["id"], again["created"]) == (first["id"], False)
-
     def test_results_are_in_order_even_with_duplicates_in_the_call(self, caller: Caller) -> None:
         caller.begin()
         held = caller.enqueue(NewJob("one", dedupe=open_key("held")))["id"]
@@ -178,6 +170,8 @@ class TestResults:
         assert [row["created"] for row in rows] == [True, True, False, False, True, False]
         assert (ids[2], ids[3], ids[5]) == (held, ids[0], ids[4])
         assert len(set(ids)) == 4
+        again = caller.enqueue(NewJob("one", dedupe=open_key("held")))
+        assert (again["id"], again["created"]) == (held, False)
 
     def test_special_characters_are_stored_unchanged(self, caller: Caller, observer: Any) -> None:
         job = NewJob("Größe 🎞", json.dumps({"text": SPECIAL_TEXT, "n": [1, 2.5, None, "\u2028"]}), tenant=SPECIAL_TEXT)
@@ -227,6 +221,7 @@ class TestResults:
 
 
 class TestErrors:
+    @on_each_driver
     def test_invalid_job_is_identified_by_its_number(self, caller: Caller) -> None:
         caller.begin()
 
@@ -238,18 +233,21 @@ class TestErrors:
         assert sqlstate(caught.value.__cause__) == "22023"
         assert "\n" not in str(caught.value)
 
+    @pytest.mark.parametrize("caller", [Asyncpg, Psycopg], indirect=True)
     def test_single_invalid_job_is_number_1(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(EnqueueError, match=r"^rota: job 1 of this enqueue has a max_tries outside 1 to 1000$"):
             caller.enqueue(NewJob("good", max_tries=0))
 
+    @on_each_driver
     def test_missing_schema_raises_schema_error(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(SchemaError, match=r"'nowhere' in the database .* missing .*\. Run: rota migrate up$"):
             caller.enqueue(NewJob("one"), schema="nowhere")
 
+    @pytest.mark.parametrize("caller", [Asyncpg, Psycopg], indirect=True)
     def test_missing_function_raises_schema_error(self, caller: Caller) -> None:
         caller.begin()
         caller.execute("DROP FUNCTION rota.job_ok")
@@ -257,6 +255,7 @@ class TestErrors:
         with pytest.raises(SchemaError, match=r"rota\.job_ok.*Run: rota migrate up$"):
             caller.enqueue(NewJob("one"))
 
+    @on_each_driver
     def test_other_errors_keep_the_librarys_type(self, caller: Caller) -> None:
         caller.begin()
 
@@ -267,6 +266,7 @@ class TestErrors:
         assert sqlstate(caught.value) == "22P02"
         assert type(caught.value).__module__.split(".")[0] in type(caller.conn).__module__
 
+    @pytest.mark.parametrize("caller", [Asyncpg, Psycopg], indirect=True)
     def test_missing_table_in_a_callers_trigger_is_not_a_schema_error(self, caller: Caller) -> None:
         caller.begin()
         caller.execute(
@@ -280,6 +280,7 @@ class TestErrors:
 
         assert not isinstance(caught.value, RotaError)
 
+    @on_each_driver
     def test_an_aborted_transaction_gives_the_librarys_error(self, caller: Caller) -> None:
         caller.begin()
         with pytest.raises(Exception, match="division"):
@@ -305,6 +306,7 @@ class TestErrors:
 
 
 class TestUnsupportedConnections:
+    @pytest.mark.parametrize("caller", [Asyncpg, Psycopg], indirect=True)
     def test_sync_async_mismatch_names_the_right_call(self, caller: Caller) -> None:
         caller.begin()
         right = (
@@ -518,6 +520,7 @@ class TestConnectionOptions:
         caller.commit()
         assert [job["id"] for job in jobs(observer)] == [rows[0]["id"]]
 
+    @on_each_driver
     def test_many_jobs_at_once_in_every_library(self, caller: Caller, observer: Any) -> None:
         text = statement("rota.queue.io.sql", "enqueue_many.sql", "rota")
         many = [

@@ -10,10 +10,19 @@ import pytest
 import rota
 from rota.queue.admin.answers import JobChanges
 from tests.claims import AS_WORKER
-from tests.integration.queue.callers_libraries import CALLERS, Asyncpg, Django, Psycopg, Psycopg2, SqlalchemyAsync
+from tests.integration.queue.callers_libraries import (
+    CALLERS,
+    DRIVERS,
+    Asyncpg,
+    Django,
+    Psycopg,
+    Psycopg2,
+    SqlalchemyAsync,
+)
 
 EVERYDAY = (Asyncpg, Django, Psycopg, Psycopg2, SqlalchemyAsync)
 EACH_CALLER = [one if one in EVERYDAY else pytest.param(one, marks=pytest.mark.ci) for one in CALLERS]
+EACH_DRIVER = [one if one in EVERYDAY else pytest.param(one, marks=pytest.mark.ci) for one in DRIVERS]
 TEXT = "Zoë 100% %s $1 :name 'single' \"double\" {a,b}"
 SETTINGS = "SELECT name, setting FROM pg_settings WHERE strpos(name, '.') = 0 ORDER BY name"
 KEY = rota.open_key("reminder")
@@ -128,7 +137,7 @@ def test_uncommitted_jobs_look_as_they_do_after_the_commit(dsn, caller, call, sq
     assert queued(sql) == []
 
 
-@pytest.mark.parametrize("caller", EACH_CALLER, indirect=True)
+@pytest.mark.parametrize("caller", EACH_DRIVER, indirect=True)
 def test_a_retry_commits_with_the_transaction(caller, call, outside, sql):
     first, held = outside("enqueue", "load"), outside("enqueue", "load", dedupe=KEY)
     dependent = outside("enqueue", "later", after=[first])

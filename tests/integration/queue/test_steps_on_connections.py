@@ -14,7 +14,7 @@ from rota.model.lease import Lease
 from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.steps import Rejected, Succeeded
 from tests.claims import AS_WORKER
-from tests.integration.queue.callers_libraries import CALLERS
+from tests.integration.queue.callers_libraries import DRIVERS
 
 HOLDER = Holder("here:1:aa")
 TEXT = "Zoë 100% %s $1 :name 'single'"
@@ -43,7 +43,7 @@ def job_id(sql):
     return job_id
 
 
-@pytest.fixture(params=CALLERS)
+@pytest.fixture(params=DRIVERS)
 def caller(request, dsn):
     with closing(request.param(dsn)) as opened:
         yield opened

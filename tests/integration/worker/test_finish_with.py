@@ -20,6 +20,7 @@ from rota.queue.job import ClaimRequest, Finish, NewJob
 from rota.worker.io.execution.ctx.finish_with import FinishWith
 from tests.integration.queue.callers_libraries import (
     CALLERS,
+    DRIVERS,
     Caller,
     Django,
     Psycopg,
@@ -276,8 +277,12 @@ def test_django_without_autocommit_leaves_the_commit_to_the_caller(caller: Any) 
     assert (host.reports, committed(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
 
 
-@pytest.mark.parametrize("caller", [one for one in CALLERS if one not in SQLALCHEMY_CALLERS], indirect=True)
+def without_sqlalchemy(callers: Sequence[type[Caller]]) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("caller", [one for one in callers if one not in SQLALCHEMY_CALLERS], indirect=True)
+
+
 class TestInAutocommitMode:
+    @without_sqlalchemy(CALLERS)
     def test_a_batch_is_atomic(self, caller: Caller) -> None:
         caller.autocommit()
         with pytest.raises(rota.EnqueueError):
@@ -288,10 +293,12 @@ class TestInAutocommitMode:
         assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
         assert committed(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
 
+    @without_sqlalchemy(DRIVERS)
     def test_a_block_is_one_transaction(self, caller: Caller) -> None:
         caller.autocommit()
         test_a_rejected_success_rolls_back_the_data(caller)
 
+    @without_sqlalchemy(DRIVERS)
     def test_a_success_and_its_follow_ups_are_atomic(self, caller: Caller) -> None:
         lease = lease_on(caller.dsn)
         caller.autocommit()
