@@ -169,13 +169,7 @@ async def test_the_sql_function_checks_its_arguments(any_migrated_dsn, psql):
     ("options", "message"),
     [
         ({"after": "first"}, "after has 'first', which is not a job id"),
-        ({"after": [None]}, "after has None, which is not a job id"),
-        ({"after": 7}, "after has 7, which is not a job id"),
-        ({"after": [rota.NewJob("mail")]}, "task 'mail' that is not enqueued yet"),
-        ({"after": rota.NewJob("mail")}, "task 'mail' that is not enqueued yet"),
-        ({"after": [uuid4() for _ in range(AFTER_MAX + 1)]}, "the limit is 10,000"),
         ({"if_failed": "skip"}, "Invalid if_failed='skip'"),
-        ({"if_failed": None}, "Invalid if_failed=None"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

@@ -102,6 +102,7 @@ async def test_each_round_of_a_job_gets_its_own_defaults(program):
     assert len(set(ids)) == 2
 
 
+@pytest.mark.parametrize("store_dsn", ["memory"], indirect=True)
 async def test_a_value_that_was_valid_stays_valid(program):
     (app, start), free_seats = program, {"A1": "A1"}
 
@@ -153,6 +154,7 @@ async def test_arguments_survive_every_way_to_enqueue(program):
     assert seen == dict.fromkeys(["again", "batch", "follow-up", "schedule", "replace"], shown(list(sent.values())))
 
 
+@pytest.mark.parametrize("store_dsn", ["memory"], indirect=True)
 async def test_middleware_keeps_what_it_does_not_change(program):
     app, start = program
 

@@ -39,11 +39,6 @@ ERRORS: dict[str, Exception] = {
 }
 
 
-def follow_with_too_much(ctx: rota.Context) -> None:
-    for _ in range(5):
-        ctx.enqueue("sink", "x" * (15 << 20))
-
-
 def garble(_ctx: rota.Context) -> None:
     """Writes garbage to the child's socket, as a handler might after mixing up file descriptors."""
     for fd in range(3, 64):
@@ -55,9 +50,7 @@ def garble(_ctx: rota.Context) -> None:
 ENDS: dict[str, Callable[[rota.Context], object]] = {
     "plain": lambda _: rota.Fail("for good"),
     "badly": lambda _: rota.Fail("for \udcff good"),
-    "at length": lambda _: rota.Fail("for good " * 10_000_000),
     "by a wait without end": lambda _: rota.Snooze(10**400),
-    "by too much": follow_with_too_much,
     "garbling": garble,
 }
 

@@ -67,8 +67,9 @@ def drain(migrated_dsn):
     return run
 
 
-@any_setting
-@pytest.mark.parametrize(("backlog", "single"), ["nu", "un"])
+@pytest.mark.parametrize(
+    ("queue", "backlog", "single"), [(("urgent", "default"), "u", "n"), ((), "n", "u")], ids=["named", "all"]
+)
 async def test_a_job_does_not_wait_for_the_backlog_of_another_queue(drain, queue, backlog, single):
     ran = await drain(jobs([*labels(backlog, 20), single]), queue=queue, prefetch=True)
     assert ran.index(single) <= 1

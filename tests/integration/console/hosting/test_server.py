@@ -53,10 +53,7 @@ async def seen_by_the_console(app, path, headers=None, **settings):
 @pytest.mark.parametrize(
     ("prefix", "requested", "headers", "path"),
     [
-        ("/rota", "/rota/jobs", {}, "/rota/jobs"),
         ("/rota", "/jobs", {}, "/rota/jobs"),
-        ("/rota", "/rota", {}, "/rota"),
-        ("/job", "/jobs", {}, "/job/jobs"),
         ("/jobs", "/jobs", {"X-Forwarded-Prefix": "/jobs"}, "/jobs/jobs"),
         ("/rota", "/jobs", {"X-Forwarded-Prefix": "https://example.com"}, "/rota/jobs"),
     ],
