@@ -176,6 +176,7 @@ app.conf.result_backend = "shop:OwnBackend"
 """
 
 
+@pytest.mark.ci
 def test_bootsteps_the_root_logger_and_the_index_of_a_child(tmp_path, migrated_dsn):
     with Shop(tmp_path, migrated_dsn, PREFORK_HABITS) as shop, shop.worker("-c", "3") as worker:
         results = [shop.s("early", "wait").delay() for _ in range(3)]

@@ -46,5 +46,6 @@ def test_a_worker_confirms_and_invoices_an_order(manage, environ, dsn, psql, tmp
     assert psql(dsn, "SELECT count(*) FROM shop_order WHERE confirmed") == "1"
 
 
+@pytest.mark.ci
 def test_the_projects_own_test_passes(manage):
     assert "Ran 1 test" in manage("test", "shop", "--noinput")

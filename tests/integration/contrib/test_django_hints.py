@@ -71,6 +71,7 @@ def test_a_hint_can_be_pasted_and_nothing_else_changes(command, job, migrated_ds
     assert psql(migrated_dsn, "SELECT state FROM rota.jobs") == "queued"
 
 
+@pytest.mark.ci
 def test_a_missing_schema_is_left_to_djangos_migrate_which_follows_run_before(command):
     assert "Run: python manage.py migrate (or" in command(*MANAGE, "rota", "jobs", "list", "--schema", "absent")
 

@@ -156,6 +156,7 @@ def sync_leads(): ...
 }
 
 
+@pytest.mark.ci
 def test_a_correct_project_gets_no_warning_and_keeps_its_jobs(tmp_path, migrated_dsn, psql):
     settings = """
 from datetime import timedelta
@@ -177,6 +178,7 @@ ROTA = {"keep_days": timedelta(days=ROTA_KEEP_DAYS), "poll_s": 9, "limits": {"cl
     assert psql(migrated_dsn, "SELECT extract(day FROM now() - finished_at) FROM rota.ended_jobs") == "10"
 
 
+@pytest.mark.ci
 def test_a_worker_can_silence_the_warning_about_modules_alone(tmp_path, migrated_dsn):
     files = {name: MISTAKES[name] for name in ("crm/tasks.py", "crm/schedules.py")}
     folder = project(tmp_path, dsn=migrated_dsn, settings="SILENCED_SYSTEM_CHECKS = ['rota.W005']", files=files)

@@ -134,7 +134,9 @@ def add_app(folder, tasks):
     return {"INSTALLED_APPS": ["rota.contrib.django", "store", "extra"]}
 
 
-@pytest.mark.parametrize("more", [{}, WITHOUT_BACKEND], ids=["with the backend", "without"])
+@pytest.mark.parametrize(
+    "more", [{}, pytest.param(WITHOUT_BACKEND, marks=pytest.mark.ci)], ids=["with the backend", "without"]
+)
 def test_an_import_error_in_a_tasks_module_stops_the_worker(store, tmp_path, more):
     settings = add_app(tmp_path, "\nimport celery_that_is_missing") | more
     done = run([*ROTA, "worker"], folder=tmp_path, environ=environ(store, **settings))

@@ -150,7 +150,7 @@ def test_both_ports_answer_503_during_the_drain(folder, migrated_dsn, mode):
         assert worker.program.status() == 0
 
 
-@ONE_PROCESS
+@pytest.mark.parametrize("mode", ["--processes=1", pytest.param("--alone", marks=pytest.mark.ci)])
 def test_a_recycled_worker_stays_ready_and_still_reports_an_outage(folder, postgres, mode):
     postgres.start()
     postgres.migrate("rota")

@@ -195,6 +195,7 @@ async def test_steps_messages_streams_and_completions_outlast_a_pooler(migrated_
             assert [item.value async for item in bench.app.stream(jobs["emit"])] == ["item"]
 
 
+@pytest.mark.ci
 async def test_a_handler_waits_for_a_connection_of_a_full_pooler(migrated_dsn):
     with Proxy(migrated_dsn, like="supavisor") as proxy:
         async with made_bench(proxy.dsn, poll_s=0.05) as bench:

@@ -324,6 +324,7 @@ def starting(how: str, *, ready_s: float) -> Command:
     return Command("starts", [sys.executable, "-S", "-c", STARTS, how], ready_s=ready_s)
 
 
+@pytest.mark.ci
 async def test_a_child_that_hangs_during_startup_is_replaced(folder: Path) -> None:
     tree = ProcessTree([starting("hangs once", ready_s=1.0)], grace_s=30)
     run = asyncio.create_task(tree.run())

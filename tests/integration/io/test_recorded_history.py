@@ -153,6 +153,7 @@ async def test_old_grants_are_completed_once_and_only_for_a_caller_that_claims_j
     assert privileges_after(conn, start("member"), start("worker"), upgrade()) == before
 
 
+@pytest.mark.ci
 def test_a_privilege_that_is_revoked_before_the_first_start_stays_revoked(conn):
     conn.execute(upgrade(26, is_new=True) + current_grants("past"))
     tables = "rota.messages, rota.key_holds, rota.celery_messages, rota.celery_subscriptions"

@@ -56,6 +56,7 @@ async def test_a_caller_that_is_cancelled_as_it_gets_a_connection_passes_it_on(d
         await database.stop()
 
 
+@pytest.mark.ci
 async def test_a_slow_renewal_is_not_overtaken_by_attempts_that_find_its_rows_locked(migrated_dsn, psql):
     target, holder = Target(migrated_dsn), Holder("host:1:slow")
     store = Store(Database(target), holder=holder)

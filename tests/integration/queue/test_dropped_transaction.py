@@ -4,10 +4,12 @@ import asyncio
 import gc
 
 import asyncpg
+import pytest
 
 from rota.queue.client.io.transactions import atomic
 
 
+@pytest.mark.ci
 async def test_a_handler_that_is_dropped_during_its_rollback_leaves_no_error(dsn):
     errors = []
     asyncio.get_running_loop().set_exception_handler(lambda _loop, context: errors.append(context))

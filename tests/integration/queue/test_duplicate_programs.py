@@ -9,7 +9,9 @@ import rota
 REPLACING = [rota.replace_key("replace"), rota.debounce_key("debounce", wait_s=0)]
 
 
-@pytest.mark.parametrize(("key", "succeeds"), [(REPLACING[0], True), (REPLACING[1], False)])
+@pytest.mark.parametrize(
+    ("key", "succeeds"), [(REPLACING[0], True), pytest.param(REPLACING[1], False, marks=pytest.mark.ci)]
+)
 async def test_everything_waits_for_the_backup(program, key, succeeds):
     (app, start), events = program, []
 

@@ -81,6 +81,7 @@ async def test_a_received_value_is_not_judged_again(program):
         await confirm.aenqueue(first, {"seat": "A1"})
 
 
+@pytest.mark.parametrize("store_dsn", ["memory", pytest.param("postgres", marks=pytest.mark.ci)], indirect=True)
 async def test_a_time_that_has_passed_is_refused_only_for_a_new_job(program):
     (app, start), skipped = program, set()
 

@@ -55,6 +55,7 @@ async def test_values_arrive_in_every_way(program):
         assert runs == [dict.fromkeys(["argument", "step", "signal", "message", "join"], shown(value))] * 2
 
 
+@pytest.mark.parametrize("store_dsn", ["memory", pytest.param("postgres", marks=pytest.mark.ci)], indirect=True)
 async def test_generated_defaults_are_the_same_in_every_replay(program):
     (app, start), replies = program, []
 

@@ -153,6 +153,7 @@ def test_a_burst_does_not_wait_for_its_database(shop, mode):
     assert done.status == 1, done.err
 
 
+@pytest.mark.ci
 def test_a_burst_applies_retention_except_to_the_tasks_of_other_workers(shop, migrated_dsn, psql):
     enqueue = "from shop import app\nfrom tasks import note\nfor name in 'note', 'other', 'unknown': note.enqueue(name)"
     assert burst(shop, migrated_dsn, "--alone", enqueue=enqueue).status == 0

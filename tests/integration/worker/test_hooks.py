@@ -150,6 +150,7 @@ def test_hooks_of_another_module_apply_in_every_isolation(shop, psql):
     assert psql(shop.dsn, "SELECT DISTINCT tenant FROM rota.jobs WHERE kind = 'unhandled'").split() == ["r7-a-b"]
 
 
+@pytest.mark.ci
 def test_a_child_finds_the_hooks_of_a_main_file_and_an_embedded_worker_is_not_recycled(shop):
     source = f"{HOOKS}\nif __name__ == '__main__':\n    asyncio.run(app.worker().run())\n"
     with shop.worker(source=source, argv=(sys.executable, "main.py"), ROTA_MAX_JOBS_PER_WORKER="1"):

@@ -3,6 +3,7 @@
 import asyncio
 
 import aiohttp
+import pytest
 
 from rota import App, Settings
 from rota.cli.worker_metrics import serve_metrics
@@ -15,6 +16,7 @@ ENDLESS_HISTORY = """
     CREATE VIEW rota.ended_jobs AS SELECT aside.* FROM pg_sleep(600) LEFT JOIN rota.aside ON true"""
 
 
+@pytest.mark.ci
 async def test_open_jobs_are_exported_while_the_history_count_is_running(migrated_dsn: str, psql: Psql) -> None:
     psql(migrated_dsn, f"SELECT rota.enqueue('film'); {ENDLESS_HISTORY}")
     port = free_port()

@@ -105,7 +105,7 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
     assert modules & HEAVY == set()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_subcommand_does_not_import_the_modules_of_its_siblings() -> None:
     modules = rota("runner", "check-argv", "--help")
     assert "rota.cli.runners.check_argv" in modules

@@ -10,6 +10,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 QUEUES = "SELECT queue FROM rota.open_jobs"
 
 
+@pytest.mark.ci
 def test_a_workers_own_broadcast_queue_stays_and_one_with_a_fixed_name_moves(tmp_path, new_broker):
     with (
         Deployment(tmp_path / "old", new_broker("rota")) as old,

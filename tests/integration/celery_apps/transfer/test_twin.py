@@ -22,7 +22,7 @@ MOVES = {
 }
 GARBAGE = ["not a message", "[" * 200_000, "[]", b"\xff", '{"properties": {"delivery_tag": "1"}, "headers": 3}']
 DIRECTIONS = [
-    ("rota", "rota"),
+    pytest.param("rota", "rota", marks=pytest.mark.ci),
     pytest.param("redis", "rota", marks=pytest.mark.ci),
     pytest.param("rota", "redis", marks=pytest.mark.ci),
     pytest.param("rabbitmq", "rota", marks=pytest.mark.soak),
