@@ -62,6 +62,7 @@ def arrivals(url, route, removal):
     return [body for body in received if body != "before"]
 
 
+@pytest.mark.ci
 def test_a_sender_stops_exactly_where_it_does_on_redis(url):
     cases = [(route, removal) for route in ("name", "direct", "topic", "fanout") for removal in REMOVALS]
     expected = {case: ["after", "new", "again"] for case in cases}

@@ -147,7 +147,7 @@ def test_a_job_has_a_copy_of_its_arguments_if_its_whole_message_is_readable(shop
     assert (payload.get("args"), payload.get("kwargs")) == (([1], {"b": [2.5]}) if has_copy else (None, None))
 
 
-@pytest.mark.parametrize("is_expired", [False, True])
+@pytest.mark.parametrize("is_expired", [False, pytest.param(True, marks=pytest.mark.ci)])
 def test_every_way_to_send_marks_an_id_while_it_is_revoked(shop, sent, is_expired):
     other, signature = shop.s("echo").delay(), shop.s("echo")
     result = signature.freeze()

@@ -68,6 +68,7 @@ def test_an_older_script_leaves_a_schema_that_a_later_release_has_created(dsn, m
         assert conn.execute("SELECT rota.may_notify()").fetchone() == (False,)
 
 
+@pytest.mark.ci
 async def test_a_live_worker_of_two_releases_ago_is_named_and_nothing_changes(dsn):
     install_archived(dsn, 50)
     named = r"too old .*: web-1:7:aa \(Rota 0\.3\.0\)\. Stop them"

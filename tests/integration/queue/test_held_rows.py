@@ -138,6 +138,7 @@ async def adding(bench: Bench, kind: str, count: int) -> AsyncIterator[None]:
         await conn.close()
 
 
+@pytest.mark.ci
 async def test_completions_waiting_for_duplicates_do_not_exhaust_the_pool(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:

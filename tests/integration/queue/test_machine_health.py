@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 from random import Random
 
 import asyncpg
+import pytest
 
 from tests.reference.machines import ReferenceMachines
 
@@ -58,6 +59,7 @@ def test_trials_are_single_and_back_off_until_one_succeeds():
     assert resting(machines) == []
 
 
+@pytest.mark.ci
 async def test_the_schema_agrees_with_the_model(any_migrated_dsn):
     random, model, at, ranks, trials = Random(1), ReferenceMachines(), 0, set(), 0
     conn = await asyncpg.connect(any_migrated_dsn)
