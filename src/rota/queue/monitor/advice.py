@@ -31,7 +31,8 @@ class Advice(str):
     def __new__(cls, text: str, *remedies: Remedy, note: str = "") -> Self:
         """Attaches the remedies and the note to the text."""
         advice = super().__new__(cls, text)
-        advice.remedies, advice.note = remedies, note
+        advice.remedies = remedies
+        advice.note = note
         return advice
 
 

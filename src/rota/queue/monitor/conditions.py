@@ -43,40 +43,54 @@ class UnservedQueue:
 
 def limit_of(job: JobRow) -> str | None:
     """Formats the key limit of a job, if it has one: `shop:7 (3 at once)`."""
+    if job.limit_key is None:
+        return None
     limits = describe_limit(job.key_concurrency, job.key_rate_count, job.key_rate_s)
-    return job.limit_key and f"{job.limit_key} ({limits})"
+    return f"{job.limit_key} ({limits})"
 
 
 def key_blockers(facts: Facts) -> Iterator[Blocker]:
     """Yields the blocker of a job that is parked for one of its keys."""
-    job, uses = facts.job, [use for use in facts.key_uses if use.id != facts.job.id or use.until]
-    if job.key_stage == "order" and uses and uses[0].id and uses[0].state == "failed":
-        yield Blocker(
-            "order_blocked", f"Its order key {job.order_key} is blocked, because job {uses[0].id} has failed.",
-            opens=_unblocking(uses[0].id, may_retry=uses[0].may_retry),
-        )  # fmt: skip
-    elif job.key_stage == "order":
-        yield Blocker(
-            "order_key", f"It waits for the earlier jobs of its order key {job.order_key}.",
-            [describe_use(use, job.now) for use in uses[:1]], see_job(uses[0].id) if uses else None,
-        )  # fmt: skip
+    job = facts.job
+    # A job is in its own way only through a hold with an end, such as a backoff that it has asked for.
+    uses = [use for use in facts.key_uses if use.id != job.id or use.until]
+    if job.key_stage == "order":
+        yield _order_blocker(job, uses)
     elif job.key_stage == "limit":
-        details = [describe_use(use, job.now) for use in uses] or ["No other job holds the key."]
-        yield Blocker(
-            "key_limit", f"It waits for the limit of its key {limit_of(job)}.", details, _limit_advice(job, uses)
-        )
+        yield _limit_blocker(job, uses)
 
 
-def _limit_advice(job: JobRow, uses: Sequence[KeyUse]) -> str | None:
-    first = {use.state: use.id for use in reversed(uses)}
-    if not first:
-        return None
-    if "backoff" in first:
+def _order_blocker(job: JobRow, uses: Sequence[KeyUse]) -> Blocker:
+    words = f"It waits for the earlier jobs of its order key {job.order_key}."
+    if not uses:
+        return Blocker("order_key", words, details=[])
+    first = uses[0]
+    if first.id and first.state == "failed":
+        words = f"Its order key {job.order_key} is blocked, because job {first.id} has failed."
+        return Blocker("order_blocked", words, opens=_unblocking(first.id, may_retry=first.may_retry))
+    return Blocker("order_key", words, details=[describe_use(first, job.now)], opens=see_job(first.id))
+
+
+def _limit_blocker(job: JobRow, uses: Sequence[KeyUse]) -> Blocker:
+    words = f"It waits for the limit of its key {limit_of(job)}."
+    if not uses:
+        return Blocker("key_limit", words, details=["No other job holds the key."])
+    details = [describe_use(use, job.now) for use in uses]
+    return Blocker("key_limit", words, details, opens=_limit_advice(job, uses))
+
+
+def _limit_advice(job: JobRow, uses: Sequence[KeyUse]) -> str:
+    first_in_state: dict[str, JobId | None] = {}
+    for use in uses:
+        first_in_state.setdefault(use.state, use.id)
+    if "backoff" in first_in_state:
         return f"To end the hold early, call app.hold_key({job.limit_key!r}, for_s=0)."
-    if other := first.get("queued") or first.get("ahead"):
-        return see_job(other)
-    option = "--rate N/TIME" if "rate" in first else "--concurrency N"
-    return Advice(f"To raise it: {limit_command(job.limit_key or '', option)}", Remedy("key_limit", key=job.limit_key))
+    for state in ("queued", "ahead"):
+        if first_in_state.get(state):
+            return see_job(first_in_state[state])
+    option = "--rate N/TIME" if "rate" in first_in_state else "--concurrency N"
+    command = limit_command(job.limit_key or "", option)
+    return Advice(f"To raise it: {command}", Remedy("key_limit", key=job.limit_key))
 
 
 def deadline_of(job: JobRow) -> Blocker | None:
@@ -91,8 +105,7 @@ def deadline_of(job: JobRow) -> Blocker | None:
 def examine_conditions(keys: Sequence[BlockedKey], queues: Sequence[UnservedQueue]) -> Iterator[Check]:
     """Yields a problem for each of these keys and queues, and counts the others."""
     for key in keys:
-        jobs = "1 job" if key.waiting == 1 else f"{key.waiting:,}{' or more' * (key.waiting >= WAITING_MAX)} jobs"
-        words = f"a failed job blocks {jobs} of the order key {key.key}"
+        words = f"a failed job blocks {_waiting_jobs(key.waiting)} of the order key {key.key}"
         yield Check("keys", Level.PROBLEM, words, _unblocking(key.job_id, may_retry=key.may_retry))
     if keys and keys[0].total > len(keys):
         yield Check("keys", Level.PROBLEM, f"{keys[0].total:,} order keys are blocked in all")
@@ -102,6 +115,14 @@ def examine_conditions(keys: Sequence[BlockedKey], queues: Sequence[UnservedQueu
         yield Check("queues", Level.PROBLEM, words, f"Start one: {ROTA} worker --queue {one.queue}")
     if queues and queues[0].total > len(queues):
         yield Check("queues", Level.PROBLEM, f"{queues[0].total:,} queues lack a worker in all")
+
+
+def _waiting_jobs(count: int) -> str:
+    if count == 1:
+        return "1 job"
+    if count >= WAITING_MAX:
+        return f"{count:,} or more jobs"
+    return f"{count:,} jobs"
 
 
 def describe_skip(job: JobRow, *, skipped: bool) -> str:
@@ -118,7 +139,10 @@ def describe_skip(job: JobRow, *, skipped: bool) -> str:
 
 
 def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
-    show, retry, skip = Remedy("job", id=job_id), Remedy("retry", id=job_id), Remedy("skip", id=job_id)
+    """Returns the advice for an order key that this failed job blocks."""
+    show = Remedy("job", id=job_id)
+    retry = Remedy("retry", id=job_id)
+    skip = Remedy("skip", id=job_id)
     if not may_retry:
         note = "It cannot run again while another job has its unique key."
         return Advice(f"{note} Skip it with {ROTA} jobs skip {job_id}", show, skip, note=note)
@@ -128,13 +152,17 @@ def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
 
 def describe_use(use: KeyUse, now: datetime) -> str:
     """Formats what holds a key, as a sentence."""
-    left = "" if use.until is None else duration(max(0.0, (use.until - now).total_seconds()))
-    return {
+    holder = f"Job {use.id}" if use.id else "The application"
+    left = ""
+    if use.until is not None:
+        left = duration(max(0.0, (use.until - now).total_seconds()))
+    sentences = {
         "leased": f"Job {use.id} is running.",
         "queued": f"Job {use.id} has the turn, and is not running.",
         "failed": f"Job {use.id} has failed.",
         "stopping": f"Job {use.id} was cancelled, and may still run for {left}.",
-        "backoff": f"{f'Job {use.id}' if use.id else 'The application'} holds the key back for another {left}.",
+        "backoff": f"{holder} holds the key back for another {left}.",
         "ahead": f"Job {use.id} is first in line, and has a lower limit.",
         "rate": f"The rate is used up. The next job can start in {left}.",
-    }[use.state]
+    }
+    return sentences[use.state]

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct
@@ -56,21 +57,28 @@ class Cycle:
     @property
     def outlook(self) -> str:
         """The words that follow "it" or "they"."""
-        return "cannot continue until one of them stops waiting" if self.may_end else "will never continue"
+        if self.may_end:
+            return "cannot continue until one of them stops waiting"
+        return "will never continue"
 
 
 def cycles_among(waiters: Sequence[Waiter]) -> list[Cycle]:
     """Returns the cycles that no other job can break, first those without an end. A job that is not given can end."""
     endless = _StuckJobs(waiters, may_end=False).cycles()
-    named = {job for cycle in endless for job in cycle.jobs}
-    return endless + [one for one in _StuckJobs(waiters, may_end=True).cycles() if named.isdisjoint(one.jobs)]
+    reported = set(chain.from_iterable(cycle.jobs for cycle in endless))
+    others = _StuckJobs(waiters, may_end=True).cycles()
+    return endless + [cycle for cycle in others if reported.isdisjoint(cycle.jobs)]
 
 
 def cycle_of(job_id: JobId, waiters: Sequence[Waiter]) -> Cycle | None:
     """Returns a cycle that keeps this job waiting, if possible one that it is part of."""
     for may_end in (False, True):
-        if cycles := _StuckJobs(waiters, may_end=may_end).cycles(start=job_id):
-            return min(cycles, key=lambda cycle: job_id not in cycle.jobs)
+        cycles = _StuckJobs(waiters, may_end=may_end).cycles(start=job_id)
+        for cycle in cycles:
+            if job_id in cycle.jobs:
+                return cycle
+        if cycles:
+            return cycles[0]
     return None
 
 
@@ -84,67 +92,100 @@ class _Wait:
 
 
 class _StuckJobs:
-    """The jobs that remain after every job that can continue has been removed, and then those that waited for it."""
+    """The waiting jobs that can never continue, and the cycles among them.
+
+    It starts with all waiting jobs, and removes each one that can continue, which may free others in turn. The jobs
+    that remain are stuck. Unless `may_end` is true, a job whose wait can time out counts as able to continue.
+    """
 
     def __init__(self, waiters: Sequence[Waiter], *, may_end: bool) -> None:
         self._may_end = may_end
-        self._jobs = {one.id: one for one in waiters if (one.waits or one.concurrency) and (may_end or not one.may_end)}
-        waits = self._waits()
+        self._jobs = {waiter.id: waiter for waiter in waiters if self._may_be_stuck(waiter)}
+        self._remove_free_jobs()
+        self._holders = _holders(self._jobs)
+
+    def _may_be_stuck(self, waiter: Waiter) -> bool:
+        if waiter.may_end and not self._may_end:
+            return False
+        return bool(waiter.waits or waiter.concurrency)
+
+    def _remove_free_jobs(self) -> None:
         waits_for: dict[JobId, list[_Wait]] = defaultdict(list)
-        for wait in waits:
+        free: list[JobId] = []
+        for wait in self._waits():
             for job in wait.jobs:
                 waits_for[job].append(wait)
-        free = [job for wait in waits if len(wait.jobs) < wait.least for job in wait.waiters]
+            if len(wait.jobs) < wait.least:
+                free += wait.waiters
         while free:
-            self._jobs.pop(job := free.pop(), None)
+            job = free.pop()
+            self._jobs.pop(job, None)
             for wait in waits_for.pop(job, ()):
                 wait.jobs.remove(job)
                 if len(wait.jobs) == wait.least - 1:
                     free += wait.waiters
-        self._holders = _holders(self._jobs)
 
     def _waits(self) -> list[_Wait]:
-        waits, holders = [], _holders(self._jobs)
+        """Returns a wait for each group of awaited jobs, and one for each limit key and concurrency."""
+        waits = []
         parked: dict[tuple[str | None, int], list[JobId]] = defaultdict(list)
-        for one in self._jobs.values():
-            waits += [_Wait({job for job in group if job in self._jobs}, 1, [one.id]) for group in one.waits]
-            if one.concurrency:
-                parked[one.limit_key, one.concurrency].append(one.id)
-        return waits + [_Wait(set(holders[key]), least, jobs) for (key, least), jobs in parked.items()]
+        for waiter in self._jobs.values():
+            for group in waiter.waits:
+                stuck = {job for job in group if job in self._jobs}
+                waits.append(_Wait(stuck, least=1, waiters=[waiter.id]))
+            if waiter.concurrency:
+                parked[waiter.limit_key, waiter.concurrency].append(waiter.id)
+        holders = _holders(self._jobs)
+        for (key, concurrency), jobs in parked.items():
+            waits.append(_Wait(set(holders[key]), least=concurrency, waiters=jobs))
+        return waits
 
     def cycles(self, start: JobId | None = None) -> list[Cycle]:
         """Returns all cycles, or those that the job `start` waits for."""
-        awaited: dict[JobId, list[JobId]] = {}
+        edges: list[tuple[JobId, JobId]] = []
+        seen = set()
         unseen = list(self._jobs) if start is None else [start]
         while unseen:
-            if (one := self._jobs.get(unseen.pop())) and one.id not in awaited:
-                # One holder stands for all, because its end would free a place.
-                holder = self._holders[one.limit_key][:1] if one.concurrency else []
-                awaited[one.id] = holder + [job for group in one.waits for job in group]
-                unseen += awaited[one.id]
-        return [self._cycle(jobs) for jobs in find_cycles((job, other) for job in awaited for other in awaited[job])]
+            job = unseen.pop()
+            if job in self._jobs and job not in seen:
+                seen.add(job)
+                awaited = self._awaited_by(self._jobs[job])
+                edges += [(job, other) for other in awaited]
+                unseen += awaited
+        return [self._cycle(jobs) for jobs in find_cycles(edges)]
+
+    def _awaited_by(self, waiter: Waiter) -> list[JobId]:
+        awaited: list[JobId] = []
+        if waiter.concurrency:
+            # One holder of the key stands for all, because its end would free a slot.
+            awaited += self._holders[waiter.limit_key][:1]
+        for group in waiter.waits:
+            awaited += group
+        return awaited
 
     def _cycle(self, ids: list[JobId]) -> Cycle:
+        """Describes the cycle of these jobs.
+
+        If the cycle leads through a key, the advice cancels the key's holder. If the job behind it were cancelled
+        instead, the holder would fail, or enqueue that job again.
+        """
         following = dict(zip(ids, ids[1:] + ids[:1], strict=True))
-        keys, cancelled, full_key = [], ids[0], None
-        for one in (self._jobs[job] for job in ids):
-            if one.concurrency:
-                holders = self._holders[one.limit_key]
-                keys.append(f"the limit of the key {one.limit_key} is used up by {', '.join(_named(holders))}")
-                full_key = one.limit_key
-            elif one.behind == following[one.id]:
-                keys.append(f"the order key {one.order_key} is held by {one.behind}")
-            else:
-                continue
-            # If the job behind it were cancelled instead, the holder would fail, or enqueue that job again.
-            cancelled = following[one.id]
-        advice = _cancel_advice(self._jobs[cancelled], following[cancelled])
+        keys = []
+        to_cancel = ids[0]
+        full_key = None
+        for job in ids:
+            waiter = self._jobs[job]
+            if waiter.concurrency:
+                holders = ", ".join(_named(self._holders[waiter.limit_key]))
+                keys.append(f"the limit of the key {waiter.limit_key} is used up by {holders}")
+                full_key = waiter.limit_key
+                to_cancel = following[job]
+            elif waiter.behind == following[job]:
+                keys.append(f"the order key {waiter.order_key} is held by {waiter.behind}")
+                to_cancel = following[job]
+        advice = _cancel_advice(self._jobs[to_cancel], following[to_cancel])
         if full_key:
-            needed = len(self._holders[full_key]) + 1
-            command = limit_command(full_key, f"--concurrency {needed}")
-            text = f"Run {command} if that many may run at once. Otherwise, {advice[0].lower()}{advice[1:]}"
-            note = f"{advice.note}. Or raise the key's limit to {needed}, if that many may run at once."
-            advice = Advice(text, *advice.remedies, Remedy("key_limit", key=full_key), note=note)
+            advice = _raise_limit_or(advice, full_key, needed=len(self._holders[full_key]) + 1)
         return Cycle(ids, keys[:SHOWN_MAX], advice, self._may_end)
 
 
@@ -157,13 +198,29 @@ def _holders(jobs: Mapping[JobId, Waiter]) -> dict[str | None, list[JobId]]:
 
 
 def _cancel_advice(job: Waiter, awaited: JobId) -> Advice:
-    words, ids = "Cancel one of them", [job.id]
     if job.is_running and awaited != job.id:
         # A thread that blocks in `result` stops only when the awaited job ends.
-        words, ids = "Cancel a running job and the one that it waits for", [job.id, awaited]
-    named, force = " ".join(map(str, ids)), " --force" if job.is_compensating else ""
-    remedies = [Remedy("force_cancel", id=one) for one in ids] if force else [Remedy("cancel", ids=ids)]
-    return Advice(f"{words}: {ROTA} jobs cancel {named}{force}", *remedies, note=f"{words}: {named}")
+        words = "Cancel a running job and the one that it waits for"
+        ids = [job.id, awaited]
+    else:
+        words = "Cancel one of them"
+        ids = [job.id]
+    named = " ".join(map(str, ids))
+    command = f"{ROTA} jobs cancel {named}"
+    if job.is_compensating:
+        command += " --force"
+        remedies = [Remedy("force_cancel", id=one) for one in ids]
+    else:
+        remedies = [Remedy("cancel", ids=ids)]
+    return Advice(f"{words}: {command}", *remedies, note=f"{words}: {named}")
+
+
+def _raise_limit_or(cancel: Advice, key: str, *, needed: int) -> Advice:
+    """Adds the alternative to cancelling: a higher limit for the key."""
+    command = limit_command(key, f"--concurrency {needed}")
+    text = f"Run {command} if that many may run at once. Otherwise, {cancel[0].lower()}{cancel[1:]}"
+    note = f"{cancel.note}. Or raise the key's limit to {needed}, if that many may run at once."
+    return Advice(text, *cancel.remedies, Remedy("key_limit", key=key), note=note)
 
 
 def find_cycles(edges: Iterable[tuple[JobId, JobId]]) -> list[list[JobId]]:
@@ -177,11 +234,15 @@ def find_cycles(edges: Iterable[tuple[JobId, JobId]]) -> list[list[JobId]]:
     cycles = []
     for start in list(awaited):
         # A depth-first search without recursion, because a chain can have any length. It consumes the edges.
-        path, positions = [start], {start: 0}
+        path = [start]
+        positions = {start: 0}
         while path:
-            if not awaited.get(path[-1]):
+            unvisited = awaited.get(path[-1])
+            if not unvisited:
                 del positions[path.pop()]
-            elif (other := awaited[path[-1]].pop()) not in positions:
+                continue
+            other = unvisited.pop()
+            if other not in positions:
                 positions[other] = len(path)
                 path.append(other)
             else:
@@ -199,5 +260,7 @@ def describe_cycle(cycle: Sequence[JobId]) -> str:
 
 
 def _named(jobs: Sequence[JobId]) -> list[str]:
-    more = [f"{len(jobs) - SHOWN_MAX:,} more"] if len(jobs) > SHOWN_MAX else []
-    return [*map(str, jobs[:SHOWN_MAX]), *more]
+    names = [str(job) for job in jobs[:SHOWN_MAX]]
+    if len(jobs) > SHOWN_MAX:
+        names.append(f"{len(jobs) - SHOWN_MAX:,} more")
+    return names

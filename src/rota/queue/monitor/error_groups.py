@@ -80,6 +80,10 @@ class ErrorDetails(Struct, frozen=True):
 
 def counted_tenants(viewer: Viewer, tenant: str | None) -> list[str] | None:
     """Returns the tenants whose failures are counted, or None for all. An empty name stands for no tenant."""
-    if tenant is not None:
-        return [tenant] if viewer.tenant in (None, tenant) else []
-    return None if viewer.tenant is None else [viewer.tenant, ""]
+    if tenant is None:
+        if viewer.tenant is None:
+            return None
+        return [viewer.tenant, ""]
+    if viewer.tenant in (None, tenant):
+        return [tenant]
+    return []

@@ -60,12 +60,15 @@ class WorkerFacts:
     @property
     def free(self) -> int:
         """Its free slots for the kind, or 0 if it is shutting down."""
-        return 0 if self.draining else max(0, self.limit - self.running)
+        if self.draining:
+            return 0
+        return max(0, self.limit - self.running)
 
     @property
     def sharing(self) -> dict[str, int]:
         """Its running jobs of each kind that shares its concurrency. Leases beyond a kind's limit are prefetched."""
-        return {kind: min(count, self.limits.get(kind, count)) for kind, count in self.facts.sharing(self.held).items()}
+        held = self.facts.sharing(self.held)
+        return {kind: min(count, self.limits.get(kind, count)) for kind, count in held.items()}
 
     def lacks_concurrency(self, kind: str) -> bool:
         """Returns whether the kind shares the worker's concurrency, and all of that is in use."""
@@ -79,18 +82,23 @@ class WorkerFacts:
 
     def cpus_for(self, kind: str, priority: int) -> int:
         """Returns how many of its CPU slots a job of this kind and priority may use."""
-        urgent = self.facts.cpu_kinds.get(kind)
-        return self.facts.cpus - (0 if urgent is not None and priority >= urgent else self.facts.cpus_kept)
+        urgent_from = self.facts.cpu_kinds.get(kind)
+        if urgent_from is not None and priority >= urgent_from:
+            return self.facts.cpus
+        return self.facts.cpus - self.facts.cpus_kept
 
     def share_of(self, kind: str) -> KindShare | None:
         """Returns its share of the exec server slots that the kind needs, or None if the kind needs none here."""
-        return None if self.facts.exec is None else self.facts.exec.kinds.get(kind)
+        if self.facts.exec is None:
+            return None
+        return self.facts.exec.kinds.get(kind)
 
     def shared(self, share: KindShare) -> int:
         """Returns how many of its running jobs count against this share."""
         assert self.facts.exec is not None, "only a worker with exec servers has a share"
-        pool, kinds = set(share.pool), self.facts.exec.kinds
-        return sum(count for kind, count in self.held.items() if kind in kinds and pool & set(kinds[kind].services))
+        pool = set(share.pool)
+        competing = {kind for kind, other in self.facts.exec.kinds.items() if pool.intersection(other.services)}
+        return sum(count for kind, count in self.held.items() if kind in competing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -287,4 +295,6 @@ class Facts:
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:
     """Returns how many seconds before the snapshot `when` was, or 0 if it is None."""
-    return 0.0 if when is None else (job.now - when).total_seconds()
+    if when is None:
+        return 0.0
+    return (job.now - when).total_seconds()

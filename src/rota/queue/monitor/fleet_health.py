@@ -90,46 +90,62 @@ def _connections(fleet: FleetHealth) -> Iterator[Check]:
 
 
 def _servers(fleet: FleetHealth) -> Iterator[Check]:
-    about = "servers"
     live = [server for server in fleet.servers if server.live]
     if not live:
-        level = Level.PROBLEM if fleet.due else Level.NOTE
-        as_of = "" if fleet.due_as_of is None else f" as of {fleet.due_as_of:%H:%M:%S} UTC"
-        finding = f"no worker is running, and {fleet.due:,} jobs are due{as_of}"
-        yield Check(about, level, finding, f"Start one: {start_worker()}")
+        yield _no_worker(fleet)
         return
-    yield Check(about, Level.OK, f"{len(live)} live")
+    yield Check("servers", Level.OK, f"{len(live)} live")
     yield from _settings(live)
-    if len(versions := _groups(live, lambda server: server.version)) > 1:
+    yield from _versions(live)
+    yield from _silent_workers(fleet)
+
+
+def _no_worker(fleet: FleetHealth) -> Check:
+    level = Level.PROBLEM if fleet.due else Level.NOTE
+    finding = f"no worker is running, and {fleet.due:,} jobs are due"
+    if fleet.due_as_of is not None:
+        finding += f" as of {fleet.due_as_of:%H:%M:%S} UTC"
+    return Check("servers", level, finding, f"Start one: {start_worker()}")
+
+
+def _versions(live: Sequence[ServerRow]) -> Iterator[Check]:
+    versions = _groups(live, lambda server: server.version)
+    if len(versions) > 1:
         shown = " | ".join(f"{version}: {_some(holders)}" for version, holders in sorted(versions.items()))
-        yield Check(
-            about, Level.WARNING, f"workers run different versions of Rota: {shown}",
-            "Upgrade them to the same version, unless a rollout is in progress.",
-        )  # fmt: skip
-    silent = [server for server in fleet.servers if not server.live]
+        advice = "Upgrade them to the same version, unless a rollout is in progress."
+        yield Check("servers", Level.WARNING, f"workers run different versions of Rota: {shown}", advice)
+
+
+def _silent_workers(fleet: FleetHealth) -> Iterator[Check]:
+    silent = []
+    for server in fleet.servers:
+        if not server.live:
+            silent_s = (fleet.now - server.seen_at).total_seconds()
+            silent.append(f"{server.holder} ({silent_s:.0f} s ago)")
     if silent:
-        shown = ", ".join(
-            f"{server.holder} ({(fleet.now - server.seen_at).total_seconds():.0f} s ago)" for server in silent
-        )
-        yield Check(
-            about, Level.NOTE, f"stopped reporting without shutting down: {shown}",
-            "They were killed or lost their connection. Their jobs are requeued when their leases expire.",
-        )  # fmt: skip
+        advice = "They were killed or lost their connection. Their jobs are requeued when their leases expire."
+        yield Check("servers", Level.NOTE, f"stopped reporting without shutting down: {', '.join(silent)}", advice)
 
 
 def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:
+    names: set[str] = set()
+    for server in live:
+        names.update(server.settings or {})
     differences = []
-    for name in sorted({name for server in live for name in server.settings or {}}):
-        table = name.partition(".")[0]
+    for name in sorted(names):
+        table = name.partition(".")[0]  # A worker that leaves out `roles` also leaves out `roles.api`.
         compared = [server for server in live if {name, table}.isdisjoint(server.uncompared_settings)]
-        if len(values := _groups(compared, partial(_value_of, name))) > 1:
+        values = _groups(compared, partial(_value_of, name))
+        if len(values) > 1:
             shown = " and ".join(f"{value} on {_some(holders)}" for value, holders in sorted(values.items()))
             differences.append(f"{name} is {shown}")
     if differences:
         yield Check(
-            "servers", Level.WARNING, f"workers have different settings: {'; '.join(differences)}",
+            "servers",
+            Level.WARNING,
+            f"workers have different settings: {'; '.join(differences)}",
             "Give all workers the same settings; only queues, concurrency, pool sizes, logs and metrics may differ.",
-        )  # fmt: skip
+        )
 
 
 def _value_of(name: str, server: ServerRow) -> str:
@@ -137,8 +153,11 @@ def _value_of(name: str, server: ServerRow) -> str:
 
 
 def _some(holders: Sequence[str]) -> str:
-    more = f" (and {len(holders) - WORKERS_NAMED:,} more)" if len(holders) > WORKERS_NAMED else ""
-    return ", ".join(holders[:WORKERS_NAMED]) + more
+    """Names the first few workers, and counts the others."""
+    named = ", ".join(holders[:WORKERS_NAMED])
+    if len(holders) > WORKERS_NAMED:
+        named += f" (and {len(holders) - WORKERS_NAMED:,} more)"
+    return named
 
 
 def _groups(servers: Sequence[ServerRow], key: Callable[[ServerRow], str]) -> dict[str, list[str]]:
@@ -161,8 +180,9 @@ def _orphans(fleet: FleetHealth) -> Iterator[Check]:
             yield Check("queues", Level.PROBLEM, f"{finding}; a job has waited {duration(waits_s)}", advice_for(orphan))
         else:
             subject = "schedule" if orphan.is_pass else "task"
-            since = f", and its oldest job has been due for {waits_s / 60:.0f} min" if waits_s > 0 else ""
-            finding = f"no live worker runs the {subject} {orphan.kind}{since}"
+            finding = f"no live worker runs the {subject} {orphan.kind}"
+            if waits_s > 0:
+                finding += f", and its oldest job has been due for {waits_s / 60:.0f} min"
             yield Check("kinds", Level.WARNING, finding, advice_for(orphan))
     if not fleet.orphans:
         yield Check("kinds", Level.OK, "every task with due jobs has a live worker")
@@ -172,16 +192,20 @@ def _leases(fleet: FleetHealth) -> Iterator[Check]:
     if fleet.last_tries:
         note = "Only a worker that runs a job's task can mark it as failed. Start one, or cancel the jobs"
         yield Check(
-            "leases", Level.WARNING,
+            "leases",
+            Level.WARNING,
             f"leases expired on the last try, and no worker has failed these jobs: {_by_kind(fleet.last_tries)}",
             Advice(f"{note}: {ROTA} jobs cancel ID", note=f"{note}."),
-        )  # fmt: skip
-    if others := Counter(fleet.overdue) - Counter(fleet.last_tries):
+        )
+    others = Counter(fleet.overdue) - Counter(fleet.last_tries)
+    if others:
         yield Check(
-            "leases", Level.WARNING, f"leases have expired and were not recovered: {_by_kind(others)}",
+            "leases",
+            Level.WARNING,
+            f"leases have expired and were not recovered: {_by_kind(others)}",
             "Every worker recovers expired leases once a second. If this persists, no worker is running or can reach "
             "the database: check their logs.",
-        )  # fmt: skip
+        )
     elif not fleet.last_tries:
         yield Check("leases", Level.OK, "none has expired")
 
@@ -192,12 +216,15 @@ def _by_kind(counts: Mapping[str, int]) -> str:
 
 def _housekeeping(fleet: FleetHealth) -> Iterator[Check]:
     for one in fleet.failing:
-        others = f" and {one.processes - 1:,} more" if one.processes > 1 else ""
+        processes = one.process
+        if one.processes > 1:
+            processes += f" and {one.processes - 1:,} more"
         yield Check(
-            "housekeeping", Level.WARNING,
-            f"{one.task} has been failing for {duration(one.failing_s)} in {one.process}{others}: {one.error}",
+            "housekeeping",
+            Level.WARNING,
+            f"{one.task} has been failing for {duration(one.failing_s)} in {processes}: {one.error}",
             "Fix the cause; that process's log has the details. This warning ends as soon as it succeeds again.",
-        )  # fmt: skip
+        )
 
 
 def _limits(fleet: FleetHealth) -> Iterator[Check]:
@@ -209,6 +236,8 @@ def _limits(fleet: FleetHealth) -> Iterator[Check]:
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:
     for pause in fleet.pauses:
         subject = "everything" if pause.scope == "all" else f"{label(pause.scope)} {pause.name}"
-        until = "until it is resumed" if pause.until is None else f"until {pause.until:%Y-%m-%d %H:%M} UTC"
-        note = "" if pause.note is None else f": {pause.note}"
-        yield Check("pauses", Level.NOTE, f"{subject} is paused by {pause.paused_by} {until}{note}")
+        until = "it is resumed" if pause.until is None else f"{pause.until:%Y-%m-%d %H:%M} UTC"
+        finding = f"{subject} is paused by {pause.paused_by} until {until}"
+        if pause.note is not None:
+            finding += f": {pause.note}"
+        yield Check("pauses", Level.NOTE, finding)

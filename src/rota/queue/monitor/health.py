@@ -145,97 +145,122 @@ def _database(health: Health) -> Iterator[Check]:
         )
     elif health.in_recovery:
         yield Check(
-            about, Level.PROBLEM, f"PostgreSQL {health.version} is a standby and accepts no writes",
+            about,
+            Level.PROBLEM,
+            f"PostgreSQL {health.version} is a standby and accepts no writes",
             "Point ROTA_DSN at the primary, or add target_session_attrs=read-write to it.",
-        )  # fmt: skip
+        )
     elif health.read_only_by is not None:
         yield Check(
-            about, Level.PROBLEM,
+            about,
+            Level.PROBLEM,
             f"PostgreSQL {health.version} is read-only: default_transaction_read_only is on ({health.read_only_by})",
             "Turn it off there: ALTER ROLE or ALTER DATABASE … RESET default_transaction_read_only, or in ROTA_DSN.",
-        )  # fmt: skip
+        )
     else:
         yield Check(about, Level.OK, f"PostgreSQL {health.version}")
     if health.fsync != "on":
         yield Check(
-            about, Level.PROBLEM, "fsync is off: a crash of the machine can destroy the whole database",
+            about,
+            Level.PROBLEM,
+            "fsync is off: a crash of the machine can destroy the whole database",
             "Set fsync = on in postgresql.conf and restart the server.",
-        )  # fmt: skip
+        )
     if health.synchronous_commit == "off":
         yield Check(
-            about, Level.WARNING, "synchronous_commit is off: a crash loses jobs whose enqueue had committed",
+            about,
+            Level.WARNING,
+            "synchronous_commit is off: a crash loses jobs whose enqueue had committed",
             "Set synchronous_commit = on for this database or this user.",
-        )  # fmt: skip
+        )
     if health.autovacuum != "on":
         yield Check(
-            about, Level.PROBLEM, "autovacuum is off: dead rows accumulate, and claims get steadily slower",
+            about,
+            Level.PROBLEM,
+            "autovacuum is off: dead rows accumulate, and claims get steadily slower",
             "Set autovacuum = on in postgresql.conf and reload the server.",
-        )  # fmt: skip
+        )
 
 
 def _schema(health: Health) -> Iterator[Check]:
     if health.missing:
         yield Check(
-            "schema", Level.PROBLEM, f"lacks {', '.join(health.missing)}: workers of this version cannot start",
+            "schema",
+            Level.PROBLEM,
+            f"lacks {', '.join(health.missing)}: workers of this version cannot start",
             f"Run: {ROTA} migrate up",
-        )  # fmt: skip
+        )
     elif health.newer:
         yield Check("schema", Level.OK, f"newer than this program ({', '.join(health.newer)}), and supports it")
     else:
         yield Check("schema", Level.OK, "up to date")
     if health.hidden:
         yield Check(
-            "schema", Level.PROBLEM, f"row-level security hides rows of {', '.join(health.hidden)} from this user",
+            "schema",
+            Level.PROBLEM,
+            f"row-level security hides rows of {', '.join(health.hidden)} from this user",
             "Turn it off: ALTER TABLE … DISABLE ROW LEVEL SECURITY, or ALTER ROLE … BYPASSRLS. "
             "A worker has to see every job.",
-        )  # fmt: skip
+        )
 
 
 def _pooler(health: Health) -> Iterator[Check]:
     about = "pooler"
     if health.pooler == "none" and health.shares_sessions:
         yield Check(
-            about, Level.PROBLEM,
+            about,
+            Level.PROBLEM,
             "a pooler in transaction mode is in use, but ROTA_POOLER is not set: notifications and timeouts are lost",
             "Set ROTA_POOLER=transaction, or point ROTA_DSN directly at the database.",
-        )  # fmt: skip
+        )
     elif health.pooler == "transaction" and not health.shares_sessions:
         yield Check(
-            about, Level.NOTE, "ROTA_POOLER=transaction is set, but no pooler in transaction mode was detected",
+            about,
+            Level.NOTE,
+            "ROTA_POOLER=transaction is set, but no pooler in transaction mode was detected",
             "If there is none, unset it, so that jobs start at once instead of within poll_s.",
-        )  # fmt: skip
+        )
+    elif health.shares_sessions:
+        yield Check(about, Level.OK, "transaction mode, as configured")
     else:
-        yield Check(about, Level.OK, "transaction mode, as configured" if health.shares_sessions else "none detected")
+        yield Check(about, Level.OK, "none detected")
     lost = [name for name, wanted in TIMEOUTS.items() if getattr(health, name) != wanted]
     if lost and health.pooler == "none":
         shown = ", ".join(f"{name} is {getattr(health, name)}" for name in lost)
         yield Check(
-            about, Level.WARNING, f"Rota's session timeouts are not applied: {shown}",
+            about,
+            Level.WARNING,
+            f"Rota's session timeouts are not applied: {shown}",
             "A proxy drops startup parameters. If it is a pooler, set ROTA_POOLER=transaction.",
-        )  # fmt: skip
+        )
 
 
 def _clock(health: Health) -> Iterator[Check]:
-    skew_at_least_s = abs(health.ahead_s) - health.round_trip_s / 2
-    direction = "ahead of" if health.ahead_s > 0 else "behind"
-    if skew_at_least_s > SKEW_S:
-        yield Check(
-            "clock", Level.WARNING, f"the database's clock is {abs(health.ahead_s):.1f} s {direction} this machine's",
+    skew_s = abs(health.ahead_s)
+    uncertainty_s = health.round_trip_s / 2
+    if skew_s - uncertainty_s > SKEW_S:
+        direction = "ahead of" if health.ahead_s > 0 else "behind"
+        advice = (
             "Leases are not affected, but a run_after computed on this machine is off by that much. "
-            "Synchronize both clocks with NTP.",
-        )  # fmt: skip
+            "Synchronize both clocks with NTP."
+        )
+        yield Check(
+            "clock", Level.WARNING, f"the database's clock is {skew_s:.1f} s {direction} this machine's", advice
+        )
     else:
-        yield Check("clock", Level.OK, f"within {max(abs(health.ahead_s), health.round_trip_s / 2) * 1000:.0f} ms")
+        yield Check("clock", Level.OK, f"within {max(skew_s, uncertainty_s) * 1000:.0f} ms")
 
 
 def _connections(health: Health) -> Iterator[Check]:
     words = f"{health.connections} of {health.connections_max} in use"
     if health.connections >= CONNECTIONS_SHARE * health.connections_max:
         yield Check(
-            "connections", Level.WARNING, words,
+            "connections",
+            Level.WARNING,
+            words,
             "Raise max_connections, lower ROTA_JOB_POOL_SIZE, or use a connection pooler. "
             "A worker that cannot connect waits and retries.",
-        )  # fmt: skip
+        )
     else:
         yield Check("connections", Level.OK, words)
 
@@ -255,25 +280,28 @@ def _notifications(health: Health) -> Iterator[Check]:
 
 
 def _vacuum(health: Health) -> Iterator[Check]:
-    about, fine = "vacuum", True
+    findings = []
     for hold in health.holds:
-        found = _hold(hold)
-        if found is not None:
-            fine = False
-            yield found
+        finding = _hold(hold)
+        if finding is not None:
+            findings.append(finding)
     for table in health.tables:
         if table.dead >= max(DEAD_MIN, 2 * table.live):
-            fine = False
-            ago = "never" if table.vacuumed_ago_s is None else f"{table.vacuumed_ago_s / 60:.0f} min ago"
-            yield Check(
-                about, Level.WARNING,
-                f"{table.name} has {table.dead:,} dead and {table.live:,} live rows; last vacuumed {ago}",
-                "End whatever holds back vacuum (see above, or long transactions in other databases). "
-                f'Otherwise run: VACUUM "{health.schema}".{table.name}',
-            )  # fmt: skip
-    if fine:
+            findings.append(_dead_rows(table, health.schema))
+    yield from findings
+    if not findings:
         dead = sum(table.dead for table in health.tables)
-        yield Check(about, Level.OK, f"{dead:,} dead rows in total, and nothing holds back vacuum")
+        yield Check("vacuum", Level.OK, f"{dead:,} dead rows in total, and nothing holds back vacuum")
+
+
+def _dead_rows(table: TableHealth, schema: str) -> Check:
+    ago = "never" if table.vacuumed_ago_s is None else f"{table.vacuumed_ago_s / 60:.0f} min ago"
+    words = f"{table.name} has {table.dead:,} dead and {table.live:,} live rows; last vacuumed {ago}"
+    advice = (
+        "End whatever holds back vacuum (see above, or long transactions in other databases). "
+        f'Otherwise run: VACUUM "{schema}".{table.name}'
+    )
+    return Check("vacuum", Level.WARNING, words, advice)
 
 
 def _hold(hold: VacuumHold) -> Check | None:
@@ -283,10 +311,11 @@ def _hold(hold: VacuumHold) -> Check | None:
         if hold.age < SLOT_AGE:
             return None
         return Check(
-            "vacuum", Level.WARNING,
+            "vacuum",
+            Level.WARNING,
             f"replication slot {hold.name} ({hold.detail}) holds back {hold.age:,} transactions",
             f"Let its consumer catch up, or drop it: SELECT pg_drop_replication_slot('{hold.name}')",
-        )  # fmt: skip
+        )
     if since_s < HOLD_S:
         return None
     level = Level.PROBLEM if since_s >= HOLD_PROBLEM_S else Level.WARNING

@@ -60,15 +60,22 @@ class KeyBacklogs(Struct, frozen=True):
 
 def describe_change(limit: KeyLimit, changed: int) -> str:
     """Formats the outcome of a change to a key's limit."""
-    words = describe_limit(limit.concurrency, *((limit.rate.count, limit.rate.per_s) if limit.rate else (None, None)))
-    jobs = {0: "All jobs", 1: "1 job"}.get(changed, f"{changed:,} jobs")
-    return (
-        f"{jobs} of the key {limit.key} {'got' if changed else 'already had'} the limit of {words}. "
-        "Jobs that are enqueued later bring their own limit."
-    )
+    if limit.rate:
+        words = describe_limit(limit.concurrency, limit.rate.count, limit.rate.per_s)
+    else:
+        words = describe_limit(limit.concurrency, None, None)
+    if changed == 0:
+        outcome = f"All jobs of the key {limit.key} already had"
+    elif changed == 1:
+        outcome = f"1 job of the key {limit.key} got"
+    else:
+        outcome = f"{changed:,} jobs of the key {limit.key} got"
+    return f"{outcome} the limit of {words}. Jobs that are enqueued later bring their own limit."
 
 
 def limit_command(key: str, option: str) -> str:
     """Formats the command that changes a key's limit. A key such as `-100123` must not be read as an option."""
     quoted = shlex.quote(key)
-    return f"{ROTA} keys limit {option} -- {quoted}" if key.startswith("-") else f"{ROTA} keys limit {quoted} {option}"
+    if key.startswith("-"):
+        return f"{ROTA} keys limit {option} -- {quoted}"
+    return f"{ROTA} keys limit {quoted} {option}"

@@ -15,17 +15,17 @@ SHOWN_MAX: Final = 20
 def examine_machines(resting: Sequence[FailingMachine]) -> list[Check]:
     """Returns a warning for each machine and service."""
     checks = [_check(row) for row in resting[:SHOWN_MAX]]
-    if more := len(resting) - len(checks):
+    more = len(resting) - len(checks)
+    if more:
         checks.append(Check("machines", Level.WARNING, f"{more:,} more resting"))
     return checks
 
 
 def _check(row: FailingMachine) -> Check:
     kind = "exec server" if row.pool == "exec" else "runner"
-    tenant = "" if row.only_tenant is None else f" for the tenant {row.only_tenant}"
-    words = (
-        f"the {kind} {row.machine} is resting{tenant}, because {row.service} jobs failed on it and succeeded "
-        f"elsewhere. Last error: {row.last_error}"
-    )
+    words = f"the {kind} {row.machine} is resting"
+    if row.only_tenant is not None:
+        words += f" for the tenant {row.only_tenant}"
+    words += f", because {row.service} jobs failed on it and succeeded elsewhere. Last error: {row.last_error}"
     advice = f"It returns when a trial job succeeds, or with: {ROTA} resume --machine {shlex.quote(row.machine)}"
     return Check("machines", Level.WARNING, words, advice)

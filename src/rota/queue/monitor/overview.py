@@ -145,14 +145,23 @@ class Overview:
         `suspended` and `waiting_for_key`, unless they are 0.
         """
         return {
-            "jobs": [
-                {"kind": one.kind, "state": one.state.value, "count": one.count}
-                | {name.value: jobs for name, jobs in one.substates.items() if jobs and name is not Substate.SCHEDULED}
-                | ({} if one.as_of is None else {"as_of": one.as_of.astimezone(UTC).isoformat()})
-                for one in self.counts
-            ],
-            "failed": [
-                {**asdict(one), "id": str(one.id), "finished_at": one.finished_at.astimezone(UTC).isoformat()}
-                for one in self.failed
-            ],
+            "jobs": [_plain_count(count) for count in self.counts],
+            "failed": [_plain_failure(failure) for failure in self.failed],
         }
+
+
+def _plain_count(count: JobCount) -> dict[str, Any]:
+    values: dict[str, Any] = {"kind": count.kind, "state": count.state.value, "count": count.count}
+    for substate, jobs in count.substates.items():
+        if jobs and substate is not Substate.SCHEDULED:
+            values[substate.value] = jobs
+    if count.as_of is not None:
+        values["as_of"] = count.as_of.astimezone(UTC).isoformat()
+    return values
+
+
+def _plain_failure(failure: Failure) -> dict[str, Any]:
+    values = asdict(failure)
+    values["id"] = str(failure.id)
+    values["finished_at"] = failure.finished_at.astimezone(UTC).isoformat()
+    return values

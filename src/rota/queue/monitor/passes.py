@@ -29,7 +29,9 @@ def schedule_in_words(stored: str) -> str:
 
 def next_run_at(row: PeriodicRow) -> datetime:
     """Returns when the open run may start, or the due time if no run is open or the run waits without a timeout."""
-    return row.due_at if row.open_run_after is None or row.open_run_after == NEVER else row.open_run_after
+    if row.open_run_after is None or row.open_run_after == NEVER:
+        return row.due_at
+    return row.open_run_after
 
 
 def remarks_on(row: PeriodicRow, *, orphan: bool) -> list[str]:
@@ -47,11 +49,18 @@ def remarks_on(row: PeriodicRow, *, orphan: bool) -> list[str]:
 
 
 def _interval_in_words(seconds: float) -> str:
-    parts = []
+    """Formats an interval to follow "Every": `hour`, `15 minutes`, `1 day 2 hours`."""
+    amounts = {}
     for size, unit in _UNITS:
-        number, seconds = divmod(seconds, size)
-        parts.append((number, unit))
-    parts = [(number, unit) for number, unit in (*parts, (round(seconds, 6), "second")) if number]
-    if len(parts) == 1 and parts[0][0] == 1:
-        return parts[0][1]
-    return " ".join(f"{number:g} {unit}{'' if number == 1 else 's'}" for number, unit in parts)
+        amounts[unit], seconds = divmod(seconds, size)
+    amounts["second"] = round(seconds, 6)
+
+    parts = []
+    for unit, number in amounts.items():
+        if number == 1:
+            parts.append(f"1 {unit}")
+        elif number:
+            parts.append(f"{number:g} {unit}s")
+    if len(parts) == 1 and 1 in amounts.values():
+        return parts[0].removeprefix("1 ")
+    return " ".join(parts)

@@ -41,7 +41,8 @@ class QueueSummary:
     @property
     def oldest_wait_s(self) -> float | None:
         """The longer of the two waits."""
-        return max(self.oldest_due_s or 0, self.oldest_key_wait_s or 0) or None
+        longest_s = max(self.oldest_due_s or 0, self.oldest_key_wait_s or 0)
+        return longest_s or None
 
     @property
     def lacks_worker(self) -> bool:

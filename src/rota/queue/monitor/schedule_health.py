@@ -39,8 +39,9 @@ class TroubledSchedules:
 
     def check(self) -> Check:
         """Returns the finding."""
-        level, words = _CAUSES[self.cause]
-        advice = _advice(self.cause)
-        more = f" (and {self.count - 1:,} more)" if self.count > 1 else ""
-        finding = words.format(kind=self.kind, error=self.error)
-        return Check("schedules", level, f"the schedule {label_of(self.tenant, self.name)}{more} {finding}", advice)
+        level, template = _CAUSES[self.cause]
+        subject = f"the schedule {label_of(self.tenant, self.name)}"
+        if self.count > 1:
+            subject += f" (and {self.count - 1:,} more)"
+        finding = template.format(kind=self.kind, error=self.error)
+        return Check("schedules", level, f"{subject} {finding}", _advice(self.cause))

@@ -62,30 +62,23 @@ class PayloadMatch:
         """
         if len(text) > MATCH_CHARS_MAX:
             raise SettingsError(f"A {what} filter has at most {MATCH_CHARS_MAX:,} characters.")
-        invalid = SettingsError(f"Invalid {what} filter {text!r}: write FIELD=VALUE, such as order.id=42.")
-        rest, path = text.lstrip("\N{BYTE ORDER MARK}").strip().removeprefix("$."), list[str]()
+        condition = text.lstrip("\N{BYTE ORDER MARK}").strip().removeprefix("$.")
         try:
-            while not (path and rest.startswith("=")):
-                key = _KEY.match(rest.removeprefix(".") if path else rest)
-                if key is None or not key[0].strip():
-                    raise invalid
-                path.append(json.loads(key["quoted"]) if key["quoted"] else key["index"] or key["bare"].strip())
-                rest = key.string[key.end() :]
-            value = rest.removeprefix("=").removeprefix("=").strip()
-            if string := re.fullmatch(_QUOTED, value) is not None:
-                value = json.loads(value)
-            elif string := re.fullmatch(r"'[^']*'", value) is not None:
-                value = value[1:-1]
+            path, rest = _parse_path(condition)
+            value, is_quoted = _parse_value(rest)
             for part in (*path, value):
                 check_text("it", part)
-        except (json.JSONDecodeError, PayloadError):
-            raise invalid from None
-        return cls(tuple(path), value, string)
+        except (ValueError, PayloadError):
+            raise SettingsError(f"Invalid {what} filter {text!r}: write FIELD=VALUE, such as order.id=42.") from None
+        return cls(path, value, string=is_quoted)
 
     def __str__(self) -> str:
-        path = ".".join(key if re.fullmatch(r"[\w-]+", key) else _quote(key) for key in self.path)
+        path = ".".join(_format_key(key) for key in self.path)
         value = _quote(self.value) if self.string else self.value
-        return f"{path} = {value}" if value.startswith("=") else f"{path}={value}"
+        if value.startswith("="):
+            # Without the space, it would be read as `==`.
+            return f"{path} = {value}"
+        return f"{path}={value}"
 
     @property
     def as_text(self) -> str | None:
@@ -97,7 +90,48 @@ class PayloadMatch:
         """The JSON value that the field may equal, so that 1.0 matches 1."""
         if self.string:
             return _quote(self.value)
-        return self.value.lower() if _SCALAR.fullmatch(self.value.lower()) else None
+        scalar = self.value.lower()
+        return scalar if _SCALAR.fullmatch(scalar) else None
+
+
+def _parse_path(text: str) -> tuple[Path, str]:
+    """Reads the keys before the equals sign, and returns them with the text after it.
+
+    Raises:
+        ValueError: A key or the equals sign is missing, or a quoted key is not valid JSON.
+    """
+    path = []
+    while True:
+        key = _KEY.match(text)
+        if key is None or not key[0].strip():
+            raise ValueError("a key is missing")
+        if key["quoted"]:
+            path.append(json.loads(key["quoted"]))
+        elif key["index"]:
+            path.append(key["index"])
+        else:
+            path.append(key["bare"].strip())
+        text = text[key.end() :]
+        if text.startswith("="):
+            # `==` means the same as `=`.
+            return tuple(path), text[1:].removeprefix("=")
+        text = text.removeprefix(".")
+
+
+def _parse_value(text: str) -> tuple[str, bool]:
+    """Returns a value without its quotes, and whether it had any."""
+    value = text.strip()
+    if re.fullmatch(_QUOTED, value):
+        return json.loads(value), True
+    if re.fullmatch(r"'[^']*'", value):
+        return value[1:-1], True
+    return value, False
+
+
+def _format_key(key: str) -> str:
+    if re.fullmatch(r"[\w-]+", key):
+        return key
+    return _quote(key)
 
 
 def _quote(text: str) -> str:
@@ -178,10 +212,13 @@ class SearchFilter:
         for what, matches in (("payload", self.payload), ("metadata", self.metadata)):
             if len(matches) > PAYLOAD_MATCHES_MAX:
                 raise SettingsError(f"A search compares at most {PAYLOAD_MATCHES_MAX} {what} fields.")
-        texts = [("tenant", self.tenant), ("fingerprint", self.fingerprint), ("worker", self.worker)]
-        texts += [("queue", queue) for queue in self.queues]
-        for name, text in (*texts, *(("task", kind) for kind in self.kinds)):
-            check_text(name, text)
+        check_text("tenant", self.tenant)
+        check_text("fingerprint", self.fingerprint)
+        check_text("worker", self.worker)
+        for queue in self.queues:
+            check_text("queue", queue)
+        for kind in self.kinds:
+            check_text("task", kind)
 
     def with_ages(
         self, now: datetime, *, older_s: float | None = None, newer_s: float | None = None, since_s: float | None = None
@@ -197,8 +234,10 @@ class SearchFilter:
     @classmethod
     def from_plain(cls, values: dict[str, Any]) -> Self:
         """Restores a filter from the result of `plain`."""
-        if unknown := [name for name in values.keys() - cls.__dataclass_fields__ if values[name] not in (None, [])]:
-            raise SettingsError(f"This release cannot filter by {unknown[0]}. Repeat the action after the upgrade.")
+        unknown_names = values.keys() - cls.__dataclass_fields__
+        for name in unknown_names:
+            if values[name] not in (None, []):
+                raise SettingsError(f"This release cannot filter by {name}. Repeat the action after the upgrade.")
         return msgspec.convert(values, cls)
 
     @property
@@ -214,21 +253,25 @@ class SearchFilter:
     @property
     def indexed(self) -> bool:
         """Whether the indexes alone decide which jobs match."""
-        times = (self.since, self.until, self.ended_since, self.ended_until, self.as_of)
-        is_named = self.fingerprint is not None or self.worker is not None or self.ids is not None
-        return not (any(times) or self.payload or self.any_of_paths or self.metadata or self.queues or is_named)
+        by_time = any((self.since, self.until, self.ended_since, self.ended_until, self.as_of))
+        by_content = any((self.payload, self.any_of_paths, self.metadata, self.queues))
+        by_name = self.fingerprint is not None or self.worker is not None or self.ids is not None
+        return not (by_time or by_content or by_name)
 
     @property
     def payload_comparisons(self) -> list[Comparison]:
         """The conditions of `payload`, with the paths that each kind needs."""
         if not self.arguments:
             return [Comparison(match, (match.path,)) for match in self.payload]
-        paths = {(kind, one.path): one.paths for one in self.arguments for kind in one.kinds}
-        return [
-            Comparison(match, paths.get((kind, match.path), (match.path,)), kind)
-            for kind in self.kinds
-            for match in self.payload
-        ]
+        stored_at = {}
+        for argument in self.arguments:
+            for kind in argument.kinds:
+                stored_at[kind, argument.path] = argument.paths
+        comparisons = []
+        for kind, match in product(self.kinds, self.payload):
+            paths = stored_at.get((kind, match.path), (match.path,))
+            comparisons.append(Comparison(match, paths, kind))
+        return comparisons
 
     @property
     def metadata_comparisons(self) -> list[Comparison]:
@@ -238,21 +281,28 @@ class SearchFilter:
     @property
     def metadata_objects(self) -> list[str]:
         """JSON objects of which a matching job's metadata contains at least one. It is empty if none are known."""
-        # A longer path may lead through an array, and a text may stand for a whole object.
-        scalars = [one for one in self.metadata if len(one.path) == 1 and not one.value.startswith(("{", "["))]
-        members = [
-            [f"{_quote(one.path[0])}:{value}" for value in {_quote(one.value), one.as_json} if value] for one in scalars
-        ]
-        return ["{" + ",".join(choice) + "}" for choice in product(*members) if choice]
+        spellings = []
+        for match in self.metadata:
+            # A longer path may lead through an array, and a text may stand for a whole object.
+            if len(match.path) != 1 or match.value.startswith(("{", "[")):
+                continue
+            key = _quote(match.path[0])
+            values = {_quote(match.value), match.as_json}  # `id=42` matches both "42" and 42.
+            spellings.append([f"{key}:{value}" for value in values if value])
+        if not spellings:
+            return []
+        return ["{" + ",".join(members) + "}" for members in product(*spellings)]
 
     @property
     def id_range(self) -> tuple[JobId, JobId]:
         """The lowest id that a matching job can have, and an id above the highest, if ids follow the time."""
-        latest = min(filter(None, (self.until, self.ended_until, self.as_of)), default=None)
-        return (
-            LOWEST_ID if self.since is None else _id_at(self.since, -ID_TOLERANCE_S),
-            HIGHEST_ID if latest is None else _id_at(latest, ID_TOLERANCE_S),
-        )
+        lowest, above = ALL_IDS
+        if self.since is not None:
+            lowest = _id_at(self.since, -ID_TOLERANCE_S)
+        upper_bounds = [time for time in (self.until, self.ended_until, self.as_of) if time is not None]
+        if upper_bounds:
+            above = _id_at(min(upper_bounds), ID_TOLERANCE_S)
+        return lowest, above
 
 
 @dataclass(frozen=True, slots=True)

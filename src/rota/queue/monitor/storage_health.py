@@ -56,17 +56,18 @@ class IndexHealth:
 def examine_sequences(sequences: Sequence[SequenceHealth]) -> Iterator[Check]:
     """Reports the sequences that are behind their tables. The advice never moves a sequence back."""
     checked = [one for one in sequences if one.lags is not None]
-    if lagging := [one for one in checked if one.lags]:
+    lagging = [one for one in checked if one.lags]
+    if lagging:
         statements = " ".join(
             f"SELECT setval('{one.name}', greatest({one.highest}, nextval('{one.name}'))) FROM {one.table};"  # noqa: S608
             for one in lagging
         )
-        yield Check(
-            "sequences", Level.NOTE,
+        names = ", ".join(one.name for one in lagging)
+        words = (
             "these sequences lag behind their tables, as after logical replication, so inserts can fail and counts "
-            f"can be wrong: {', '.join(one.name for one in lagging)}",
-            f"As the schema's owner, run: {statements}",
-        )  # fmt: skip
+            f"can be wrong: {names}"
+        )
+        yield Check("sequences", Level.NOTE, words, f"As the schema's owner, run: {statements}")
     if len(checked) < len(sequences):
         yield Check(
             "sequences", Level.OK, f"{len(checked)} of {len(sequences)} checked; the schema's owner can check all"
@@ -77,19 +78,24 @@ def examine_sequences(sequences: Sequence[SequenceHealth]) -> Iterator[Check]:
 
 def examine_indexes(indexes: Sequence[IndexHealth]) -> Iterator[Check]:
     """Reports bloated indexes, and the copies that an interrupted rebuild has left."""
-    if abandoned := [one.name for one in indexes if one.abandoned]:
+    abandoned = [one.name for one in indexes if one.abandoned]
+    if abandoned:
         statements = " ".join(f"DROP INDEX CONCURRENTLY {name};" for name in abandoned)
         yield Check(
-            "indexes", Level.NOTE, "an interrupted REINDEX has left invalid indexes, which can slow down writes",
+            "indexes",
+            Level.NOTE,
+            "an interrupted REINDEX has left invalid indexes, which can slow down writes",
             f"As the schema's owner, outside a transaction, run: {statements}",
-        )  # fmt: skip
+        )
     bloated = [one for one in indexes if one.bloated]
-    if (size_bytes := sum(one.size_bytes for one in bloated)) >= BLOAT_BYTES_MIN:
+    size_bytes = sum(one.size_bytes for one in bloated)
+    if size_bytes >= BLOAT_BYTES_MIN:
         statements = " ".join(f"REINDEX INDEX CONCURRENTLY {one.name};" for one in bloated)
         yield Check(
-            "indexes", Level.NOTE,
+            "indexes",
+            Level.NOTE,
             f"{size_bytes / 1e6:,.0f} MB of indexes are mostly empty, as after a spike of jobs",
             f"Workers may keep running. As the schema's owner, outside a transaction, run: {statements}",
-        )  # fmt: skip
+        )
     elif not abandoned:
         yield Check("indexes", Level.OK, "no bloat found")

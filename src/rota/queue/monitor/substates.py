@@ -22,11 +22,27 @@ class Substate(StrEnum):
 def split_states(named: Iterable[State | Substate]) -> tuple[tuple[State, ...], tuple[Substate, ...]]:
     """Returns the `states` and `substates` of a filter for the jobs that are in any of these."""
     named = tuple(dict.fromkeys(named))
-    states = dict.fromkeys(one if isinstance(one, State) else State.QUEUED for one in named)
-    return tuple(states), () if State.QUEUED in named else tuple(one for one in named if isinstance(one, Substate))
+    states = []
+    substates = []
+    for one in named:
+        if isinstance(one, State):
+            states.append(one)
+        else:
+            states.append(State.QUEUED)
+            substates.append(one)
+    if State.QUEUED in named:
+        # All queued jobs match, whatever their substate.
+        substates = []
+    return tuple(dict.fromkeys(states)), tuple(substates)
 
 
 def join_states(states: Iterable[State], substates: Iterable[Substate]) -> tuple[State | Substate, ...]:
     """The inverse of `split_states`."""
-    queued = tuple(substates) or (State.QUEUED,)
-    return tuple(one for state in states for one in (queued if state is State.QUEUED else (state,)))
+    substates = tuple(substates)
+    named: list[State | Substate] = []
+    for state in states:
+        if state is State.QUEUED and substates:
+            named += substates
+        else:
+            named.append(state)
+    return tuple(named)

@@ -40,11 +40,17 @@ class ServerSummary:
     def plain(self) -> dict[str, Any]:
         """Returns the row as JSON values."""
         return {
-            "holder": self.holder, "role": self.role, "kinds": dict(self.kinds), "running": dict(self.running),
-            "draining": self.draining, "seen_ago_s": self.seen_ago_s, "capacity": self.capacity,
-            "concurrency": self.facts.concurrency or None, "concurrency_used": self.concurrency_used,
+            "holder": self.holder,
+            "role": self.role,
+            "kinds": dict(self.kinds),
+            "running": dict(self.running),
+            "draining": self.draining,
+            "seen_ago_s": self.seen_ago_s,
+            "capacity": self.capacity,
+            "concurrency": self.facts.concurrency or None,
+            "concurrency_used": self.concurrency_used,
             "concurrency_kinds": list(self.facts.concurrency_kinds),
-        }  # fmt: skip
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,41 +120,49 @@ class Summary:
 
     def plain(self) -> dict[str, Any]:
         """Returns the summary as JSON values. Rates are per minute."""
-        return {
-            "running": self.running, "due": self.due, "kinds": [asdict(row) for row in self.kinds],
-            "servers": [row.plain() for row in self.servers], "queues": [asdict(row) for row in self.queues],
-            **({} if self.as_of is None else {"as_of": self.as_of.isoformat()}),
-            **({"waiting_for": asdict(self.waits)} if self.waits.jobs else {}),
-        }  # fmt: skip
+        values: dict[str, Any] = {
+            "running": self.running,
+            "due": self.due,
+            "kinds": [asdict(row) for row in self.kinds],
+            "servers": [row.plain() for row in self.servers],
+            "queues": [asdict(row) for row in self.queues],
+        }
+        if self.as_of is not None:
+            values["as_of"] = self.as_of.isoformat()
+        if self.waits.jobs:
+            values["waiting_for"] = asdict(self.waits)
+        return values
 
 
 def summarize(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequence[ServerSummary]) -> Summary:
     """Combines the job counts, the recently ended jobs and the live workers into one summary."""
     kinds = {entry.kind for entry in counts} | {entry.kind for entry in ended}
-    kinds |= {kind for server in servers for kind in server.kinds}
+    for server in servers:
+        kinds.update(server.kinds)
     open_counts = {(entry.kind, entry.state): entry for entry in counts}
     ended_counts = {(entry.kind, entry.state): entry.count for entry in ended}
     reachable = [server.facts.reachable(server.kinds) for server in servers if not server.draining]
     rows = []
     for kind in kinds:
-        queued, leased = open_counts.get((kind, State.QUEUED)), open_counts.get((kind, State.LEASED))
+        queued = open_counts.get((kind, State.QUEUED), JobCount(kind, State.QUEUED, 0))
+        leased = open_counts.get((kind, State.LEASED), JobCount(kind, State.LEASED, 0))
         limits = [worker[kind] for worker in reachable if kind in worker]
         rows.append(
             KindSummary(
                 kind,
-                running=leased.count if leased else 0,
-                overdue=leased.overdue if leased else 0,
+                running=leased.count,
+                overdue=leased.overdue,
                 room=sum(limits),
-                due=queued.due if queued else 0,
-                later=queued.count - queued.due if queued else 0,
-                oldest_due_s=queued.oldest_due_s if queued else None,
+                due=queued.due,
+                later=queued.count - queued.due,
+                oldest_due_s=queued.oldest_due_s,
                 done=ended_counts.get((kind, State.DONE), 0),
                 failed=ended_counts.get((kind, State.FAILED), 0),
                 taken=bool(limits),
-                retrying=queued.retrying if queued else 0,
-                suspended=queued.suspended if queued else 0,
-                waiting_for_key=queued.waiting_for_key if queued else 0,
-                prefetched=leased.prefetched if leased else 0,
+                retrying=queued.retrying,
+                suspended=queued.suspended,
+                waiting_for_key=queued.waiting_for_key,
+                prefetched=leased.prefetched,
             )
         )
     rows.sort(key=lambda row: (-row.due, -row.retrying, -row.running, -row.done, row.kind))

@@ -1,7 +1,7 @@
 """The checks of `rota doctor` for jobs that could wait for ever. `io/waits.py` reads their facts."""
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -82,11 +82,9 @@ class WaitHealth:
 
 def examine_waits(health: WaitHealth) -> list[Check]:
     """Checks the waiting jobs. Without any, there is nothing to report."""
-    checks = [
-        check
-        for found in (_missed(health), _cycles(health), _unserved(health), _strays(health), _endless(health))
-        for check in _first(list(found))
-    ]
+    checks: list[Check] = []
+    for examine in (_missed, _cycles, _unserved, _strays, _endless):
+        checks += _most_important(examine(health))
     if health.stopped_after is not None:
         checks.append(Check(ABOUT, Level.NOTE, f"only the oldest {health.stopped_after:,} waiting jobs were checked"))
     if health.jobs and not checks:
@@ -97,13 +95,16 @@ def examine_waits(health: WaitHealth) -> list[Check]:
 def missing_grant(schema: str) -> Check:
     """Returns the finding for a role that may not read the tables of steps."""
     return Check(
-        ABOUT, Level.NOTE, "this role cannot read the steps of jobs, so waiting jobs were not checked",
+        ABOUT,
+        Level.NOTE,
+        "this role cannot read the steps of jobs, so waiting jobs were not checked",
         f"Run: GRANT SELECT ON {schema}.steps, {schema}.dependencies TO this role",
-    )  # fmt: skip
+    )
 
 
-def _first(checks: list[Check]) -> list[Check]:
-    checks.sort(key=lambda check: check.level is Level.NOTE)
+def _most_important(findings: Iterable[Check]) -> list[Check]:
+    """Returns up to `FINDINGS_MAX` findings with the notes last, and one that counts the others."""
+    checks = sorted(findings, key=lambda check: check.level is Level.NOTE)
     if len(checks) <= FINDINGS_MAX:
         return checks
     more = Check(ABOUT, checks[FINDINGS_MAX].level, f"and {len(checks) - FINDINGS_MAX:,} more such findings")
@@ -111,37 +112,44 @@ def _first(checks: list[Check]) -> list[Check]:
 
 
 def _are(count: int, kind: str | None = None) -> str:
+    """Formats the start of a finding: `1 job is`, `3 jobs of task mail are`."""
     of_kind = "" if kind is None else f" of task {kind}"
-    return f"1 job{of_kind} is" if count == 1 else f"{count:,} jobs{of_kind} are"
+    if count == 1:
+        return f"1 job{of_kind} is"
+    return f"{count:,} jobs{of_kind} are"
 
 
 def _missed(health: WaitHealth) -> Iterator[Check]:
-    if ids := health.missed[:FINDINGS_MAX]:
-        yield Check(
-            ABOUT, Level.PROBLEM, f"{_are(health.missed_count)} still waiting for an event that has happened",
-            Advice(f"Run: {ROTA} jobs retry {' '.join(map(str, ids))}", Remedy("run_now", ids=ids)),
-        )  # fmt: skip
+    if health.missed:
+        ids = health.missed[:FINDINGS_MAX]
+        named = " ".join(map(str, ids))
+        words = f"{_are(health.missed_count)} still waiting for an event that has happened"
+        yield Check(ABOUT, Level.PROBLEM, words, Advice(f"Run: {ROTA} jobs retry {named}", Remedy("run_now", ids=ids)))
     if health.uncopied:
         yield Check(
-            ABOUT, Level.PROBLEM, f"{_are(health.uncopied)} still waiting for jobs that have ended",
+            ABOUT,
+            Level.PROBLEM,
+            f"{_are(health.uncopied)} still waiting for jobs that have ended",
             f"Check that the triggers of Rota's tables are enabled. Then run, as their owner: {health.repair}",
-        )  # fmt: skip
+        )
 
 
 def _cycles(health: WaitHealth) -> Iterator[Check]:
     for cycle in health.cycles:
-        words = "; ".join([f"jobs wait for each other, and {cycle.outlook}: {describe_cycle(cycle.jobs)}", *cycle.keys])
-        yield Check(ABOUT, Level.NOTE if cycle.may_end else Level.PROBLEM, words, cycle.advice)
+        level = Level.NOTE if cycle.may_end else Level.PROBLEM
+        finding = f"jobs wait for each other, and {cycle.outlook}: {describe_cycle(cycle.jobs)}"
+        yield Check(ABOUT, level, "; ".join([finding, *cycle.keys]), cycle.advice)
 
 
 def _unserved(health: WaitHealth) -> Iterator[Check]:
     for one in health.unserved:
         yield Check(
-            ABOUT, Level.WARNING,
+            ABOUT,
+            Level.WARNING,
             f"{_are(one.jobs, one.kind)} holding up other jobs, such as {one.waiter_id}, and no live worker runs "
             "that task",
             f"Start a worker for {one.kind}, or check the name in the spawn or enqueue call.",
-        )  # fmt: skip
+        )
 
 
 def _strays(health: WaitHealth) -> Iterator[Check]:
@@ -149,26 +157,37 @@ def _strays(health: WaitHealth) -> Iterator[Check]:
         words = f"{_are(one.jobs, one.kind)} waiting for signal {one.awaited}, but got {one.sent}"
         send = f"{ROTA} jobs signal {one.job_id} {shlex.quote(one.awaited)}"
         if similar_name(one.awaited, [one.sent]):
-            level, note, case = Level.WARNING, "Correct the name in the sender.", "For the oldest job"
+            level = Level.WARNING
+            note = "Correct the name in the sender."
+            text = f"{note} For the oldest job, run: {send}"
         else:
-            level, note, case = Level.NOTE, "A later wait may receive it.", "If the name is wrong"
-        yield Check(ABOUT, level, words, Advice(f"{note} {case}, run: {send}", Remedy("job", id=one.job_id), note=note))
+            level = Level.NOTE
+            note = "A later wait may receive it."
+            text = f"{note} If the name is wrong, run: {send}"
+        yield Check(ABOUT, level, words, Advice(text, Remedy("job", id=one.job_id), note=note))
 
 
 def _endless(health: WaitHealth) -> Iterator[Check]:
-    for one in health.endless:
-        level = Level.WARNING if one.waited_s >= OLD_S else Level.NOTE
-        oldest = f"{one.job_id} has waited {duration(one.waited_s)}"
-        remedies = Remedy("job", id=one.job_id), Remedy("cancel", ids=[one.job_id])
-        if one.is_sleep:
-            words = f"{_are(one.jobs, one.kind)} sleeping without an end; {oldest} in step {one.name}"
-            yield Check(ABOUT, level, words, Advice(f"To end it, run: {ROTA} jobs cancel {one.job_id}", *remedies))
-            continue
-        what, command, value = ("message", "send", " VALUE") if one.is_message else ("signal", "signal", "")
-        send = f"{ROTA} jobs {command} {one.job_id} {shlex.quote(one.name)}{value}"
-        otherwise = "or cancel the job. timeout_s limits a wait."
-        yield Check(
-            ABOUT, level,
-            f"{_are(one.jobs, one.kind)} waiting for a {what} without a timeout; {oldest} for {one.name}",
-            Advice(f"Send it with {send}, {otherwise}", *remedies, note=f"Send it from the job's page, {otherwise}"),
-        )  # fmt: skip
+    for waits in health.endless:
+        yield _endless_check(waits)
+
+
+def _endless_check(waits: EndlessWaits) -> Check:
+    level = Level.WARNING if waits.waited_s >= OLD_S else Level.NOTE
+    jobs_are = _are(waits.jobs, waits.kind)
+    oldest = f"{waits.job_id} has waited {duration(waits.waited_s)}"
+    remedies = [Remedy("job", id=waits.job_id), Remedy("cancel", ids=[waits.job_id])]
+    if waits.is_sleep:
+        words = f"{jobs_are} sleeping without an end; {oldest} in step {waits.name}"
+        return Check(ABOUT, level, words, Advice(f"To end it, run: {ROTA} jobs cancel {waits.job_id}", *remedies))
+
+    if waits.is_message:
+        event = "message"
+        send = f"{ROTA} jobs send {waits.job_id} {shlex.quote(waits.name)} VALUE"
+    else:
+        event = "signal"
+        send = f"{ROTA} jobs signal {waits.job_id} {shlex.quote(waits.name)}"
+    words = f"{jobs_are} waiting for a {event} without a timeout; {oldest} for {waits.name}"
+    otherwise = "or cancel the job. timeout_s limits a wait."
+    advice = Advice(f"Send it with {send}, {otherwise}", *remedies, note=f"Send it from the job's page, {otherwise}")
+    return Check(ABOUT, level, words, advice)

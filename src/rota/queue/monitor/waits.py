@@ -102,31 +102,43 @@ def describe_waits(waits: Sequence[Waiting], now: datetime) -> str:
     """Formats what a job waits for, to follow "waiting for": `signal approval (times out in 2 h) and 1 more`."""
     if not waits:
         return "a signal or another job"
-    more = f" and {len(waits) - 1:,} more" if len(waits) > 1 else ""
-    return describe_wait(waits[0], now) + more
+    words = describe_wait(waits[0], now)
+    if len(waits) > 1:
+        words += f" and {len(waits) - 1:,} more"
+    return words
 
 
 def describe_wait(wait: Waiting, now: datetime) -> str:
     """Formats one event, to follow "waiting for"."""
     if wait.name is None and not wait.jobs:
         return _UNNAMED[wait.type]
-    left = None if wait.due_at is None else duration(max(0.0, (wait.due_at - now).total_seconds()))
     match wait.type:
         case WaitType.SIGNAL | WaitType.MESSAGE:
-            return f"{wait.type} {wait.name}" + (f" (times out in {left})" if left else "")
+            return f"{wait.type} {wait.name}" + _time_left("times out in", wait, now)
         case WaitType.SLEEP:
-            return f"the end of sleep {wait.name}" + (f" (in {left})" if left else "")
+            return f"the end of sleep {wait.name}" + _time_left("in", wait, now)
         case WaitType.RETRY:
-            return f"the next try of step {wait.name}" + (f" (in {left})" if left else "")
+            return f"the next try of step {wait.name}" + _time_left("in", wait, now)
         case WaitType.JOIN:
-            return f"{_share(wait, 'job')} of join {wait.name}"
+            return f"{_open_jobs(wait, 'job')} of join {wait.name}"
         case WaitType.AFTER:
-            return _share(wait, "earlier job")
+            return _open_jobs(wait, "earlier job")
 
 
-def _share(wait: Waiting, noun: str) -> str:
-    whole = f"{wait.jobs:,} {noun}" + ("" if wait.jobs == 1 else "s")
-    return whole if wait.jobs_open == wait.jobs else f"{wait.jobs_open:,} of {whole}"
+def _time_left(prefix: str, wait: Waiting, now: datetime) -> str:
+    """Formats the time until a wait ends as ` (in 5 s)`, or returns "" if it has no end."""
+    if wait.due_at is None:
+        return ""
+    left_s = max(0.0, (wait.due_at - now).total_seconds())
+    return f" ({prefix} {duration(left_s)})"
+
+
+def _open_jobs(wait: Waiting, noun: str) -> str:
+    """Formats how many of the awaited jobs are open: `3 jobs` if all are, and otherwise `1 of 3 jobs`."""
+    all_jobs = f"1 {noun}" if wait.jobs == 1 else f"{wait.jobs:,} {noun}s"
+    if wait.jobs_open == wait.jobs:
+        return all_jobs
+    return f"{wait.jobs_open:,} of {all_jobs}"
 
 
 def similar_name(name: str, others: Iterable[str]) -> str | None:

@@ -32,8 +32,10 @@ class TroubledTarget:
     def words(self) -> str:
         """The finding, as one clause."""
         subject = f"the webhook target {self.host}"
+        if not self.enabled and self.held:
+            return f"{subject} is turned off, with {_deliveries(self.held, 'held')}"
         if not self.enabled:
-            return f"{subject} is turned off" + (f", with {_deliveries(self.held, 'held')}" if self.held else "")
+            return f"{subject} is turned off"
         if self.backoff_until is not None and self.pending:
             return f"{subject} is backing off, with {_deliveries(self.pending, 'pending')}"
         return f"{subject} has {_deliveries(self.held, 'held')}"
@@ -50,7 +52,8 @@ class TroubledTargets:
 def examine_webhooks(troubled: TroubledTargets) -> list[Check]:
     """Returns a warning for each target."""
     checks = [Check("webhooks", Level.WARNING, target.words, _advice(target)) for target in troubled.targets]
-    if more := troubled.total - len(troubled.targets):
+    more = troubled.total - len(troubled.targets)
+    if more:
         words = "1 more webhook target needs" if more == 1 else f"{more:,} more webhook targets need"
         checks.append(Check("webhooks", Level.WARNING, f"{words} attention", f"List them with: {ROTA} webhooks list"))
     return checks
@@ -58,12 +61,18 @@ def examine_webhooks(troubled: TroubledTargets) -> list[Check]:
 
 def _advice(target: TroubledTarget) -> str:
     if not target.enabled:
-        reason = f"{target.disabled_reason.rstrip('.')}. " if target.disabled_reason else ""
-        return f"{reason}Remove it, or run: {ROTA} webhooks enable {target.id} && {ROTA} webhooks replay {target.id}"
+        advice = f"Remove it, or run: {ROTA} webhooks enable {target.id} && {ROTA} webhooks replay {target.id}"
+        if target.disabled_reason:
+            return f"{target.disabled_reason.rstrip('.')}. {advice}"
+        return advice
     if target.backoff_until is not None and target.pending:
         return f"They are sent once it accepts one. For its responses, run: {ROTA} webhooks log {target.id}"
     return f"To send them, run: {ROTA} webhooks replay {target.id} --state held"
 
 
 def _deliveries(count: int, state: str) -> str:
-    return f"{count:,}{' or more' if count >= COUNT_MAX else ''} {state} {'delivery' if count == 1 else 'deliveries'}"
+    if count == 1:
+        return f"1 {state} delivery"
+    if count >= COUNT_MAX:
+        return f"{count:,} or more {state} deliveries"
+    return f"{count:,} {state} deliveries"

@@ -73,7 +73,8 @@ class WorkerStats(Struct):
         """Counts a stalled job. It was `stopped`, `killed` with its child process, or `fenced` with its worker."""
         _count(self.lease_kills, kind)
         _count(self.stall_kills, how)
-        self.fenced += how == "fenced"
+        if how == "fenced":
+            self.fenced += 1
 
     def ended(self) -> None:
         """Resets the gauges, because the process has exited. Counters keep their values."""
@@ -95,7 +96,9 @@ def zeros(kinds: Iterable[str], *, exec_calls: bool) -> WorkerStats:
         kinds: The declared kinds.
         exec_calls: Whether the program uses exec servers.
     """
-    stats = WorkerStats(exec=ExecStats() if exec_calls else None)
+    stats = WorkerStats()
+    if exec_calls:
+        stats.exec = ExecStats()
     for kind in kinds:
         _count(stats.failures, kind, 0)
         _count(stats.timeouts, kind, 0)
@@ -109,18 +112,13 @@ def add_up(snapshots: Iterable[WorkerStats]) -> WorkerStats:
     """Combines the statistics of several processes: counters are summed, and the worst event loop lag is kept."""
     total = WorkerStats()
     for snapshot in snapshots:
-        for sums, counts in (
-            (total.failures, snapshot.failures),
-            (total.timeouts, snapshot.timeouts),
-            (total.lease_kills, snapshot.lease_kills),
-            (total.stall_kills, snapshot.stall_kills),
-            (total.lease_lost, snapshot.lease_lost),
-        ):
-            for name, count in counts.items():
-                _count(sums, name, count)
-        for own, other in ((total.wait, snapshot.wait), (total.run, snapshot.run)):
-            for kind, histogram in other.items():
-                _histogram(own, kind, histogram.bounds).add(histogram)
+        _add_counts(total.failures, snapshot.failures)
+        _add_counts(total.timeouts, snapshot.timeouts)
+        _add_counts(total.lease_kills, snapshot.lease_kills)
+        _add_counts(total.stall_kills, snapshot.stall_kills)
+        _add_counts(total.lease_lost, snapshot.lease_lost)
+        _add_histograms(total.wait, snapshot.wait)
+        _add_histograms(total.run, snapshot.run)
         total.claim.add(snapshot.claim)
         total.fenced += snapshot.fenced
         total.overlap_s += snapshot.overlap_s
@@ -131,12 +129,23 @@ def add_up(snapshots: Iterable[WorkerStats]) -> WorkerStats:
     return total
 
 
+def _add_counts(sums: dict[str, int], counts: dict[str, int]) -> None:
+    for name, count in counts.items():
+        _count(sums, name, count)
+
+
+def _add_histograms(sums: dict[str, Histogram], histograms: dict[str, Histogram]) -> None:
+    for kind, histogram in histograms.items():
+        _histogram(sums, kind, histogram.bounds).add(histogram)
+
+
 def _count(counts: dict[str, int], name: str, amount: int = 1) -> None:
     if name in counts or len(counts) < KINDS_MAX:
         counts[name] = counts.get(name, 0) + amount
 
 
 def _histogram(histograms: dict[str, Histogram], kind: str, bounds: Any) -> Histogram:
+    """Returns the histogram of a kind. Beyond `KINDS_MAX` kinds, it returns a new one that is not kept."""
     found = histograms.get(kind)
     if found is None:
         found = Histogram.over(bounds)

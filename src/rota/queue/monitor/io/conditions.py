@@ -1,5 +1,6 @@
 """Reads the keys and queues that hold up jobs."""
 
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -42,11 +43,19 @@ async def uses_of_key(
 
 async def end_facts(database: Database, job: JobRow) -> EndFacts:
     """Returns what decides the advice for a job that has ended without success."""
-    sql = monitor_statements(database)
-    if job.finished_at is None or job.state is State.DONE or not (rows := await sql.fetch("why_ended.sql", job.id)):
+    if job.finished_at is None or job.state is State.DONE:
         return EndFacts()
-    causes = await sql.fetch("why_cancelled.sql", job.id) if await WaitQueries(database).allowed() else []
-    return EndFacts(*rows[0], *(causes[0] if causes else ()))
+    sql = monitor_statements(database)
+    rows = await sql.fetch("why_ended.sql", job.id)
+    if not rows:
+        return EndFacts()
+    facts = EndFacts(blocks_key=rows[0]["blocks_key"], duplicate=rows[0]["duplicate"])
+    if not await WaitQueries(database).allowed():
+        return facts
+    causes = await sql.fetch("why_cancelled.sql", job.id)
+    if not causes:
+        return facts
+    return replace(facts, cause=causes[0]["id"], cause_is_deleted=causes[0]["is_deleted"])
 
 
 async def check_conditions(database: Database) -> list[Check]:

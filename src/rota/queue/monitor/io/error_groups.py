@@ -35,9 +35,18 @@ class ErrorGroups:
     ) -> list[ErrorGroup]:
         """Returns the matching groups."""
         rows = await self._sql.fetch(
-            "error_groups.sql", counted_tenants(self._viewer, wanted.tenant), wanted.fingerprint, wanted.kind,
-            wanted.text, wanted.within_s, wanted.failed_only, order.value, offset, limit, now,
-        )  # fmt: skip
+            "error_groups.sql",
+            counted_tenants(self._viewer, wanted.tenant),
+            wanted.fingerprint,
+            wanted.kind,
+            wanted.text,
+            wanted.within_s,
+            wanted.failed_only,
+            order.value,
+            offset,
+            limit,
+            now,
+        )
         return [ErrorGroup(**row) for row in rows]
 
     async def details(self, fingerprint: str, *, tenant: str | None = None) -> ErrorDetails | None:
@@ -56,5 +65,7 @@ class ErrorGroups:
             )
             for row in rows
         ]
-        traceback, job_id = next(((row["traceback"], row["id"]) for row in rows if row["traceback"]), (None, None))
-        return ErrorDetails(groups[0], jobs, traceback, job_id)
+        for row in rows:
+            if row["traceback"]:
+                return ErrorDetails(groups[0], jobs, traceback=row["traceback"], traceback_job_id=row["id"])
+        return ErrorDetails(groups[0], jobs, traceback=None, traceback_job_id=None)

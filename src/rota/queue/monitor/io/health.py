@@ -9,7 +9,7 @@ from typing import Final
 from rota.errors import DatabaseError
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
-from rota.io.postgres.database import Database
+from rota.io.postgres.database import Connection, Database
 from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.overrides import read_overrides
 from rota.queue.io.statements import queue_sql
@@ -38,7 +38,8 @@ async def read_health(database: Database) -> Health:
     def text(name: str) -> str:
         return queue_sql(name, target.schema)
 
-    sent_at, before = lease_clock(), datetime.now(UTC)
+    sent_at = lease_clock()
+    before = datetime.now(UTC)
     now = await Store(database).clock()
     round_trip_s = lease_clock() - sent_at
     ahead_s = (now - before).total_seconds() - round_trip_s / 2
@@ -81,7 +82,9 @@ async def read_fleet(database: Database, *, spawn: Spawn | None = None) -> Fleet
 async def check_waits(database: Database, *, examined_max: int = WAITS_EXAMINED_MAX) -> list[Check]:
     """Checks for jobs that could wait for ever."""
     health = await WaitQueries(database).health(examined_max=examined_max)
-    return [missing_grant(database.target.schema)] if health is None else examine_waits(health)
+    if health is None:
+        return [missing_grant(database.target.schema)]
+    return examine_waits(health)
 
 
 async def check_schedules(database: Database) -> list[Check]:
@@ -92,12 +95,16 @@ async def check_schedules(database: Database) -> list[Check]:
 
 async def check_storage(database: Database) -> list[Check]:
     """Checks for sequences that lag and for bloated indexes. A locked or slow table does not fail the other checks."""
-    sql, tables = monitor_statements(database), migrate.table_names()
+    sql = monitor_statements(database)
+    tables = migrate.table_names()
     sequences = []
     try:
         for name, table, highest, readable in await sql.fetch("health_sequences.sql", tables):
-            query = f"SELECT (SELECT {highest} FROM {table}) >= last_value + is_called::integer FROM {name}"  # noqa: S608
-            lags = bool((await database.fetch(query))[0][0]) if readable else None
+            lags = None
+            if readable:
+                query = f"SELECT (SELECT {highest} FROM {table}) >= last_value + is_called::integer FROM {name}"  # noqa: S608
+                rows = await database.fetch(query)
+                lags = bool(rows[0][0])
             sequences.append(SequenceHealth(name, table, highest, lags))
         indexes = [IndexHealth(**row) for row in await sql.fetch("health_indexes.sql", tables)]
     except DatabaseError as error:
@@ -112,13 +119,20 @@ async def _shares_sessions(database: Database) -> bool:
     """
     if database.size < 2:
         return False  # Waiting for a second connection would block the only one until the timeout.
+    sessions_of_one = set()
+    sessions_of_other = set()
     try:
         async with database.acquire() as one, database.acquire() as other:
-            pids = set()
-            for conn in (one, other, one, other):
-                async with conn.transaction():
-                    pids.add((conn is one, await conn.fetchval("SELECT pg_backend_pid()")))
+            for _ in range(2):
+                sessions_of_one.add(await _session_id(one))
+                sessions_of_other.add(await _session_id(other))
     except DatabaseError:
         return False
-    of_one = {pid for is_one, pid in pids if is_one}
-    return bool(of_one & {pid for is_one, pid in pids if not is_one}) or len(of_one) > 1
+    return len(sessions_of_one) > 1 or not sessions_of_one.isdisjoint(sessions_of_other)
+
+
+async def _session_id(conn: Connection) -> int:
+    """Returns the process id of the server session that serves a new transaction."""
+    async with conn.transaction():
+        pid: int = await conn.fetchval("SELECT pg_backend_pid()")
+    return pid

@@ -30,9 +30,10 @@ async def list_page(
     (session,) = await monitor_statements(store.database).fetch("may_search.sql")
     wanted = search_filter(job_filter, now=session["now"])
     search = JobSearch(store.database, EVERYTHING)
-    if payload or metadata or substates or queues or worker is not None:
+    needs_bound = bool(payload or metadata or queues) or worker is not None
+    if needs_bound or substates:
         wanted = replace(wanted, payload=payload, metadata=metadata, substates=substates, worker=worker, queues=queues)
-        bound = examined_max if payload or metadata or queues or worker is not None else UNBOUNDED
+        bound = examined_max if needs_bound else UNBOUNDED
         return await search.page(wanted, limit=limit, below=below, examined_max=bound)
     if not session["allowed"]:
         # This needs only the view `jobs`.
@@ -65,7 +66,8 @@ def _is_complete(page: SearchPage, limit: int) -> bool:
 
 def _page(rows: list[JobRow], limit: int) -> SearchPage:
     """Makes a page from up to `limit` + 1 jobs. The last one shows that there is a next page."""
-    return SearchPage(rows[:limit], rows[limit - 1].id if len(rows) > limit else None, partial=False, examined=0)
+    next_id = rows[limit - 1].id if len(rows) > limit else None
+    return SearchPage(rows[:limit], next_id, partial=False, examined=0)
 
 
 def search_filter(job_filter: JobFilter, *, now: datetime) -> SearchFilter:

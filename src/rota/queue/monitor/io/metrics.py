@@ -51,6 +51,32 @@ class QueueSnapshot:
     resting: Sequence[FailingMachine] = ()
 
 
+def _queue_depths(snapshot: QueueSnapshot) -> dict[tuple[str, str], float]:
+    depths: dict[tuple[str, str], float] = {}
+    for row in snapshot.queues:
+        depths[row.queue, "running"] = row.running
+        depths[row.queue, "due"] = row.due
+        depths[row.queue, "waiting_for_key"] = row.waiting_for_key
+        depths[row.queue, "later"] = row.later
+    return depths
+
+
+def _queue_waits(snapshot: QueueSnapshot) -> dict[tuple[str, str], float]:
+    waits_s: dict[tuple[str, str], float] = {}
+    for row in snapshot.queues:
+        waits_s[row.queue, "due"] = row.oldest_due_s or 0
+        waits_s[row.queue, "waiting_for_key"] = row.oldest_key_wait_s or 0
+    return waits_s
+
+
+def _queue_throughputs(snapshot: QueueSnapshot) -> dict[tuple[str, str], float]:
+    per_second: dict[tuple[str, str], float] = {}
+    for row in snapshot.queues:
+        per_second[row.queue, "done"] = row.done / 60
+        per_second[row.queue, "failed"] = row.failed / 60
+    return per_second
+
+
 WORKER_METRICS: Final[Sequence[Metric[WorkerStats]]] = (
     Metric(
         "job_failures_total", "counter", ("kind",),
@@ -198,24 +224,17 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
     Metric(
         "queue_jobs", "gauge", ("queue", "state"),
         "The depth of up to 200 queues: jobs that are `running`, `due`, `waiting_for_key`, or queued for `later`.",
-        lambda now: {
-            (row.queue, state): getattr(row, state)
-            for row in now.queues for state in ("running", "due", "waiting_for_key", "later")
-        },
+        _queue_depths,
     ),
     Metric(
         "queue_oldest_wait_seconds", "gauge", ("queue", "state"),
         "Queue latency: how long the oldest job that is `due` or `waiting_for_key` has waited. 0 if there is none.",
-        lambda now: {
-            (row.queue, state): wait_s or 0
-            for row in now.queues
-            for state, wait_s in (("due", row.oldest_due_s), ("waiting_for_key", row.oldest_key_wait_s))
-        },
+        _queue_waits,
     ),
     Metric(
         "queue_throughput", "gauge", ("queue", "state"),
         "Jobs per second that ended as `done` or `failed`, over the last minute.",
-        lambda now: {(row.queue, end): getattr(row, end) / 60 for row in now.queues for end in ("done", "failed")},
+        _queue_throughputs,
     ),
     Metric(
         "queue_workers", "gauge", ("queue",),
@@ -235,11 +254,13 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
 )  # fmt: skip
 
 DATABASE_UP: Final[Metric[QueueSnapshot | None]] = Metric(
-    "database_up", "gauge", (),
+    "database_up",
+    "gauge",
+    (),
     "0 if the last query failed or there is no recent count, otherwise 1. While it is 0, the gauges that come from "
     "the database are omitted.",
     lambda queue: int(queue is not None),
-)  # fmt: skip
+)
 
 METRICS: Final[Sequence[Metric[Any]]] = (*DATABASE_METRICS, DATABASE_UP, *WORKER_METRICS, *EXEC_METRICS)
 """Every metric that a worker exports. The `metrics_prefix` setting is prepended to each name."""
@@ -265,7 +286,8 @@ class StatsFolder:
 
     def read(self) -> WorkerStats:
         """Returns the sum over all processes, including those that have exited."""
-        living, running = self._living(), []
+        living = self._living()
+        running = []
         for file in sorted(self._folder.glob("*.json")):
             alive = int(file.stem) in living
             try:
@@ -291,7 +313,7 @@ class _Outcome:
     started_at: float = -inf
     expires_at: float = -inf
     current_until: float = -inf
-    """It is before `expires_at` if the query was slow."""
+    """Until when its count of open jobs is fresh enough. After a slow query, that is before the cache expires."""
 
 
 class _CachedQuery:
@@ -339,7 +361,9 @@ class _CachedQuery:
             log.warning("the database cannot be counted", jobs=self._scope, error=str(error))
             snapshot = None
         took_s = self._clock() - started_at
-        cache_s = CACHE_S if snapshot is None and self._retry_soon else max(CACHE_S, CACHE_FACTOR * took_s)
+        cache_s = max(CACHE_S, CACHE_FACTOR * took_s)
+        if snapshot is None and self._retry_soon:
+            cache_s = CACHE_S
         self.last = _Outcome(
             snapshot,
             started_at,

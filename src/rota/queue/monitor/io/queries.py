@@ -6,6 +6,7 @@ Every method raises `DatabaseAway` if the database is unavailable, and `SchemaEr
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -84,12 +85,16 @@ class MonitorQueries:
     async def prefetched(self, jobs: Sequence[JobRow]) -> set[JobId]:
         """Returns the ids of those of these jobs that wait in their worker for a slot."""
         leased = [job.id for job in jobs if job.state is State.LEASED]
-        rows = await monitor_statements(self.database).fetch("prefetched.sql", leased) if leased else []
+        if not leased:
+            return set()
+        rows = await monitor_statements(self.database).fetch("prefetched.sql", leased)
         return {JobId(row["id"]) for row in rows}
 
     async def demanded(self, kinds: Sequence[str]) -> list[str]:
         """Returns those of `kinds` that have running jobs, or jobs that could start now."""
-        return [row["kind"] for row in await self._fetch("demanded_kinds.sql", kinds)] if kinds else []
+        if not kinds:
+            return []
+        return [row["kind"] for row in await self._fetch("demanded_kinds.sql", kinds)]
 
     async def series(self, span: Span, *, viewer: Viewer = EVERYTHING, kind: str | None = None) -> Series:
         """Returns the data of the charts, for one kind or for all."""
@@ -120,13 +125,16 @@ class MonitorQueries:
 
     async def connections_allowed(self) -> int:
         """Returns how many connections this role may have to this database."""
-        return int((await self._fetch("connections_allowed.sql"))[0]["allowed"])
+        rows = await self._fetch("connections_allowed.sql")
+        return int(rows[0]["allowed"])
 
     async def clock_ahead_s(self) -> float:
         """Returns how many seconds the database's clock is ahead of this machine's, accurate to half a round trip."""
         before = datetime.now(UTC)
         now = await Store(self.database).clock()
-        return (now - (before + (datetime.now(UTC) - before) / 2)).total_seconds()
+        round_trip = datetime.now(UTC) - before
+        halfway = before + round_trip / 2
+        return (now - halfway).total_seconds()
 
     async def facts(self, job: JobRow, *, now: datetime | None = None) -> Facts:
         """Reads the facts that explain a job: the workers of its kind, pauses, limits, and the jobs ahead of it."""
@@ -136,38 +144,22 @@ class MonitorQueries:
             # The job has ended and been deleted since it was read.
             return Facts(job)
         row = rows[0]
-        limits, override = json.loads(row["limits"]), json.loads(row["override"] or "{}")
-        rate = None
-        if limits.get("rate_count") is not None:
-            rate = (await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now))[0]
-        round_robin = limits.get("fair") or limits.get("tenant") is not None
+        fleet = await self._fleet_facts(job, row, now)
         waits = WaitQueries(self.database)
-        unread = [] if job.finished_at is None else await waits.unread_messages(job.id, limit=1)
+        unread = await _count_left_unread(waits, job)
         return Facts(
             job,
             takers=[_worker_facts(values) for values in json.loads(row["takers"])],
             place=place,
             calls=calls,
             waiting=await waits.facts(job, now=now),
-            unread=unread[0]["total"] if unread else 0,
+            unread=unread,
             cycle=await waits.cycle(job, now=now),
             roles=row["roles"],
             kinds=row["kinds"],
             is_unknown=row["is_unknown"],
             pauses=[PauseFacts(**values) for values in json.loads(row["pauses"])],
-            fleet=FleetFacts(
-                limit=limits.get("fleet"),
-                running=row["running"],
-                tenant_limit=limits.get("tenant"),
-                tenant_running=row["tenant_running"],
-                tenant_jobs=[RunningJob(**values) for values in json.loads(row["tenant_jobs"])],
-                rate_count=limits.get("rate_count"),
-                rate_s=limits.get("rate_s", 0.0),
-                started=0 if rate is None else rate["started"],
-                rate_opens_in_s=None if rate is None else rate["opens_in_s"],
-                tenants_waiting=row["tenants_waiting"] if round_robin else None,
-                override=Override.from_dict(override),
-            ),
+            fleet=fleet,
             holder_seen_s=row["holder_seen_s"],
             is_prefetched=bool(await self.prefetched([job])),
             ahead=row["ahead"],
@@ -181,6 +173,28 @@ class MonitorQueries:
             key_uses=await key_uses(self.database, job),
         )
 
+    async def _fleet_facts(self, job: JobRow, row: Any, now: datetime | None) -> FleetFacts:
+        """Takes the limits of the job's kind from a row of why.sql, and reads how much of its rate limit is used."""
+        limits = json.loads(row["limits"])
+        override = json.loads(row["override"] or "{}")
+        tenants_take_turns = limits.get("fair") or limits.get("tenant") is not None
+        tenants_waiting = row["tenants_waiting"] if tenants_take_turns else None
+        fleet = FleetFacts(
+            limit=limits.get("fleet"),
+            running=row["running"],
+            tenant_limit=limits.get("tenant"),
+            tenant_running=row["tenant_running"],
+            tenant_jobs=[RunningJob(**values) for values in json.loads(row["tenant_jobs"])],
+            rate_count=limits.get("rate_count"),
+            rate_s=limits.get("rate_s", 0.0),
+            tenants_waiting=tenants_waiting,
+            override=Override.from_dict(override),
+        )
+        if fleet.rate_count is None:
+            return fleet
+        rates = await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now)
+        return replace(fleet, started=rates[0]["started"], rate_opens_in_s=rates[0]["opens_in_s"])
+
     async def place(self, job: JobRow, *, now: datetime | None = None) -> QueuePosition | None:
         """Returns an open job's position in the queue for exec server slots.
 
@@ -188,7 +202,9 @@ class MonitorQueries:
         is not waiting for one, or the position is unknown.
         """
         place, calls = await self._exec_position_and_calls(job, now)
-        return place or next((call.place for call in calls if call.place is not None), None)
+        if place is not None:
+            return place
+        return next((call.place for call in calls if call.place is not None), None)
 
     async def _exec_position_and_calls(
         self, job: JobRow, now: datetime | None
@@ -196,7 +212,8 @@ class MonitorQueries:
         """Returns the position of a queued job, or the exec calls of a running job."""
         store = Store(self.database)
         live = [row for row in await store.servers(now=now) if row.live]
-        kinds = competing_kinds(job.kind, [row.facts for row in live])
+        reports = [row.facts for row in live]
+        kinds = competing_kinds(job.kind, reports)
         if job.state not in (State.QUEUED, State.LEASED):
             return None, []
         unclaimed = await store.unclaimed(job.id, kinds=kinds, now=now) if kinds else {}
@@ -205,7 +222,7 @@ class MonitorQueries:
             return None, calls_of(str(job.id), facts, unclaimed=sum(unclaimed.values()))
         if not kinds or job.run_after > job.now:
             return None, []
-        return position_of_queued(job.kind, job.priority, [row.facts for row in live], unclaimed=unclaimed), []
+        return position_of_queued(job.kind, job.priority, reports, unclaimed=unclaimed), []
 
     async def key_holders(self, key: str) -> list[KeyHolder]:
         """Returns the jobs that hold a key, at most one for each scope."""
@@ -215,11 +232,19 @@ class MonitorQueries:
     async def overview(self, viewer: Viewer) -> Overview:
         """Returns the job counts by kind and state, and the recent failures, among the jobs that `viewer` may see."""
         counts = await self.counts(ended=True, viewer=viewer)
-        return Overview(
-            sorted(counts, key=lambda one: (one.kind, one.state)), await self.failed(viewer=viewer)
-        )  # fmt: skip
+        counts.sort(key=lambda one: (one.kind, one.state))
+        return Overview(counts, await self.failed(viewer=viewer))
+
+
+async def _count_left_unread(waits: WaitQueries, job: JobRow) -> int:
+    """Returns how many messages an ended job has not received, and 0 for an open job."""
+    if job.finished_at is None:
+        return 0
+    rows = await waits.unread_messages(job.id, limit=1)
+    return rows[0]["total"] if rows else 0
 
 
 def _worker_facts(values: dict[str, Any]) -> WorkerFacts:
     facts = convert_facts(values.pop("facts"))
-    return WorkerFacts(**{**values, "facts": facts, "cpu_jobs": [RunningJob(**one) for one in values["cpu_jobs"]]})
+    cpu_jobs = [RunningJob(**one) for one in values.pop("cpu_jobs")]
+    return WorkerFacts(**values, facts=facts, cpu_jobs=cpu_jobs)

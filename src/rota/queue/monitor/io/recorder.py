@@ -107,9 +107,10 @@ class StatsRecorder:
     def snapshot(self) -> WorkerStats:
         """Folds the buffered samples into the statistics, and returns them."""
         with self._lock:
-            for lists, record in ((self._waits, self.stats.waited), (self._runs, self.stats.ran)):
-                for kind in list(lists):
-                    record(kind, lists.pop(kind))
+            for kind in list(self._waits):
+                self.stats.waited(kind, self._waits.pop(kind))
+            for kind in list(self._runs):
+                self.stats.ran(kind, self._runs.pop(kind))
         self.stats.loop_lag_s = max(self._lags, default=0.0)
         self.stats.exec = self.exec_stats()
         return self.stats
@@ -121,7 +122,8 @@ class StatsRecorder:
             last: This is the heartbeat thread's final write. Later writes from the event loop are dropped, because
                 their data may be older.
         """
-        self._final_written = self._final_written or last
+        if last:
+            self._final_written = True
         # This is needed without a file too: otherwise the buffers would grow with every job.
         stats = self.snapshot()
         if self._file is None:

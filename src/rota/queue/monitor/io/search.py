@@ -19,7 +19,7 @@ from rota.queue.io.rows import job_from_row
 from rota.queue.job import State
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
 from rota.queue.monitor.overview import EVERYTHING, JobCount, Viewer, counted_at
-from rota.queue.monitor.search import ALL_IDS, ID_TOLERANCE_S, IdPage, Matches, SearchFilter, SearchPage
+from rota.queue.monitor.search import ALL_IDS, ID_TOLERANCE_S, Comparison, IdPage, Matches, SearchFilter, SearchPage
 from rota.queue.new_job import NO_TENANT
 
 EXAMINED_MAX: Final = 10_000
@@ -65,7 +65,8 @@ class JobSearch:
         jobs = [job for job in map(job_from_row, rows) if job.state in states]
         if len(found.ids) > limit:
             return SearchPage(jobs, ids[-1], partial=False, examined=found.examined)
-        return SearchPage(jobs, found.next, found.next is not None and len(ids) < limit, found.examined)
+        stopped_early = found.next is not None and len(ids) < limit
+        return SearchPage(jobs, found.next, partial=stopped_early, examined=found.examined)
 
     async def ids(
         self, wanted: SearchFilter, *, limit: int = 1000, below: JobId | None = None, examined_max: int | None = None
@@ -75,15 +76,20 @@ class JobSearch:
             return IdPage([], None)
         lowest, above = await self._id_range(wanted)
         below = above if below is None else min(below, above)
-        hint = await self._kinds_without_tenant(wanted)
+        kinds_without_tenant = await self._kinds_without_tenant(wanted)
         known = await self._known_candidates(wanted, is_bounded=examined_max != UNBOUNDED)
-        bound, seconds = (max(limit, EXAMINED_MAX), SEARCH_S_MAX) if examined_max is None else (examined_max, inf)
-        deadline = lease_clock() + seconds
+        if examined_max is None:
+            examined_max = max(limit, EXAMINED_MAX)
+            deadline = lease_clock() + SEARCH_S_MAX
+        else:
+            deadline = inf
+
         found: list[JobId] = []
-        examined, size = 0, min(limit, bound)
+        examined = 0
+        size = min(limit, examined_max)
         while True:
             if known is None:
-                candidates = await self._candidates(wanted, lowest, below, size, hint)
+                candidates = await self._candidates(wanted, lowest, below, size, kinds_without_tenant)
             else:
                 candidates = [job_id for job_id in known if job_id < below][:size]
             found += await self._select(wanted, candidates, limit - len(found))
@@ -92,7 +98,8 @@ class JobSearch:
             examined += len(candidates)
             if len(candidates) < size:
                 return IdPage(found, None, examined)
-            below, size = candidates[-1], min(size * GROWTH, bound - examined, EXAMINED_MAX)
+            below = candidates[-1]
+            size = min(size * GROWTH, examined_max - examined, EXAMINED_MAX)
             if size <= 0 or lease_clock() > deadline:
                 return IdPage(found, below, examined)
 
@@ -100,10 +107,7 @@ class JobSearch:
         """Counts the matching jobs. If the result has a `next`, it is a lower bound: pass that to count the rest."""
         if self._hidden(wanted):
             return Matches(0, None)
-        if (
-            below is None
-            and replace(wanted, kinds=(), states=(), tenant=None, due=None, substates=()) == SearchFilter()
-        ):
+        if below is None and _summaries_can_count(wanted):
             matches = await self._count_from_summaries(wanted)
             # Few queued jobs are counted one by one, so that the number is current even in a long queue.
             if matches is not None and (matches.count >= EXAMINED_MAX or State.QUEUED not in wanted.possible_states):
@@ -112,6 +116,7 @@ class JobSearch:
         return Matches(len(found.ids), found.next)
 
     def _hidden(self, wanted: SearchFilter) -> bool:
+        """Returns whether the filter asks for a tenant that the viewer may not see."""
         return self._viewer.tenant is not None and wanted.tenant not in (None, self._viewer.tenant)
 
     async def _count_from_summaries(self, wanted: SearchFilter) -> Matches | None:
@@ -120,7 +125,9 @@ class JobSearch:
         if counts is None:
             return None
         states = wanted.possible_states
-        counts = [one for one in counts if one.state in states and (not wanted.kinds or one.kind in wanted.kinds)]
+        counts = [one for one in counts if one.state in states]
+        if wanted.kinds:
+            counts = [one for one in counts if one.kind in wanted.kinds]
         return Matches(sum(_matching(one, wanted) for one in counts), None, counted_at(counts))
 
     async def _id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
@@ -137,7 +144,10 @@ class JobSearch:
         return self._viewer.tenant, self._viewer.tenant is not None
 
     async def _kinds_without_tenant(self, wanted: SearchFilter) -> list[str] | None:
-        """No index finds the queued jobs without a tenant. In a long queue, the shared count knows their kinds."""
+        """Returns the kinds that have queued jobs without a tenant, or None if they are not needed or not known.
+
+        No index finds those jobs directly. In a long queue, the shared count records their kinds.
+        """
         if wanted.tenant is None and self._viewer.tenant is not None and State.QUEUED in wanted.possible_states:
             return await self._statistics.queued_kinds(WITHOUT_TENANT)
         return None
@@ -146,13 +156,19 @@ class JobSearch:
         """Returns all candidates, newest first, or None if they have to be found in rounds."""
         if wanted.ids is not None:
             return sorted(wanted.ids, reverse=True)
-        # Only the candidates of a fingerprint are known to have it.
-        if wanted.fingerprint is not None or not (objects := wanted.metadata_objects):
+        if wanted.fingerprint is not None:
+            # `matches.sql` does not check the fingerprint, so the candidates must come from `candidates_of_error.sql`.
+            return None
+        objects = wanted.metadata_objects
+        if not objects:
             return None
         # Reading the tables once is several times faster than rounds over nearly all jobs.
-        scans = not (is_bounded or wanted.kinds or wanted.tenant) and State.DONE in wanted.possible_states
+        is_narrow = is_bounded or wanted.kinds or wanted.tenant
+        scans = not is_narrow and State.DONE in wanted.possible_states
         rows = await self._sql.fetch("candidates_of_metadata.sql", objects, EXAMINED_MAX, *self._tenants(wanted), scans)
-        return sorted(rows[0]["ids"], reverse=True) if rows and len(rows[0]["ids"]) < EXAMINED_MAX else None
+        if not rows or len(rows[0]["ids"]) >= EXAMINED_MAX:
+            return None
+        return sorted(rows[0]["ids"], reverse=True)
 
     async def _candidates(
         self, wanted: SearchFilter, lowest: JobId, below: JobId, size: int, kinds_without_tenant: list[str] | None
@@ -160,19 +176,39 @@ class JobSearch:
         tenant, without_tenant = self._tenants(wanted)
         states = wanted.possible_states
         if wanted.fingerprint is not None:
-            tenants = None if tenant is None else [tenant, ""] if without_tenant else [tenant]
+            if tenant is None:
+                tenants = None
+            elif without_tenant:
+                tenants = [tenant, ""]
+            else:
+                tenants = [tenant]
+            failed_only = states == [State.FAILED]
             return await self._ids(
-                "candidates_of_error.sql", below, lowest, size, wanted.fingerprint, tenants, states == [State.FAILED]
+                "candidates_of_error.sql", below, lowest, size, wanted.fingerprint, tenants, failed_only
             )
         newest = NEWEST_MIN + NEWEST_PER_CANDIDATE * size
         return await self._ids(
-            "candidates.sql", below, lowest, size, wanted.kinds or None, states, tenant, without_tenant,
-            kinds_without_tenant, wanted.due, wanted.batch_id, wanted.parent_id, newest, wanted.substates or None,
+            "candidates.sql",
+            below,
+            lowest,
+            size,
+            wanted.kinds or None,
+            states,
+            tenant,
+            without_tenant,
+            kinds_without_tenant,
+            wanted.due,
+            wanted.batch_id,
+            wanted.parent_id,
+            newest,
+            wanted.substates or None,
             wanted.queues or None,
-        )  # fmt: skip
+        )
 
     async def _select(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
-        return candidates if wanted.indexed else await self.matches(wanted, candidates, limit)
+        if wanted.indexed:
+            return candidates
+        return await self.matches(wanted, candidates, limit)
 
     async def matches(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
         """Returns the first `limit` of these jobs that match."""
@@ -180,18 +216,37 @@ class JobSearch:
             candidates = [job_id for job_id in candidates if job_id in wanted.ids]
         in_payload = wanted.payload_comparisons
         fields = [*in_payload, *wanted.metadata_comparisons]
-        other_paths = [_array_literal(one.paths[1]) if one.paths[1:] else None for one in fields]
+        any_of_paths = [_array_literal(path) for path in wanted.any_of_paths]
         return await self._ids(
-            "matches.sql", candidates, limit, wanted.kinds or None, wanted.possible_states, *self._tenants(wanted),
-            wanted.due, wanted.batch_id, wanted.parent_id, wanted.since, wanted.until, wanted.ended_since,
-            wanted.ended_until, wanted.as_of, [_array_literal(one.paths[0]) for one in fields],
-            [one.match.as_text for one in fields], [one.match.as_json for one in fields],
-            wanted.substates or None, wanted.worker, wanted.queues or None, len(in_payload),
-            [one.kind for one in fields], other_paths, [_array_literal(path) for path in wanted.any_of_paths] or None,
-        )  # fmt: skip
+            "matches.sql",
+            candidates,
+            limit,
+            wanted.kinds or None,
+            wanted.possible_states,
+            *self._tenants(wanted),
+            wanted.due,
+            wanted.batch_id,
+            wanted.parent_id,
+            wanted.since,
+            wanted.until,
+            wanted.ended_since,
+            wanted.ended_until,
+            wanted.as_of,
+            [_array_literal(one.paths[0]) for one in fields],
+            [one.match.as_text for one in fields],
+            [one.match.as_json for one in fields],
+            wanted.substates or None,
+            wanted.worker,
+            wanted.queues or None,
+            len(in_payload),
+            [one.kind for one in fields],
+            [_second_path(one) for one in fields],
+            any_of_paths or None,
+        )
 
     async def _ids(self, name: str, *args: Any) -> list[JobId]:
-        ids: list[JobId] = (await self._sql.fetch(name, *args))[0]["ids"]
+        rows = await self._sql.fetch(name, *args)
+        ids: list[JobId] = rows[0]["ids"]
         return ids
 
 
@@ -213,24 +268,49 @@ class WorkflowSearch(JobSearch):
         self, wanted: SearchFilter, lowest: JobId, below: JobId, size: int, kinds_without_tenant: list[str] | None
     ) -> list[JobId]:
         by_filter = await super()._candidates(wanted, lowest, below, size, kinds_without_tenant)
+        if len(by_filter) < size:
+            return by_filter
         # Only these candidates are known to have the fingerprint, and a tenant's cursor must not name another's job.
-        if len(by_filter) < size or wanted.fingerprint is not None or self._viewer.tenant is not None:
+        if wanted.fingerprint is not None or self._viewer.tenant is not None:
             return by_filter
         # Each list has every match down to its last id, so the one that reaches further back saves rounds.
         by_steps = await self._ids("candidates_with_steps.sql", below, lowest, size)
-        return by_steps if len(by_steps) < size or by_steps[-1] < by_filter[-1] else by_filter
+        if len(by_steps) < size or by_steps[-1] < by_filter[-1]:
+            return by_steps
+        return by_filter
 
     async def _select(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
-        return await self.matches(wanted, await self._ids("with_steps.sql", candidates), limit)
+        with_steps = await self._ids("with_steps.sql", candidates)
+        return await self.matches(wanted, with_steps, limit)
+
+
+def _summaries_can_count(wanted: SearchFilter) -> bool:
+    """Returns whether the filter has only conditions that the summaries tell apart."""
+    other_conditions = replace(wanted, kinds=(), states=(), tenant=None, due=None, substates=())
+    return other_conditions == SearchFilter()
 
 
 def _matching(count: JobCount, wanted: SearchFilter) -> int:
     """Returns how many of the counted jobs meet the conditions `due` and `substates`."""
     if wanted.substates and count.state is State.QUEUED:
-        return 0 if wanted.due else sum(count.substates[one] for one in wanted.substates)
-    return {None: count.count, True: count.due, False: count.count - count.due}[wanted.due]
+        if wanted.due:
+            return 0  # A job with a substate is not due.
+        return sum(count.substates[one] for one in wanted.substates)
+    if wanted.due is None:
+        return count.count
+    if wanted.due:
+        return count.due
+    return count.count - count.due
+
+
+def _second_path(comparison: Comparison) -> str | None:
+    """Formats the path that is compared in a job without the first one, if there is such a path."""
+    if len(comparison.paths) < 2:
+        return None
+    return _array_literal(comparison.paths[1])
 
 
 def _array_literal(items: tuple[str, ...]) -> str:
     """Formats a PostgreSQL array. Paths differ in length, so they cannot be sent as one two-dimensional array."""
-    return "{" + ",".join('"' + item.replace("\\", "\\\\").replace('"', '\\"') + '"' for item in items) + "}"
+    escaped = [item.replace("\\", "\\\\").replace('"', '\\"') for item in items]
+    return "{" + ",".join(f'"{item}"' for item in escaped) + "}"

@@ -67,7 +67,9 @@ def scope_of(tenant: str) -> str:
 
 def scopes_of(viewer: Viewer) -> list[str]:
     """Returns the scopes that add up to the jobs that `viewer` may see."""
-    return ["all"] if viewer.tenant is None else [scope_of(viewer.tenant), WITHOUT_TENANT]
+    if viewer.tenant is None:
+        return ["all"]
+    return [scope_of(viewer.tenant), WITHOUT_TENANT]
 
 
 class Statistics:
@@ -102,16 +104,13 @@ class Statistics:
             await self._catch_up()
         queued = await self._shared_queued_counts(scopes, access)
         rows = await self._sql.fetch("counts.sql", scopes, queued is None, ended, now)
-        counts = [*(queued or ()), *(JobCount(**{**row, "state": State(row["state"])}) for row in rows)]
+        counts = list(queued or ())
+        counts += [JobCount(**{**row, "state": State(row["state"])}) for row in rows]
         primary = self._primary if access["is_standby"] else self._sql
         if primary is None or not any(one.state is State.LEASED for one in counts):
             return counts
         prefetched = {row["kind"]: row["jobs"] for row in await primary.fetch("prefetched_counts.sql", scopes)}
-        # More jobs may have been claimed since the count.
-        return [
-            replace(one, prefetched=min(one.count, prefetched.get(one.kind, 0))) if one.state is State.LEASED else one
-            for one in counts
-        ]
+        return [_with_prefetched(count, prefetched.get(count.kind, 0)) for count in counts]
 
     async def queues(self, scopes: Sequence[str], *, name: str | None) -> QueueList:
         """Describes the queues of these scopes' jobs. Returns none if the role may not read what that takes."""
@@ -123,13 +122,18 @@ class Statistics:
             "queues.sql", scopes, shared is not None, LIVE_S, RATE_SAMPLE_MAX, QUEUES_MAX, name
         )
         queues = sorted((QueueSummary(*row[:-1]) for row in rows), key=lambda one: one.queue)
-        return QueueList(queues, rows[0]["total"] if rows else 0, counted_at(shared or ()))
+        total = rows[0]["total"] if rows else 0
+        return QueueList(queues, total, as_of=counted_at(shared or ()))
 
     async def queued_kinds(self, scope: str) -> list[str] | None:
         """Returns the kinds that had queued jobs in a scope at the last shared count, or None if none is in use."""
         (access,) = await self._sql.fetch("access.sql", QUEUED_LIVE_MAX)
-        queued = await self._shared_queued_counts([scope], access) if access["readable"] else None
-        return None if queued is None else [one.kind for one in queued]
+        if not access["readable"]:
+            return None
+        queued = await self._shared_queued_counts([scope], access)
+        if queued is None:
+            return None
+        return [count.kind for count in queued]
 
     async def series(self, span: Span, scopes: Sequence[str], *, kind: str | None) -> Series:
         """Returns the chart data of these scopes, for one kind or for all."""
@@ -149,7 +153,9 @@ class Statistics:
             await self._catch_up()
         has_open = not ENDED.issuperset(wanted.possible_states)
         rows = await self._sql.fetch("id_bounds.sql", wanted.since, wanted.until, has_open, UNMEASURED_MAX)
-        return IdBounds(**rows[0]).id_range(wanted) if rows else ALL_IDS
+        if not rows:
+            return ALL_IDS
+        return IdBounds(**rows[0]).id_range(wanted)
 
     async def roll_up(self, *, for_s: float = float("inf")) -> None:
         """Advances the rollup until it is current or `for_s` seconds have passed, unless another session does so.
@@ -159,8 +165,10 @@ class Statistics:
         deadline = lease_clock() + for_s
         try:
             with self._failures.noting("the rollup of ended jobs"):
-                while (await self._sql.fetch("roll_up.sql", ROLLUP_ROWS))[0]["more"] and lease_clock() < deadline:
-                    pass
+                while True:
+                    rows = await self._sql.fetch("roll_up.sql", ROLLUP_ROWS)
+                    if not rows[0]["more"] or lease_clock() >= deadline:
+                        break
         except Exception as error:
             log.warning("the rollup of ended jobs failed", error=str(error))
 
@@ -170,12 +178,14 @@ class Statistics:
 
     async def _renew_if_old(self) -> None:
         (access,) = await self._sql.fetch("access.sql", QUEUED_LIVE_MAX)
-        if access["readable"] and access["long_queue"]:
-            for last in await self._sql.fetch("shared_count_age.sql"):
-                is_slow = last["reuse_s"] > SLOW_COUNT_REUSE_S
-                if 0 <= last["age_s"] < (WORKERS_COUNT_AGE_S if is_slow else WORKERS_QUICK_COUNT_AGE_S):
-                    return
-            await self._renew_shared()
+        if not (access["readable"] and access["long_queue"]):
+            return
+        for last in await self._sql.fetch("shared_count_age.sql"):  # There is at most one.
+            is_slow = last["reuse_s"] > SLOW_COUNT_REUSE_S
+            age_s_max = WORKERS_COUNT_AGE_S if is_slow else WORKERS_QUICK_COUNT_AGE_S
+            if 0 <= last["age_s"] < age_s_max:
+                return
+        await self._renew_shared()
 
     async def _count(self, renew: Callable[[], Awaitable[None]]) -> None:
         """Renews the shared count. If that fails, each reader counts the queue itself."""
@@ -186,7 +196,8 @@ class Statistics:
             log.warning("queued jobs could not be counted", error=str(error))
 
     async def _catch_up(self) -> None:
-        if (await self._sql.fetch("rollup_is_behind.sql", UNCOUNTED_MAX, ROLLUP_EVERY_S))[0]["behind"]:
+        rows = await self._sql.fetch("rollup_is_behind.sql", UNCOUNTED_MAX, ROLLUP_EVERY_S)
+        if rows[0]["behind"]:
             await self.roll_up(for_s=CATCH_UP_S)
 
     async def _shared_queued_counts(self, scopes: Sequence[str], access: Any) -> list[JobCount] | None:
@@ -212,11 +223,26 @@ class Statistics:
         rows = await self._sql.fetch("shared_queued_counts.sql", scopes, overdue_s)
         if not rows:
             return None
-        return [
-            JobCount(
-                row["kind"], State.QUEUED, row["count"], row["due"], row["oldest_due_s"], as_of=row["counted_at"],
-                retrying=row["retrying"], suspended=row["suspended"], waiting_for_key=row["keyed"],
-            )
-            for row in rows
-            if row["kind"] is not None
-        ]  # fmt: skip
+        return [_shared_count(row) for row in rows if row["kind"] is not None]
+
+
+def _shared_count(row: Any) -> JobCount:
+    return JobCount(
+        row["kind"],
+        State.QUEUED,
+        row["count"],
+        due=row["due"],
+        oldest_due_s=row["oldest_due_s"],
+        as_of=row["counted_at"],
+        retrying=row["retrying"],
+        suspended=row["suspended"],
+        waiting_for_key=row["keyed"],
+    )
+
+
+def _with_prefetched(count: JobCount, prefetched: int) -> JobCount:
+    """Adds the number of its kind's prefetched jobs to a count of leased jobs."""
+    if count.state is not State.LEASED:
+        return count
+    # More jobs may have been claimed since the count.
+    return replace(count, prefetched=min(count.count, prefetched))

@@ -47,13 +47,15 @@ class WaitQueries:
         self._schema = database.target.schema
         self._fetch = partial(monitor_statements(database).fetch, conn=conn)
         self._allowed: bool | None = None
-        self._reads_messages = self._reads_open_jobs = False
+        self._reads_messages = False
+        self._reads_open_jobs = False
 
     async def allowed(self) -> bool:
         """Returns whether the role may read steps and dependencies."""
         if self._allowed is None:
             (row,) = await self._fetch("may_read_steps.sql")
-            self._allowed, self._reads_messages = bool(row["allowed"]), bool(row["messages"])
+            self._allowed = bool(row["allowed"])
+            self._reads_messages = bool(row["messages"])
             self._reads_open_jobs = bool(row["open_jobs"])
         return self._allowed
 
@@ -69,9 +71,10 @@ class WaitQueries:
 
     async def substates(self, jobs: Iterable[JobRow]) -> dict[JobId, Substate]:
         """Returns why these jobs are not due, and leaves out the others. It is empty if the role has only the view."""
-        if not (deferred := [job for job in jobs if is_deferred(job)]):
+        deferred = [job for job in jobs if is_deferred(job)]
+        if not deferred:
             return {}
-        await self.allowed()
+        await self.allowed()  # It also sets `_reads_open_jobs`.
         if not self._reads_open_jobs:
             return {}
         rows = await self._fetch("substates.sql", [job.id for job in deferred], deferred[0].now)
@@ -79,11 +82,12 @@ class WaitQueries:
 
     async def waits_by_id(self, ids: Sequence[JobId], *, now: datetime | None = None) -> dict[JobId, list[Waiting]]:
         """Like `waits`, for jobs whose rows have not been read."""
-        return {
-            job_id: [_waiting(row) for row in rows]
-            for job_id, rows in (await self._rows(ids, now)).items()
-            if not any(row["is_over"] for row in rows)
-        }
+        rows_by_job = await self._rows(ids, now)
+        waits = {}
+        for job_id, rows in rows_by_job.items():
+            if not any(row["is_over"] for row in rows):
+                waits[job_id] = [_waiting(row) for row in rows]
+        return waits
 
     async def _rows(self, ids: Sequence[JobId], now: datetime | None) -> dict[JobId, list[Any]]:
         rows: dict[JobId, list[Any]] = defaultdict(list)
@@ -94,41 +98,48 @@ class WaitQueries:
 
     async def facts(self, job: JobRow, *, now: datetime | None = None) -> WaitFacts | None:
         """Reads the facts that explain a waiting job. Returns None for any other job."""
-        if is_deferred(job) and due_at(job) is None and not await self.allowed():
+        if not is_deferred(job):
+            return None
+        if due_at(job) is None and not await self.allowed():
             return WaitFacts(is_unreadable=True)
-        rows = (await self._rows([job.id] if is_deferred(job) else [], now)).get(job.id, [])
-        if over := [row for row in rows if row["is_over"]]:
-            # Otherwise an operator has postponed it.
-            if not any(row["is_unmoved"] for row in rows):
-                return None
-            if over[0]["type"] != WaitType.AFTER:
-                return WaitFacts(missed=True, needs_poll=over[0]["has_changes"])
-            return WaitFacts(needs_poll=True) if over[0]["has_changes"] else WaitFacts(repair=self._repair)
+        rows_by_job = await self._rows([job.id], now)
+        rows = rows_by_job.get(job.id)
         if not rows:
             return None
+        if any(row["is_over"] for row in rows):
+            return self._facts_of_ended_wait(rows)
+
         waits = [_waiting(row) for row in rows]
         signals = await self._fetch("unreceived_signals.sql", job.id, SIGNALS_SHOWN)
         messages = await self.unread_messages(job.id, limit=UNREAD_MAX)
+        message_names = list(dict.fromkeys(row["name"] for row in messages))
         joins = [wait.name or "" for wait in waits[:WAITS_SHOWN] if wait.jobs]
         awaited = await self._fetch("awaited.sql", job.id, joins, AWAITED_SHOWN) if joins else []
-        theirs = await self.waits_by_id([row["id"] for row in awaited], now=now)
+        their_waits = await self.waits_by_id([row["id"] for row in awaited], now=now)
+        repair = self._repair if any(row["is_uncopied"] for row in awaited) else None
         return WaitFacts(
             waits,
             signals=[row["name"] for row in signals],
-            messages=list(dict.fromkeys(row["name"] for row in messages))[:SIGNALS_SHOWN],
-            awaited=[
-                AwaitedJob(
-                    row["id"], row["kind"], State(row["state"] or State.CANCELLED), row["run_after"] or job.now,
-                    row["step"] or None, theirs.get(row["id"], ()), row["key_stage"],
-                )
-                for row in awaited
-            ],
-            repair=self._repair if any(row["is_uncopied"] for row in awaited) else None,
-        )  # fmt: skip
+            messages=message_names[:SIGNALS_SHOWN],
+            awaited=[_awaited_job(row, their_waits.get(row["id"], ()), job.now) for row in awaited],
+            repair=repair,
+        )
+
+    def _facts_of_ended_wait(self, rows: Sequence[Any]) -> WaitFacts | None:
+        """Explains a job that is not due although one of its waits is over. `rows` are those of waits.sql."""
+        if not any(row["is_unmoved"] for row in rows):
+            return None  # An operator has postponed it.
+        ended = next(row for row in rows if row["is_over"])
+        if ended["type"] != WaitType.AFTER:
+            return WaitFacts(missed=True, needs_poll=ended["has_changes"])
+        if ended["has_changes"]:
+            return WaitFacts(needs_poll=True)
+        return WaitFacts(repair=self._repair)
 
     async def cycle(self, job: JobRow, *, now: datetime | None = None) -> Cycle | None:
         """Returns a cycle that keeps this job waiting."""
-        if not (job.state is State.LEASED or is_deferred(job)) or not await self.allowed():
+        may_wait = job.state is State.LEASED or is_deferred(job)
+        if not may_wait or not await self.allowed():
             return None
         return cycle_of(job.id, await self._waiters(job.id, FOLLOWED_MAX, now))
 
@@ -138,7 +149,9 @@ class WaitQueries:
 
     async def counts(self) -> WaitCounts:
         """Counts the waiting jobs by the first event that each waits for."""
-        rows = await self._fetch("wait_counts.sql", COUNTED_MAX) if await self.allowed() else []
+        if not await self.allowed():
+            return WaitCounts()
+        rows = await self._fetch("wait_counts.sql", COUNTED_MAX)
         return WaitCounts(
             {WAIT_TYPES[row["type"]]: row["jobs"] for row in rows if row["type"] is not None},
             exact=sum(row["jobs"] for row in rows) < COUNTED_MAX,
@@ -149,6 +162,8 @@ class WaitQueries:
         if not await self.allowed():
             return None
         (row,) = await self._fetch("wait_health.sql", LIVE_S, GROUPS_MAX, examined_max, now)
+        stopped_after = None if row["is_complete"] else examined_max
+        waiters = await self._waiters(None, min(examined_max, ALL_FOLLOWED_MAX), now)
         return WaitHealth(
             jobs=row["jobs"],
             endless=msgspec.json.decode(row["endless"], type=list[EndlessWaits]),
@@ -156,10 +171,10 @@ class WaitQueries:
             unserved=msgspec.json.decode(row["unserved"], type=list[UnservedJobs]),
             missed=row["missed"],
             missed_count=row["missed_count"],
-            stopped_after=None if row["is_complete"] else examined_max,
+            stopped_after=stopped_after,
             uncopied=row["uncopied"],
             repair=self._repair,
-            cycles=cycles_among(await self._waiters(None, min(examined_max, ALL_FOLLOWED_MAX), now)),
+            cycles=cycles_among(waiters),
         )
 
     @property
@@ -173,6 +188,25 @@ class WaitQueries:
 
 def _waiting(row: Any) -> Waiting:
     return Waiting(
-        WAIT_TYPES[row["type"]], row["name"], row["since"], row["due_at"], row["jobs"], row["jobs_open"], row["tries"],
-        row["error"],
-    )  # fmt: skip
+        type=WAIT_TYPES[row["type"]],
+        name=row["name"],
+        since=row["since"],
+        due_at=row["due_at"],
+        jobs=row["jobs"],
+        jobs_open=row["jobs_open"],
+        tries=row["tries"],
+        error=row["error"],
+    )
+
+
+def _awaited_job(row: Any, waits: Sequence[Waiting], now: datetime) -> AwaitedJob:
+    """Converts a row of awaited.sql."""
+    return AwaitedJob(
+        id=row["id"],
+        kind=row["kind"],
+        state=State(row["state"] or State.CANCELLED),
+        run_after=row["run_after"] or now,
+        join=row["step"] or None,
+        waits=waits,
+        key_stage=row["key_stage"],
+    )

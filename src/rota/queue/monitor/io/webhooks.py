@@ -14,8 +14,13 @@ async def troubled_targets(database: Database, viewer: Viewer = EVERYTHING, *, l
     if not await _is_allowed(database):
         return TroubledTargets()
     rows = await monitor_statements(database).fetch("troubled_targets.sql", viewer.tenant, limit, COUNT_MAX)
-    targets = [TroubledTarget(**{name: value for name, value in row.items() if name != "total"}) for row in rows]
-    return TroubledTargets(targets, rows[0]["total"] if rows else 0)
+    targets = []
+    total = 0
+    for row in rows:
+        values = dict(row)
+        total = values.pop("total")  # It is the same in every row.
+        targets.append(TroubledTarget(**values))
+    return TroubledTargets(targets, total)
 
 
 async def target_facts(database: Database, job: JobRow) -> TargetFacts | None:
@@ -27,4 +32,5 @@ async def target_facts(database: Database, job: JobRow) -> TargetFacts | None:
 
 
 async def _is_allowed(database: Database) -> bool:
-    return bool((await monitor_statements(database).fetch("may_read_webhooks.sql"))[0]["allowed"])
+    rows = await monitor_statements(database).fetch("may_read_webhooks.sql")
+    return bool(rows[0]["allowed"])
