@@ -35,8 +35,19 @@ class MemoryBatches:
 
     def begin_batch(self, batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> None:
         """Creates a batch. Its jobs refer to it by their `batch_id`."""
+        then_kind = None if then is None else then.kind
         self._batches[batch_id] = BatchStatus(
-            batch_id, self._rows.time(now), None, jobs, 0, 0, 0, 0, 0, None if then is None else then.kind, None
+            id=batch_id,
+            created_at=self._rows.time(now),
+            ended_at=None,
+            jobs=jobs,
+            open=0,
+            done=0,
+            failed=0,
+            cancelled=0,
+            expired=0,
+            then_kind=then_kind,
+            then_id=None,
         )
         self._follow_ups[batch_id] = then
 
@@ -47,24 +58,39 @@ class MemoryBatches:
         follow-ups.
         """
         at = self._rows.time(now)
+        if ids is None:
+            ids = self._batches
         closed: dict[BatchId, JobId | None] = {}
-        for batch_id in sorted(self._batches if ids is None else ids):
-            status = self._batches.get(batch_id)
-            if status is None or status.ended_at is not None or len(closed) == limit or self.batch(batch_id).open:
+        for batch_id in sorted(ids):
+            if len(closed) == limit:
+                break
+            stored = self._batches.get(batch_id)
+            if stored is None or stored.ended_at is not None:
                 continue
             status = self.batch(batch_id)
-            then, then_id = self._follow_ups[batch_id], None
-            if then is not None:
-                payload = json.loads(then.payload)
-                if isinstance(payload, dict):
-                    payload["batch"] = {
-                        "id": str(batch_id), "jobs": status.jobs, "done": status.done, "failed": status.failed,
-                        "cancelled": status.cancelled, "expired": status.expired,
-                    }  # fmt: skip
-                then_id = self._enqueuer.enqueue(structs.replace(then, payload=json.dumps(payload)), now=at).id
+            if status.open:
+                continue
+            then_id = self._enqueue_follow_up(status, at)
             self._batches[batch_id] = structs.replace(status, ended_at=at, then_id=then_id)
             closed[batch_id] = then_id
         return closed
+
+    def _enqueue_follow_up(self, status: BatchStatus, at: datetime) -> JobId | None:
+        """Enqueues the follow-up of a batch, if it has one. A payload that is an object gets the batch's counts."""
+        then = self._follow_ups[status.id]
+        if then is None:
+            return None
+        payload = json.loads(then.payload)
+        if isinstance(payload, dict):
+            payload["batch"] = {
+                "id": str(status.id),
+                "jobs": status.jobs,
+                "done": status.done,
+                "failed": status.failed,
+                "cancelled": status.cancelled,
+                "expired": status.expired,
+            }
+        return self._enqueuer.enqueue(structs.replace(then, payload=json.dumps(payload)), now=at).id
 
     def batch(self, batch_id: BatchId) -> BatchStatus:
         """Returns the status of a batch, or raises `BatchNotFound`."""
@@ -97,6 +123,7 @@ class MemoryBatches:
             for dependent in self._dependencies.copy_outcome(row):
                 self._steps.wake_joins(dependent, at)
                 settled = self._dependencies.settle(dependent, at)
-                ended += [] if settled is None else [settled]
+                if settled is not None:
+                    ended.append(settled)
             if row.batch_id is not None:
                 self.close_batches([row.batch_id], now=at)

@@ -38,7 +38,10 @@ class MemoryDependencies:
     def unknown(self, dependent: JobId | None, jobs: Iterable[JobId]) -> JobId | None:
         """Returns the first of `jobs` that does not exist, and of whose outcome `dependent` has no copy."""
         copies = {} if dependent is None else self._copies.get(dependent, {})
-        return next((job_id for job_id in jobs if job_id not in copies and self._rows.find(job_id) is None), None)
+        for job_id in jobs:
+            if job_id not in copies and self._rows.find(job_id) is None:
+                return job_id
+        return None
 
     def add(self, dependent: JobId, jobs: Iterable[JobId]) -> None:
         """Makes `dependent` receive the outcomes of `jobs`."""
@@ -80,7 +83,8 @@ class MemoryDependencies:
 
     def after(self, job_id: JobId) -> list[Dependency]:
         """Returns the jobs of a job's `after` in order, or the duplicate that it waits for."""
-        jobs = [twin] if (twin := self._rows.stand_ins.get(job_id)) else list(self._after.get(job_id, ()))
+        twin = self._rows.stand_ins.get(job_id)
+        jobs = [twin] if twin else list(self._after.get(job_id, ()))
         return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
     def cancelling(self, job_id: JobId) -> list[JobId]:
@@ -100,20 +104,32 @@ class MemoryDependencies:
 
     def depends_on(self, dependent: JobId, job_id: JobId) -> bool:
         """Returns whether one job depends on another, directly or through further dependencies and order keys."""
+        # The sort is stable, so the jobs of each key stay in the order of their turns.
         ordered = sorted(self._rows.in_order(), key=lambda row: row.order_key or "")
-        behind = {one.id: {other.id} for one, other in pairwise(ordered) if one.order_key == other.order_key}
+        next_in_order = {one.id: other.id for one, other in pairwise(ordered) if one.order_key == other.order_key}
         seen: set[JobId] = set()
-        found = self._dependents.get(job_id, set())
-        while found := (found - seen) & self._rows.open.keys():
-            seen |= found
-            found = {other for one in found for edges in (self._dependents, behind) for other in edges.get(one, ())}
+        unseen = list(self._dependents.get(job_id, ()))
+        while unseen:
+            waiting = unseen.pop()
+            if waiting in seen or waiting not in self._rows.open:
+                continue
+            seen.add(waiting)
+            unseen += self._dependents.get(waiting, ())
+            if waiting in next_in_order:
+                unseen.append(next_in_order[waiting])
         return dependent in seen
 
     def runs_after(self, job_id: JobId, job: NewJob) -> bool:
         """Returns whether a job starts only once the `after` of the new `job` allows it."""
-        own, cancels = self._after.get(job_id, {}), not job.runs_after_failure
-        others = [self._rows.ended.get(other) for other in job.after if own.get(other) != cancels]
-        return all(row and (row.state is State.DONE or not cancels) for row in others)
+        own_after = self._after.get(job_id, {})
+        needs_success = not job.runs_after_failure
+        for other in job.after:
+            if own_after.get(other) == needs_success:
+                continue  # It waits for that job in the same way.
+            ended = self._rows.ended.get(other)
+            if ended is None or (needs_success and ended.state is not State.DONE):
+                return False
+        return True
 
     def hold_new(self, job_id: JobId, job: NewJob, at: datetime, *, passed: JobId | None = None) -> None:
         """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed.
@@ -131,7 +147,9 @@ class MemoryDependencies:
         """Holds back a queued job."""
         row = self._rows.open[job_id]
         self.held[job_id] = row.run_after
-        self._rows.write(row, run_after=NEVER, expires_at=None if job_id in self._rows.expires_s else row.expires_at)
+        # A deadline that was given as a duration counts only from the time at which the job may start.
+        expires_at = None if job_id in self._rows.expires_s else row.expires_at
+        self._rows.write(row, run_after=NEVER, expires_at=expires_at)
 
     def settle(self, job_id: JobId, at: datetime) -> JobRow | None:
         """Lets a held job start if its `after` is complete. Returns it if it ends instead."""
@@ -140,7 +158,9 @@ class MemoryDependencies:
             return None
         if job_id in self._rows.stand_ins:
             twin = self._rows.ended.get(self._rows.stand_ins[job_id])
-            return twin and self._end_with_duplicate(row, twin, at)
+            if twin is None:
+                return None
+            return self._end_with_duplicate(row, twin, at)
         outcomes = self.after(job_id)
         cancelling = compress(outcomes, self._after[job_id].values())
         failed = next((one for one in cancelling if one.state not in (None, State.DONE)), None)
@@ -156,12 +176,17 @@ class MemoryDependencies:
         return None
 
     def _end_with_duplicate(self, row: JobRow, twin: JobRow, at: datetime) -> JobRow:
-        error, newest = row.last_error, row
-        if twin.state is not State.DONE:
-            way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
-            error, newest = twin.last_error, row if way is OnDuplicate.KEEP else twin
-            if twin.tenant not in (None, row.tenant):
-                error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
+        """Ends a job with the outcome of the duplicate that has done its work."""
+        if twin.state is State.DONE:
+            error = row.last_error
+        elif twin.tenant in (None, row.tenant):
+            error = twin.last_error
+        else:
+            error = f"Its duplicate, a job of another tenant, ended as {twin.state}"
+        way, _ = self._rows.last_enqueues.get(row.id, (None, row.id))
+        keeps_payload = twin.state is State.DONE or way is OnDuplicate.KEEP
+        newest = row if keeps_payload else twin
+        tenant = row.tenant if row.tenant == twin.tenant else None
         return self._rows.write(
             row,
             state=twin.state,
@@ -171,7 +196,7 @@ class MemoryDependencies:
             progress=self._rows.progress_for(row, newest.payload),
             payload=newest.payload,
             _payload_notes=newest._payload_notes,
-            tenant=row.tenant if row.tenant == twin.tenant else None,
+            tenant=tenant,
             dedupe_key=twin.dedupe_key,
             dedupe_scope=twin.dedupe_scope,
             run_after=self.held.pop(row.id),
@@ -199,7 +224,8 @@ class MemoryDependencies:
 
     def _outcome(self, row: JobRow, dependent: JobId) -> Dependency:
         waiting = self._rows.find(dependent)
-        other_tenant = row.tenant not in (None, waiting and waiting.tenant)
+        own_tenant = None if waiting is None else waiting.tenant
+        other_tenant = row.tenant not in (None, own_tenant)
         if row.state not in ENDED:
             return Dependency(row.id, row.kind, other_tenant=other_tenant)
         error = None if row.state is State.DONE else row.last_error

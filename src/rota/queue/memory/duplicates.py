@@ -29,13 +29,18 @@ class MemoryDuplicates:
     def can_stand_in(self, row: JobRow, job: NewJob, way: OnDuplicate, new_id: JobId) -> bool:
         """Returns whether a queued job meets the conditions of a duplicate of the queued scope."""
         values = values_of(job)
-        if not self._dependencies.runs_after(row.id, job) or (way is not OnDuplicate.KEEP and row.kind != job.kind):
+        if not self._dependencies.runs_after(row.id, job):
             return False
-        if way is OnDuplicate.MERGE and row.limit_key not in (None, values.get("limit_key", row.limit_key)):
+        if way is not OnDuplicate.KEEP and row.kind != job.kind:
             return False
-        return "order_key" not in values or (
-            (row.order_key, row.kind) == (values["order_key"], job.kind) and not self._has_job_between(row, new_id)
-        )
+        new_limit_key = values.get("limit_key", row.limit_key)
+        if way is OnDuplicate.MERGE and row.limit_key not in (None, new_limit_key):
+            return False
+        if "order_key" not in values:
+            return True
+        if row.order_key != values["order_key"] or row.kind != job.kind:
+            return False
+        return not self._has_job_between(row, new_id)
 
     def apply(self, row: JobRow, job: NewJob, dedupe: Dedupe, new_id: JobId, at: datetime) -> None:
         """Changes the job that stands in for a duplicate."""
@@ -60,27 +65,32 @@ class MemoryDuplicates:
 
     def ends_repetition(self, row: JobRow, finish: Finish) -> bool:
         """Returns whether a job that asks for another run is done instead, because its queued duplicate is that run."""
-        if finish.outcome is not Outcome.AGAIN or (twin := self._rows.queued_duplicate(row)) is None:
+        if finish.outcome is not Outcome.AGAIN:
+            return False
+        twin = self._rows.queued_duplicate(row)
+        if twin is None:
             return False
         waiting = [row.id]
-        for job_id in waiting:
+        for job_id in waiting:  # The list grows by the jobs that have left their work to one in it.
             if self._rows.open[job_id].batch_id or self._dependencies.is_awaited(job_id):
                 return False
             waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
         return self._takes_over(row, twin, finish)
 
     def _takes_over(self, row: JobRow, twin: JobRow, finish: Finish | None) -> bool:
+        """Returns whether the queued duplicate `twin` does the work of a job that is being requeued."""
         own_way, own_id = self._rows.last_enqueues.get(row.id, (None, row.id))
         way, twin_id = self._rows.last_enqueues.get(twin.id, (own_way, twin.id))
-        has_payload = finish is not None and finish.payload is not None
-        if (
-            OnDuplicate.MERGE in (way, own_way)
-            or (has_payload and own_way not in REPLACING)
-            or row.kind != twin.kind
-            or self._dependencies.depends_on(twin.id, row.id)
-        ):
+        has_new_payload = finish is not None and finish.payload is not None
+        repeats = finish is not None and finish.outcome is Outcome.AGAIN
+
+        if OnDuplicate.MERGE in (way, own_way) or row.kind != twin.kind:
             return False
-        if finish is not None and finish.outcome is Outcome.AGAIN and not has_payload:
+        if has_new_payload and own_way not in REPLACING:
+            return False
+        if self._dependencies.depends_on(twin.id, row.id):
+            return False  # They would wait for each other.
+        if repeats and not has_new_payload:
             return True
         if way is None and row.payload != twin.payload:
             return False
@@ -89,31 +99,31 @@ class MemoryDuplicates:
             return False
         if way in REPLACING:
             return twin_id > own_id
+        if row.order_key is not None and not shares_order:
+            return False
         may_not_run = twin.expires_at or twin.id in self._dependencies.held
         is_awaited = row.batch_id or self._dependencies.is_awaited(row.id)
-        return (shares_order or row.order_key is None) and not (may_not_run or is_awaited)
+        return not (may_not_run or is_awaited)
 
     def _has_job_between(self, first: JobRow, last: JobId) -> bool:
+        """Returns whether a job that was enqueued between these two still waits for the order key of the first."""
         return any(
             row.order_key == first.order_key and first.id < row.id < last and row.id not in self._rows.turns
             for row in self._rows.in_order()
         )
 
     def _change(self, row: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> JobRow:
-        due, values = due_at(job, at), values_of(job)
-        if dedupe.twin is OnDuplicate.DEBOUNCE:
-            run_after = due if dedupe.window_s is None else min(due, after(row.created_at, dedupe.window_s))
+        """Replaces, debounces or merges: gives a queued job the payload and the options of its duplicate."""
+        run_after = _changed_run_after(row, dedupe, due_at(job, at))
+        newer_columns = _newer_columns(job)
+        if dedupe.twin is OnDuplicate.MERGE:
+            payload, notes = _merged(row, job)
+            progress = row.progress
         else:
-            run_after = row.run_after if row.key_stage in ("order", "limit") else min(row.run_after, due)
-        if "\n" not in (job.trace or ""):
-            values.pop("trace", None)  # It has no metadata.
-        newer: dict[str, Any] = {
-            column.name: values.get(column.name)
-            for option in OPTIONS
-            if option.duplicate == "newer" and option.columns[0].name in values
-            for column in option.columns
-        }
-        payload, notes = _merged(row, job) if dedupe.twin is OnDuplicate.MERGE else (job.payload, job._payload_notes)
+            payload = job.payload
+            notes = job._payload_notes
+            progress = self._rows.progress_for(row, payload)
+        tenant = job.tenant if job.tenant == row.tenant else None
         self._rows.received_notes.pop(row.id, None)
         return self._rows.write(
             row,
@@ -121,38 +131,83 @@ class MemoryDuplicates:
             _payload_notes=notes,
             run_after=self._dependencies.reschedule(row.id, run_after),
             priority=max(row.priority, job.priority or 0),
-            tenant=job.tenant if job.tenant == row.tenant else None,
+            tenant=tenant,
             tries=0,
             last_error=None,
-            progress=row.progress if dedupe.twin is OnDuplicate.MERGE else self._rows.progress_for(row, payload),
-            **newer,
+            progress=progress,
+            **newer_columns,
         )
 
     def _extend(self, row: JobRow, job: NewJob, at: datetime) -> None:
-        values, own_due = values_of(job), self._dependencies.run_after(row)
-        start = at if own_due == NEVER else max(own_due, at)
-        seconds = max(self._rows.expires_s.pop(row.id, 0.0), values.get("expires_s", 0.0))
-        if (later := deadline(values, max(start, due_at(job, at)), at)) is not None:
-            later = max(later, row.expires_at or later)
-            if seconds and row.id in self._dependencies.held:
-                seconds, later = max(seconds, (later - start).total_seconds()), None
-            if seconds:
-                self._rows.expires_s[row.id] = seconds
-        self._rows.write(row, expires_at=later)
+        """Gives a job the later of its own deadline and its duplicate's, or none if the duplicate has none."""
+        values = values_of(job)
+        start = _earliest_start(self._dependencies.run_after(row), at)
+        own_s = self._rows.expires_s.pop(row.id, 0.0)
+        expires_s = max(own_s, values.get("expires_s", 0.0))
+        expires_at = deadline(values, max(start, due_at(job, at)), at)
+        if expires_at is None:
+            self._rows.write(row, expires_at=None)
+            return
+        if row.expires_at is not None:
+            expires_at = max(expires_at, row.expires_at)
+        if expires_s and row.id in self._dependencies.held:
+            # The start of a held job is not known yet, so its deadline stays a duration.
+            expires_s = max(expires_s, (expires_at - start).total_seconds())
+            expires_at = None
+        if expires_s:
+            self._rows.expires_s[row.id] = expires_s
+        self._rows.write(row, expires_at=expires_at)
+
+
+def _changed_run_after(row: JobRow, dedupe: Dedupe, due: datetime) -> datetime:
+    """Returns the due time of a job that a duplicate changes. `due` is the duplicate's."""
+    if dedupe.twin is OnDuplicate.DEBOUNCE:
+        if dedupe.window_s is None:
+            return due
+        return min(due, after(row.created_at, dedupe.window_s))
+    if row.key_stage in ("order", "limit"):
+        return row.run_after  # It stays parked.
+    return min(row.run_after, due)
+
+
+def _newer_columns(job: NewJob) -> dict[str, Any]:
+    """Returns the columns of the options that a duplicate has set, and in which the newer job wins."""
+    values = values_of(job)
+    has_metadata = "\n" in (job.trace or "")
+    if not has_metadata:
+        values.pop("trace", None)
+    columns = {}
+    for option in OPTIONS:
+        if option.duplicate == "newer" and option.columns[0].name in values:
+            for column in option.columns:
+                columns[column.name] = values.get(column.name)
+    return columns
 
 
 def _merged(row: JobRow, job: NewJob) -> tuple[str, str | None]:
+    """Returns the merged payload and its notes."""
     added = json.loads(job.payload)
-    whole = merged(json.loads(row.payload or "{}"), added, parse_notes(job._payload_notes).merge_rules or {})
+    rules = parse_notes(job._payload_notes).merge_rules or {}
+    whole = merged(json.loads(row.payload or "{}"), added, rules)
     return json.dumps(whole), merged_notes(row._payload_notes, job._payload_notes, added, whole)
 
 
 def deadline(values: dict[str, Any], due: datetime, at: datetime) -> datetime | None:
     """Returns the deadline of a new job with these values that is due at this time."""
-    start = at if due == NEVER else max(due, at)
-    return after(start, values["expires_s"]) if "expires_s" in values else values.get("expires_at")
+    if "expires_s" in values:
+        return after(_earliest_start(due, at), values["expires_s"])
+    return values.get("expires_at")
+
+
+def _earliest_start(due: datetime, at: datetime) -> datetime:
+    """Returns the time from which a deadline counts."""
+    if due == NEVER:
+        return at
+    return max(due, at)
 
 
 def due_at(job: NewJob, at: datetime) -> datetime:
     """Returns the start time that a new job asks for."""
-    return after(at, job.delay_s or 0.0) if job.run_after is None else job.run_after
+    if job.run_after is not None:
+        return job.run_after
+    return after(at, job.delay_s or 0.0)

@@ -51,33 +51,53 @@ class MemoryEnqueue:
     def validate(self, jobs: Sequence[NewJob]) -> None:
         """Raises `EnqueueError` if the database would reject one of the jobs."""
         for number, job in enumerate(jobs, 1):
-            error = _validation_error(job)
-            if error is None and (unknown := self._dependencies.unknown(None, job.after)) is not None:
-                error = f"is to run after the job {unknown}, which does not exist in this database"
+            error = _validation_error(job) or self._after_error(job)
             if error is not None:
                 raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+
+    def _after_error(self, job: NewJob) -> str | None:
+        unknown = self._dependencies.unknown(None, job.after)
+        if unknown is None:
+            return None
+        return f"is to run after the job {unknown}, which does not exist in this database"
 
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.run_after is not None:
             self._rows.on_run_after(job.run_after)
-        values, due, passed = values_of(job), due_at(job, at), None
+        passed = None
         if job.dedupe is not None:
-            holder, way = self.key_holder(job.dedupe, at), job.dedupe.twin
-            row = None if holder is None else self._rows.open.get(holder)
-            if row and job.dedupe.scope is Scope.QUEUED and not self.duplicates.can_stand_in(row, job, way, job_id):
-                self._rows.write(row, dedupe_key=None, dedupe_scope=None)
-                replaces = way in REPLACING and row.kind == job.kind
-                passed = row.id if replaces and row.order_key != values.get("order_key", "") else None
-            elif holder is not None:
-                if row:
-                    self.duplicates.apply(row, job, job.dedupe, job_id, at)
-                return Enqueued(holder, created=False)
-            self._rows.note_key(job_id, job.dedupe, job_id)
-            if job.dedupe.scope is Scope.FOREVER:
-                self._rows.forever[job.dedupe.key] = job_id
-            elif job.dedupe.scope is Scope.THROTTLE:
-                self.throttled[job.dedupe.key] = (job_id, after(at, job.dedupe.window_s or 0.0))
-        values.update(priority=job.priority or 0, dedupe_scope=job.dedupe and job.dedupe.scope, run_after=due)
+            holder_id = self.key_holder(job.dedupe, at)
+            if holder_id is not None:
+                holder = self._rows.open.get(holder_id)
+                if holder is None:
+                    return Enqueued(holder_id, created=False)  # Some keys outlive their job.
+                way = job.dedupe.twin
+                if job.dedupe.scope is not Scope.QUEUED or self.duplicates.can_stand_in(holder, job, way, job_id):
+                    self.duplicates.apply(holder, job, job.dedupe, job_id, at)
+                    return Enqueued(holder_id, created=False)
+                # The holder cannot do the work of the new job, which gets the key instead.
+                self._rows.write(holder, dedupe_key=None, dedupe_scope=None)
+                if _must_run_after(holder, job, way):
+                    passed = holder.id
+            self._store_key(job_id, job.dedupe, at)
+        self._insert(job, job_id, at)
+        if job.after or passed:
+            self._dependencies.hold_new(job_id, job, at, passed=passed)
+        return Enqueued(job_id, created=True)
+
+    def _store_key(self, job_id: JobId, dedupe: Dedupe, at: datetime) -> None:
+        self._rows.note_key(job_id, dedupe, job_id)
+        if dedupe.scope is Scope.FOREVER:
+            self._rows.forever[dedupe.key] = job_id
+        elif dedupe.scope is Scope.THROTTLE:
+            self.throttled[dedupe.key] = (job_id, after(at, dedupe.window_s or 0.0))
+
+    def _insert(self, job: NewJob, job_id: JobId, at: datetime) -> None:
+        values = values_of(job)
+        due = due_at(job, at)
+        values["priority"] = job.priority or 0
+        values["dedupe_scope"] = None if job.dedupe is None else job.dedupe.scope
+        values["run_after"] = due
         values["expires_at"] = deadline(values, due, at)
         columns: dict[str, Any] = {column.name: values.get(column.name) for column in COLUMNS}
         self._rows.open[job_id] = JobRow(
@@ -104,9 +124,6 @@ class MemoryEnqueue:
         )
         if "expires_s" in values:
             self._rows.expires_s[job_id] = values["expires_s"]
-        if job.after or passed:
-            self._dependencies.hold_new(job_id, job, at, passed=passed)
-        return Enqueued(job_id, created=True)
 
     def find(self, key: Dedupe, *, now: datetime | None = None) -> JobId | None:
         """Returns the job that holds a key, which an enqueue with that key would return."""
@@ -120,7 +137,17 @@ class MemoryEnqueue:
             job_id, until = self.throttled.get(dedupe.key, (None, at))
             return job_id if until > at else None
         rows = self._rows.open.values() if dedupe.scope is Scope.OPEN else self._rows.queued()
-        return next((row.id for row in rows if (row.dedupe_key, row.dedupe_scope) == (dedupe.key, dedupe.scope)), None)
+        for row in rows:
+            if row.dedupe_key == dedupe.key and row.dedupe_scope == dedupe.scope:
+                return row.id
+        return None
+
+
+def _must_run_after(holder: JobRow, job: NewJob, way: OnDuplicate) -> bool:
+    """Returns whether a new job must wait for the job that it was meant to replace, so that its payload runs last."""
+    replaces = way in REPLACING and holder.kind == job.kind
+    shares_order_key = holder.order_key == values_of(job).get("order_key", "")
+    return replaces and not shares_order_key
 
 
 def _validation_error(job: NewJob) -> str | None:
@@ -133,7 +160,9 @@ def _validation_error(job: NewJob) -> str | None:
         return "has a delay_s outside 0 to 3155760000 (a hundred years)"
     if job.timeout_s is not None and not TIMEOUT_S_MIN <= job.timeout_s <= TIMEOUT_S_MAX:
         return "has a timeout_s outside 0.001 to 31536000 (a year)"
-    return None if job.dedupe is None else _key_error(job.dedupe)
+    if job.dedupe is not None:
+        return _key_error(job.dedupe)
+    return None
 
 
 def _key_error(dedupe: Dedupe) -> str | None:

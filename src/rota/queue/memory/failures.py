@@ -33,10 +33,19 @@ class MemoryFailures:
         if _ends_chain(json.loads(payload)):
             return
         omitted = len(payload.encode()) > PAYLOAD_BYTES_MAX
+        raw_payload = None if omitted else msgspec.Raw(payload)
         described = JobFailure(
-            row.id, row.kind, row.tenant, None if omitted else msgspec.Raw(payload), error or "", failure.error_class,
-            fingerprint(row.kind, failure), row.tries, at, omitted,
-        )  # fmt: skip
+            job_id=row.id,
+            kind=row.kind,
+            tenant=row.tenant,
+            payload=raw_payload,
+            error=error or "",
+            error_class=failure.error_class,
+            fingerprint=fingerprint(row.kind, failure),
+            tries=row.tries,
+            failed_at=at,
+            payload_omitted=omitted,
+        )
         text = msgspec.json.encode(described).decode()
         job = NewJob(handler, text, row.priority, row.tenant, trace=row.trace, parent_id=row.id)
         self._enqueuer.enqueue_on_failure(job, row, at)
@@ -45,5 +54,7 @@ class MemoryFailures:
 def _ends_chain(payload: Any) -> bool:
     """Returns whether this is the payload of the last `on_failure` job that may follow from one failure."""
     for _ in range(CHAIN_MAX - 1):
-        payload = payload.get("payload") if isinstance(payload, dict) else None
+        if not isinstance(payload, dict):
+            return False
+        payload = payload.get("payload")
     return isinstance(payload, dict) and "failed_at" in payload

@@ -40,58 +40,75 @@ class MemoryFleet:
         """Stores each kind's limits, and the queues of its jobs that name none."""
         for kind, one in declared.items():
             self._limits[kind] = one.limits
-            self._default_queues[kind] = {role for role in one.roles if (kind, role) != (WEBHOOK_KIND, DEFAULT_QUEUE)}
+            self._default_queues[kind] = set(one.roles)
+            if kind == WEBHOOK_KIND:
+                self._default_queues[kind].discard(DEFAULT_QUEUE)
 
     def limits_for(self, job: JobRow) -> Mapping[str, Any] | None:
         """Returns the declared limits of a job's kind, or None if the claims do not take the job."""
-        return self._limits.get(job.kind) if self._serves(job) else None
+        if not self._serves(job):
+            return None
+        return self._limits.get(job.kind)
 
     def queues_of(self, job: JobRow) -> set[str]:
         """Returns the queues under which a search finds a job. A kind that is not declared is in the default queue."""
-        return {job.queue} if job.queue else self._default_queues.get(job.kind, {DEFAULT_QUEUE})
+        if job.queue:
+            return {job.queue}
+        return self._default_queues.get(job.kind, {DEFAULT_QUEUE})
 
     def _serves(self, job: JobRow) -> bool:
-        own = {job.queue} if job.queue else self._default_queues.get(job.kind, set())
-        return self.queues is None or not own.isdisjoint(self.queues)
+        """Returns whether the claims see a job."""
+        if self.queues is None:
+            return True
+        if job.queue:
+            return job.queue in self.queues
+        return any(queue in self.queues for queue in self._default_queues.get(job.kind, ()))
 
     # Passes
 
     def passes(self, name: str | None = None, *, now: datetime | None = None) -> list[PeriodicRow]:
         """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
         at = self._rows.time(now)
-        found = []
-        for row in sorted(self._passes.values(), key=lambda row: row.name):
-            if name is not None and row.name != name:
-                continue
-            run = self._open_run(row.name)
-            found.append(
-                replace(
-                    row,
-                    open_id=run.id if run else None,
-                    open_state=run.state.value if run else None,
-                    open_run_after=run.run_after if run else None,
-                    open_tries=run.tries if run else None,
-                    paused=self.is_paused(row.name, None, None, at),
-                    now=at,
-                )
-            )
-        return found
+        rows = sorted(self._passes.values(), key=lambda row: row.name)
+        return [self._with_open_run(row, at) for row in rows if name in (None, row.name)]
+
+    def _with_open_run(self, row: PeriodicRow, at: datetime) -> PeriodicRow:
+        row = replace(row, paused=self.is_paused(row.name, None, None, at), now=at)
+        run = self._open_run(row.name)
+        if run is None:
+            return replace(row, open_id=None, open_state=None, open_run_after=None, open_tries=None)
+        return replace(
+            row, open_id=run.id, open_state=run.state.value, open_run_after=run.run_after, open_tries=run.tries
+        )
 
     def put_pass(self, put: PutPeriodic, *, now: datetime | None = None) -> bool:
         """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
         at = self._rows.time(now)
         row = self._passes.get(put.name)
-        if row is not None and (put.seen is None or (row.schedule, row.due_at) != (put.seen.schedule, put.seen.due_at)):
+        if row is not None and not _is_as_seen(row, put):
             return False
         self._passes[put.name] = PeriodicRow(
-            put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra, None, None,
-            open_id=None, open_state=None, open_run_after=None, open_tries=None, paused=False, now=at,
+            name=put.name,
+            schedule=put.declared.schedule,
+            priority=put.declared.priority,
+            due_at=put.due_at,
+            extra=put.extra,
+            missing_since=None,
+            removed_at=None,
+            open_id=None,
+            open_state=None,
+            open_run_after=None,
+            open_tries=None,
+            paused=False,
+            now=at,
             expires_s=put.declared.expires_s,
-        )  # fmt: skip
-        run, expires_at = self._open_run(put.name), deadline(put.due_at, put.declared.expires_s)
+        )
+        run = self._open_run(put.name)
+        expires_at = deadline(put.due_at, put.declared.expires_s)
         if run is None:
             self._add_run(put.name, put.declared.priority, due_at=put.due_at, at=at, expires_at=expires_at)
         elif put.seen is not None and run.state is State.QUEUED and run.run_after == put.seen.due_at > at:
+            # The run still waits for the old due time, and moves to the new one.
             self._rows.write(
                 run,
                 run_after=put.due_at,
@@ -121,10 +138,10 @@ class MemoryFleet:
 
     def _open_run(self, name: str) -> JobRow | None:
         key = open_key(key_of(name))
-        return next(
-            (row for row in self._rows.open.values() if (row.dedupe_key, row.dedupe_scope) == (key.key, key.scope)),
-            None,
-        )
+        for row in self._rows.open.values():
+            if row.dedupe_key == key.key and row.dedupe_scope == key.scope:
+                return row
+        return None
 
     # Pauses
 
@@ -141,34 +158,52 @@ class MemoryFleet:
     ) -> None:
         """Pauses a kind, a queue, a tenant or all jobs. An existing pause is replaced, but keeps its start time."""
         at = self._rows.time(now)
-        self._pauses = {key: pause for key, pause in self._pauses.items() if pause.until is None or pause.until > at}
+        self._pauses = {key: pause for key, pause in self._pauses.items() if _is_in_effect(pause, at)}
         existing = self._pauses.get((scope, name))
-        self._pausing_jobs[scope, name] = {by_job, *(self._pausing_jobs[scope, name] if existing else ())} - {None}
+        if existing is None:
+            paused_at = at
+            self._pausing_jobs[scope, name] = set()
+        else:
+            paused_at = existing.paused_at
+        if by_job is not None:
+            self._pausing_jobs[scope, name].add(by_job)
         until = None if for_s is None else at + timedelta(seconds=for_s)
-        self._pauses[scope, name] = Pause(scope, name, note, paused_by, existing.paused_at if existing else at, until)
+        self._pauses[scope, name] = Pause(scope, name, note, paused_by, paused_at, until)
 
     def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""
         pause = self._pauses.pop((scope, name), None)
-        return pause if pause is not None and (pause.until is None or pause.until > self._rows.time(now)) else None
+        if pause is None or not _is_in_effect(pause, self._rows.time(now)):
+            return None
+        return pause
 
     def pauses(self, *, now: datetime | None = None) -> list[Pause]:
         """Returns the pauses that are in effect."""
         at = self._rows.time(now)
-        paused = [pause for pause in self._pauses.values() if pause.until is None or pause.until > at]
+        paused = [pause for pause in self._pauses.values() if _is_in_effect(pause, at)]
         return sorted(paused, key=lambda pause: (pause.scope.value, pause.name))
 
     def pausing_job(self, row: JobRow) -> JobId | None:
         """Returns the job that this one descends from, if it has paused their tenant."""
-        origin, key = self._rows.tenant_from.get(row.id), (PauseScope.TENANT, row.tenant)
-        return origin if key in self._pauses and origin in self._pausing_jobs[key] else None
+        origin = self._rows.tenant_from.get(row.id)
+        key = (PauseScope.TENANT, row.tenant)
+        if key in self._pauses and origin in self._pausing_jobs[key]:
+            return origin
+        return None
 
     def passes_pause(self, row: JobRow) -> bool:
         """Returns whether a job may run although its tenant is paused, like `passes_pause` in fragments.sql."""
         key = (PauseScope.TENANT, row.tenant or "")
-        if row.id not in self._rows.tenant_from or key not in self._pauses or self._pauses[key].until is not None:
+        is_paused_without_end = key in self._pauses and self._pauses[key].until is None
+        if not is_paused_without_end or row.id not in self._rows.tenant_from:
             return False
         return row.id in self._pausing_jobs[key] or self.pausing_job(row) is not None
+
+    def pausable_tenant(self, row: JobRow) -> str | None:
+        """Returns the tenant whose pause applies to a job, which is None if the job may run in spite of it."""
+        if self.passes_pause(row):
+            return None
+        return row.tenant
 
     def is_paused(self, kind: str, tenant: str | None, queue: str | None, at: datetime) -> bool:
         """Returns whether a pause of any scope applies to a job with this kind, tenant and queue option."""
@@ -176,20 +211,35 @@ class MemoryFleet:
 
     def unpaused(self, at: datetime) -> list[JobRow]:
         """Returns the queued jobs of the served queues that no pause of their tenant or their queue holds."""
-        rows = self._rows.queued() if self.queues is None else list(filter(self._serves, self._rows.queued()))
+        rows = self._rows.queued()
+        if self.queues is not None:
+            rows = [row for row in rows if self._serves(row)]
         for pause in self.pauses(now=at):
             if pause.scope in (PauseScope.TENANT, PauseScope.QUEUE):
-                rows = [
-                    row
-                    for row in rows
-                    if not self._applies(pause, row.kind, None if self.passes_pause(row) else row.tenant, row.queue)
-                ]
+                rows = [row for row in rows if not self._applies(pause, row.kind, self.pausable_tenant(row), row.queue)]
         return rows
 
     def _applies(self, pause: Pause, kind: str, tenant: str | None, queue: str | None) -> bool:
-        if pause.scope is PauseScope.QUEUE:
-            return pause.name in (self._default_queues.get(kind, ()) if queue is None else (queue,))
-        return pause.name == {PauseScope.ALL: "", PauseScope.KIND: kind, PauseScope.TENANT: tenant}[pause.scope]
+        match pause.scope:
+            case PauseScope.ALL:
+                return pause.name == ""
+            case PauseScope.KIND:
+                return pause.name == kind
+            case PauseScope.TENANT:
+                return pause.name == tenant
+            case PauseScope.QUEUE:
+                if queue is None:
+                    return pause.name in self._default_queues.get(kind, ())
+                return pause.name == queue
+
+
+def _is_in_effect(pause: Pause, at: datetime) -> bool:
+    return pause.until is None or pause.until > at
+
+
+def _is_as_seen(row: PeriodicRow, put: PutPeriodic) -> bool:
+    """Returns whether a pass has not changed since the writer of `put` read it."""
+    return put.seen is not None and row.schedule == put.seen.schedule and row.due_at == put.seen.due_at
 
 
 def pass_payload(due_at: datetime) -> str:

@@ -32,4 +32,7 @@ def unserved(enqueues: list[StandbyEnqueue], mailbox: Mailbox, steps: dict[str, 
 
 def outlives(enqueue: StandbyEnqueue, ended_as: State, mailbox: Mailbox) -> bool:
     """Returns whether an unserved enqueue is repeated after the end of its job."""
-    return (enqueue.after_cancel or ended_as in (State.DONE, State.FAILED)) and enqueue.gone != mailbox.gone
+    if ended_as not in (State.DONE, State.FAILED) and not enqueue.after_cancel:
+        return False
+    # A successor that has received no message gets no successor itself, or the chain would never end.
+    return enqueue.gone != mailbox.gone

@@ -10,12 +10,7 @@ from datetime import datetime
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.failures import Failure, fingerprint
-from rota.queue.history.tries import (
-    TRIES_KEPT,
-    Try,
-    TryEnd,
-    overlap_s,
-)
+from rota.queue.history.tries import TRIES_KEPT, Try, TryEnd, overlap_s
 from rota.queue.job import JobRow, State
 
 
@@ -34,33 +29,46 @@ class History:
             return
         lease = Lease(row.id, row.lease_epoch)
         assert lease not in self.tries, f"{lease} ended twice"
-        described = () if failure is None else (failure.error_class, fingerprint(row.kind, failure), failure.traceback)
-        self.tries[lease] = Try(
-            row.id, row.lease_epoch, row.leased_by, row.started_at, row.heartbeat_at, ended_at, None, ended, error, 0.0,
-            *described,
-        )  # fmt: skip
+        record = Try(
+            job_id=row.id,
+            epoch=row.lease_epoch,
+            holder=row.leased_by,
+            started_at=row.started_at,
+            progress_at=row.heartbeat_at,
+            ended_at=ended_at,
+            stopped_at=None,
+            ended=ended,
+            error=error,
+            overlap_s=0.0,
+        )
+        if failure is not None:
+            record = replace(
+                record,
+                error_class=failure.error_class,
+                fingerprint=fingerprint(row.kind, failure),
+                traceback=failure.traceback,
+            )
+        self.tries[lease] = record
 
     def trim_tries(self, row: JobRow) -> None:
         """Deletes all but the last `TRIES_KEPT` runs of a job that is requeued."""
-        for lease in [lease for lease in self.tries if lease.job_id == row.id]:
-            if lease.epoch <= row.lease_epoch - TRIES_KEPT:
+        for lease in list(self.tries):
+            if lease.job_id == row.id and lease.epoch <= row.lease_epoch - TRIES_KEPT:
                 del self.tries[lease]
 
     def overlap_s(self, lease: Lease, *, at: datetime, running: Iterable[JobRow]) -> float:
         """Returns how long this run overlapped with later runs by other holders."""
         one = self.tries[lease]
-        later = [
-            (other.started_at, other.stopped_at or other.ended_at)
-            for other in self.tries.values()
-            if other.job_id == one.job_id and other.epoch > one.epoch and other.holder != one.holder
-        ]
-        later += [
-            (row.started_at, at)
-            for row in running
-            if row.id == one.job_id and row.state is State.LEASED and row.started_at is not None
-            if row.lease_epoch > one.epoch and row.leased_by != one.holder
-        ]
-        return overlap_s(one.stopped_at, later)
+        later_runs = []
+        for other in self.tries.values():
+            if other.job_id == one.job_id and other.epoch > one.epoch and other.holder != one.holder:
+                later_runs.append((other.started_at, other.stopped_at or other.ended_at))
+        for row in running:
+            if row.id != one.job_id or row.state is not State.LEASED or row.started_at is None:
+                continue
+            if row.lease_epoch > one.epoch and row.leased_by != one.holder:
+                later_runs.append((row.started_at, at))
+        return overlap_s(one.stopped_at, later_runs)
 
     def tries_of(self, ids: Collection[JobId], *, at: datetime, running: Sequence[JobRow]) -> list[Try]:
         """Returns the tries of these jobs, by job and epoch."""

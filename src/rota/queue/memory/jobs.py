@@ -61,12 +61,8 @@ class MemoryJobs:
         states = {}
         notices = set()
         wanted = set(ids)
-        while children:
-            rows = (*self._rows.open.values(), *self._rows.ended.values())
-            found = {row.id for row in rows if row.parent_id in wanted and (force or not self._undoes(row))} - wanted
-            if not found:
-                break
-            wanted |= found
+        if children:
+            wanted = self._with_descendants(wanted, force=force)
         for job_id in sorted(wanted):
             row = self._rows.open.get(job_id)
             if row is None:
@@ -85,18 +81,30 @@ class MemoryJobs:
         self._rows.notices += sorted(notices)
         return states
 
+    def _with_descendants(self, ids: set[JobId], *, force: bool) -> set[JobId]:
+        """Adds the descendants of these jobs. Without `force`, it spares those that are part of a compensation."""
+        family = set(ids)
+        while True:
+            children = [row for row in self._rows.open_and_ended() if row.parent_id in family]
+            found = {row.id for row in children if force or not self._undoes(row)}
+            if found <= family:
+                return family
+            family |= found
+
     def _ask_to_compensate(self, row: JobRow, reason: str, at: datetime) -> None:
-        if row.compensation_asked_at is None:
-            rows = (*self._rows.open.values(), *self._rows.ended.values())
-            children = frozenset(child.id for child in rows if child.parent_id == row.id)
-            self._rows.compensation_requests[row.id] = CompensationRequest(reason, row.lease_epoch, children)
-            self._rows.write(row, compensation_asked_at=at, last_error=reason, run_after=min(row.run_after, at))
-            if row.state is State.QUEUED:
-                self._rows.wake([row.kind], at)
+        if row.compensation_asked_at is not None:
+            return
+        children = frozenset(child.id for child in self._rows.open_and_ended() if child.parent_id == row.id)
+        self._rows.compensation_requests[row.id] = CompensationRequest(reason, row.lease_epoch, children)
+        self._rows.write(row, compensation_asked_at=at, last_error=reason, run_after=min(row.run_after, at))
+        if row.state is State.QUEUED:
+            self._rows.wake([row.kind], at)
 
     def _undoes(self, row: JobRow) -> bool:
         """Returns whether a job is part of its parent's compensation."""
-        request = None if row.parent_id is None else self._rows.compensation_requests.get(row.parent_id)
+        if row.parent_id is None:
+            return False
+        request = self._rows.compensation_requests.get(row.parent_id)
         return request is not None and row.id not in request.children
 
     def move(
@@ -113,25 +121,36 @@ class MemoryJobs:
         unchanged.
         """
         at = self._rows.time(now)
-        states, due = {}, []
+        if delay_s is not None:
+            run_after = after(at, delay_s)
+        states = {}
+        due_kinds = []
         for job_id in sorted(ids):
             row = self._rows.open.get(job_id)
             if row is None:
                 continue
             states[job_id] = row.state
             if row.state is State.QUEUED:
-                when = after(at, delay_s) if delay_s is not None else run_after or self._dependencies.run_after(row)
-                when = self._dependencies.reschedule(job_id, when)
-                deadline = row.expires_at
-                if deadline and when != NEVER:
-                    deadline = max(deadline, self._rows.deadline_from(row, when) or deadline)
-                moved = self._rows.write(
-                    row, run_after=when, priority=row.priority if priority is None else priority,
-                    queue=queue or row.queue, expires_at=deadline,
-                )  # fmt: skip
-                due += [moved.kind] if moved.run_after <= at else []
-        self._rows.wake(due, at)
+                moved = self._move(row, priority, run_after, queue)
+                if moved.run_after <= at:
+                    due_kinds.append(moved.kind)
+        self._rows.wake(due_kinds, at)
         return states
+
+    def _move(self, row: JobRow, priority: int | None, run_after: datetime | None, queue: str | None) -> JobRow:
+        """Changes a queued job. None keeps its value."""
+        if priority is None:
+            priority = row.priority
+        if run_after is None:
+            run_after = self._dependencies.run_after(row)
+        run_after = self._dependencies.reschedule(row.id, run_after)
+        deadline = row.expires_at
+        if deadline and run_after != NEVER:
+            # A deadline that was given as a duration moves with the job, but never to an earlier time.
+            deadline = max(deadline, self._rows.deadline_from(row, run_after) or deadline)
+        return self._rows.write(
+            row, run_after=run_after, priority=priority, queue=queue or row.queue, expires_at=deadline
+        )
 
     # History
 
@@ -143,26 +162,24 @@ class MemoryJobs:
 
     def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
         """Returns the state and result of each job. Jobs that do not exist are omitted."""
-        found = {job_id: self._rows.open.get(job_id) or self._rows.ended.get(job_id) for job_id in ids}
-        return {
-            job_id: Answer(
-                row.state,
-                row.result and noted(row.result, row._result_notes),
-                row.last_error if row.state in ENDED else None,
-                row.kind,
-            )
-            for job_id, row in found.items()
-            if row is not None
-        }
+        answers = {}
+        for job_id in ids:
+            row = self._rows.find(job_id)
+            if row is None:
+                continue
+            result = row.result
+            if result:
+                result = noted(result, row._result_notes)
+            error = row.last_error if row.state in ENDED else None
+            answers[job_id] = Answer(row.state, result, error, row.kind)
+        return answers
 
     # Reading jobs
 
     def show(self, lowest: JobId, highest: JobId | None = None, *, limit: int = 10) -> list[JobRow]:
         """Returns the job `lowest`, or the jobs with ids from `lowest` to `highest`, newest first."""
         at = self._rows.clock()
-        found = [
-            replace(row, now=at)
-            for row in (*self._rows.open.values(), *self._rows.ended.values())
-            if lowest <= row.id <= (highest or lowest)
-        ]
+        if highest is None:
+            highest = lowest
+        found = [replace(row, now=at) for row in self._rows.open_and_ended() if lowest <= row.id <= highest]
         return sorted(found, key=lambda row: row.id, reverse=True)[:limit]

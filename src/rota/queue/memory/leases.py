@@ -6,6 +6,7 @@ Only a claim increments a job's epoch, and a write with any other epoch than the
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
+from itertools import chain
 from math import inf
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
+from rota.queue.failures import Failure
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import (
     ClaimedJob,
@@ -45,6 +47,7 @@ from rota.queue.progress import step_of
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
+_REQUEUEING: Final = (Outcome.RETRY, Outcome.AGAIN)
 
 
 class MemoryLeases:
@@ -108,35 +111,44 @@ class MemoryLeases:
         at = self._rows.time(now)
         claimed = []
         for request in asks:
-            limits, capacity = request.limits, request.free
-            live = [row for row in self._counted() if row.kind == request.kind and lease_end(row) > at]
-            if limits.fleet is not None:
-                capacity = min(capacity, limits.fleet - len(live))
-            if limits.rate is not None:
-                capacity = min(capacity, self._starts.capacity(request.kind, limits.rate, at))
-            capacity = max(capacity, 0)
-            due = [row for row in self._due(request, at) if not is_before(row, marks, at, by_turns=limits.by_turns)]
-            if limits.by_turns:
-                tenants = Counter(row.tenant or "" for row in live)
-                exempt = self._awaited(live, limits.tenant) | {row.id for row in due if self._fleet.passes_pause(row)}
-                due = by_turns(
-                    due, capacity=capacity, after=request.after, tenant_limit=limits.tenant, live=tenants, exempt=exempt
-                )
-            jobs = [self._lease(row, request, holder, at) for row in due[:capacity]]
-            if limits.limits_concurrency:
+            chosen = self._within_limits(request, marks, at)
+            jobs = [self._lease(row, request, holder, at) for row in chosen]
+            if request.limits.limits_concurrency:
                 self._rows.counted.update(job.id for job in jobs)
-            if limits.rate is not None:
-                self._starts.add(request.kind, limits.rate, at, len(jobs))
+            if request.limits.rate is not None:
+                self._starts.add(request.kind, request.limits.rate, at, len(jobs))
             claimed += jobs
         return sorted(claimed, key=lambda job: job.order)
+
+    def _within_limits(self, request: ClaimRequest, marks: Sequence[ClaimCursor], at: datetime) -> list[JobRow]:
+        """Chooses the due jobs that the limits of their kind allow to start."""
+        limits = request.limits
+        live = self._live(request.kind, at)
+        capacity = request.free
+        if limits.fleet is not None:
+            capacity = min(capacity, limits.fleet - len(live))
+        if limits.rate is not None:
+            capacity = min(capacity, self._starts.capacity(request.kind, limits.rate, at))
+        capacity = max(capacity, 0)
+        due = [row for row in self._due(request, at) if not is_before(row, marks, at, by_turns=limits.by_turns)]
+        if limits.by_turns:
+            tenants = Counter(row.tenant or "" for row in live)
+            exempt = self._awaited(live, limits.tenant) | {row.id for row in due if self._fleet.passes_pause(row)}
+            due = by_turns(
+                due, capacity=capacity, after=request.after, tenant_limit=limits.tenant, live=tenants, exempt=exempt
+            )
+        return due[:capacity]
 
     def record_start(self, lease: Lease, *, once: bool = False, solo: bool = False) -> bool:
         """Records that a handler is about to be called, and returns whether it may be."""
         row = self._rows.leased(lease)
-        if row is None or row.started_at is None or self._rows.crashes[row.id].once_epoch not in (None, lease.epoch):
+        if row is None or row.started_at is None:
             return False
         record = self._rows.crashes[row.id]
-        record.once_epoch, record.solo_epoch = lease.epoch if once else None, lease.epoch if solo else None
+        if record.once_epoch not in (None, lease.epoch):
+            return False  # An earlier run has used its only start.
+        record.once_epoch = lease.epoch if once else None
+        record.solo_epoch = lease.epoch if solo else None
         if once:
             self._rows.write(row, tries=1 + record.redeliveries, max_tries=1 + record.redeliveries)
         return True
@@ -173,57 +185,91 @@ class MemoryLeases:
         """Records the outcomes of tries and returns the new states. A job is omitted if its lease was not valid."""
         at = self._rows.time(now)
         written = {}
-        for requested in sorted(finishes, key=lambda finish: finish.lease):
-            row = self._rows.leased(requested.lease)
-            if row is None:
-                continue
-            cancelled = bool(requested.follow_ups) and row.cancel_asked_at is not None
-            finish = as_cancelled(requested) if cancelled else requested
-            self._enqueuer.validate(finish.follow_ups)
-            self._rows.note_progress(row.id, finish.progress_step)
-            finish, row = self._after_progress(finish, row)
-            requeues = finish.outcome in (Outcome.RETRY, Outcome.AGAIN)
-            row = self._after_redelivery(finish, row)
-            if requeues and self._fail_if_started_once(row, finish.progress, at):
-                written[row.id] = State.FAILED
-                continue
-            again = finish.outcome is Outcome.AGAIN
-            state = self._state_after_requeue(row, finish) if requeues else State(finish.outcome)
-            next_runs = []
-            if requested.follows is not None and not requeues:
-                next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
-            error, progress = _coalesce(finish.error, row.last_error), _coalesce(finish.progress, row.progress)
-            failure = failure_to_store(finish)
-            if not again and (row.lease_epoch > 1 or finish.outcome is not Outcome.DONE):
-                how = finish.how or TryEnd(finish.outcome)
-                self._history.record_try(row, ended=how, error=finish.error, ended_at=at, failure=failure)
-            if requeues:
-                self._history.trim_tries(row)
-            if again and state is State.QUEUED:
-                self._steps.clear_for_again(row.id)
-                self._rows.again_progress[row.id] = progress
-                self._rows.crashes.pop(row.id, None)
-            if state is State.QUEUED:
-                self._requeue(
-                    row, at, finish, run_after=after(at, finish.wait_s), last_error=None if again else error,
-                    progress=progress, tries=0 if again else row.tries, again=again, queue=finish.queue or row.queue,
-                    payload=str(finish.payload or row.payload),
-                    _payload_notes=notes_of(finish.payload) if finish.payload else row._payload_notes,
-                )  # fmt: skip
-            else:
-                result, notes = with_its_notes(None if requeues else finish.result)
-                self._rows.last_runs[row.id] = LastRun(finish.failed_step, finish.undo_jobs)
-                self._batches.end_job(
-                    row, state, at, last_error=error, progress=progress, result=result, _result_notes=notes
-                )
-            if state is State.FAILED and failure is not None:
-                self.failures.job_failed(row, failure, error=error, at=at)
-            for put in next_runs:
-                self._fleet.put_pass(put, now=at)
-            if finish.follow_ups and finish.outcome in (Outcome.DONE, Outcome.AGAIN):
-                self._enqueuer.enqueue_many(finish.follow_ups, now=at)
-            written[row.id] = state
+        for finish in sorted(finishes, key=lambda finish: finish.lease):
+            row = self._rows.leased(finish.lease)
+            if row is not None:
+                written[row.id] = self._finish_one(row, finish, at)
         return written
+
+    def _finish_one(self, row: JobRow, requested: Finish, at: datetime) -> State:
+        finish = requested
+        if requested.follow_ups and row.cancel_asked_at is not None:
+            finish = as_cancelled(requested)
+        self._enqueuer.validate(finish.follow_ups)
+        self._rows.note_progress(row.id, finish.progress_step)
+        finish, row = self._after_progress(finish, row)
+        row = self._after_redelivery(finish, row)
+
+        next_runs = []
+        if finish.outcome in _REQUEUEING:
+            if self._fail_if_started_once(row, finish.progress, at):
+                return State.FAILED
+            state = self._state_after_requeue(row, finish)
+        else:
+            state = State(finish.outcome)
+            if requested.follows is not None:
+                next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
+
+        failure = failure_to_store(finish)
+        self._record_finished_try(row, finish, failure, at)
+        if state is State.QUEUED:
+            self._requeue_finished(row, finish, at)
+        else:
+            self._end_finished(row, finish, state, at)
+
+        if state is State.FAILED and failure is not None:
+            self.failures.job_failed(row, failure, error=_coalesce(finish.error, row.last_error), at=at)
+        for put in next_runs:
+            self._fleet.put_pass(put, now=at)
+        if finish.follow_ups and finish.outcome in (Outcome.DONE, Outcome.AGAIN):
+            self._enqueuer.enqueue_many(finish.follow_ups, now=at)
+        return state
+
+    def _record_finished_try(self, row: JobRow, finish: Finish, failure: Failure | None, at: datetime) -> None:
+        """Adds a try to the history, unless it asks for another run or the job has succeeded in its first run."""
+        succeeded_at_once = finish.outcome is Outcome.DONE and row.lease_epoch <= 1
+        if finish.outcome is not Outcome.AGAIN and not succeeded_at_once:
+            how = finish.how or TryEnd(finish.outcome)
+            self._history.record_try(row, ended=how, error=finish.error, ended_at=at, failure=failure)
+        if finish.outcome in _REQUEUEING:
+            self._history.trim_tries(row)
+
+    def _requeue_finished(self, row: JobRow, finish: Finish, at: datetime) -> None:
+        """Requeues a job for a retry, or for another run, which starts without steps, tries and error."""
+        again = finish.outcome is Outcome.AGAIN
+        progress = _coalesce(finish.progress, row.progress)
+        if again:
+            self._steps.clear_for_again(row.id)
+            self._rows.again_progress[row.id] = progress
+            self._rows.crashes.pop(row.id, None)
+            tries = 0
+            error = None
+        else:
+            tries = row.tries
+            error = _coalesce(finish.error, row.last_error)
+        notes = notes_of(finish.payload) if finish.payload else row._payload_notes
+        self._requeue(
+            row,
+            at,
+            finish,
+            again=again,
+            run_after=after(at, finish.wait_s),
+            last_error=error,
+            progress=progress,
+            tries=tries,
+            queue=finish.queue or row.queue,
+            payload=str(finish.payload or row.payload),
+            _payload_notes=notes,
+        )
+
+    def _end_finished(self, row: JobRow, finish: Finish, state: State, at: datetime) -> None:
+        # A job that has asked to be requeued also ends here, if it was cancelled or a duplicate is its next run.
+        returned = None if finish.outcome in _REQUEUEING else finish.result
+        result, notes = with_its_notes(returned)
+        error = _coalesce(finish.error, row.last_error)
+        progress = _coalesce(finish.progress, row.progress)
+        self._rows.last_runs[row.id] = LastRun(finish.failed_step, finish.undo_jobs)
+        self._batches.end_job(row, state, at, last_error=error, progress=progress, result=result, _result_notes=notes)
 
     def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
         """Requeues jobs without counting their tries. The result is that of `finish`."""
@@ -233,35 +279,39 @@ class MemoryLeases:
             if release.unstart_s is not None:
                 self.unstart([release.lease], per_s=release.unstart_s)
             row = self._rows.leased(release.lease)
-            if row is None:
-                continue
-            self._rows.note_progress(row.id, release.progress_step)
-            if self._fail_if_started_once(row, release.progress, at):
-                written[row.id] = State.FAILED
-                continue
-            if self._steps.has_progressed(release.lease):
-                row = self._reset_counts(row)
-            if release.how in (TryEnd.SNOOZED, TryEnd.YIELDED, TryEnd.SUSPENDED):
-                self._rows.crashes.pop(row.id, None)
-            state, tries, error = (
-                self._state_after_requeue(row),
-                max(row.tries - 1, 0),
-                _coalesce(release.reason, row.last_error),
-            )
-            progress = _coalesce(release.progress, row.progress)
-            how = release.how or TryEnd.GIVEN_BACK
-            self._history.record_try(row, ended=how, error=release.reason, ended_at=at, failure=release.failure)
-            self._history.trim_tries(row)
-            if state is State.QUEUED:
-                run_after = row.run_after if release.wait_s is None else after(at, release.wait_s)
-                if release.waits_for:
-                    due_at = self._steps.suspend(row.id, release.waits_for, at)
-                    run_after = due_at if release.wait_s is None else min(due_at, run_after)
-                self._requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
-            else:
-                self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)
-            written[row.id] = state
+            if row is not None:
+                written[row.id] = self._release_one(row, release, at)
         return written
+
+    def _release_one(self, row: JobRow, release: Release, at: datetime) -> State:
+        self._rows.note_progress(row.id, release.progress_step)
+        if self._fail_if_started_once(row, release.progress, at):
+            return State.FAILED
+        if self._steps.has_progressed(release.lease):
+            row = self._reset_counts(row)
+        if release.how in (TryEnd.SNOOZED, TryEnd.YIELDED, TryEnd.SUSPENDED):
+            self._rows.crashes.pop(row.id, None)
+
+        state = self._state_after_requeue(row)
+        tries = max(row.tries - 1, 0)
+        error = _coalesce(release.reason, row.last_error)
+        progress = _coalesce(release.progress, row.progress)
+        how = release.how or TryEnd.GIVEN_BACK
+        self._history.record_try(row, ended=how, error=release.reason, ended_at=at, failure=release.failure)
+        self._history.trim_tries(row)
+        if state is not State.QUEUED:
+            self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)
+            return state
+
+        # It is due after its delay or when one of its steps can continue, whichever comes first.
+        due_times = []
+        if release.wait_s is not None:
+            due_times.append(after(at, release.wait_s))
+        if release.waits_for:
+            due_times.append(self._steps.suspend(row.id, release.waits_for, at))
+        run_after = min(due_times, default=row.run_after)
+        self._requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
+        return state
 
     def await_result(self, running: JobId, awaited: JobId) -> None:
         """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
@@ -273,35 +323,48 @@ class MemoryLeases:
         limits = self._fleet.limits_for(row)
         if limits is None:
             return True
-        tenants = [one.tenant for one in self._counted() if one.kind == row.kind and lease_end(one) > at]
-        rate = Rate(limits["rate_count"], limits["rate_s"]) if "rate_s" in limits else None
-        return bool(
-            len(tenants) >= limits.get("fleet", inf)
-            or (row.tenant and tenants.count(row.tenant) >= limits.get("tenant", inf))
-            or (rate and self._starts.capacity(row.kind, rate, at) <= 0)
-        )
+        live = self._live(row.kind, at)
+        if len(live) >= limits.get("fleet", inf):
+            return True
+        of_tenant = sum(other.tenant == row.tenant for other in live)
+        if row.tenant and of_tenant >= limits.get("tenant", inf):
+            return True
+        if "rate_s" not in limits:
+            return False
+        rate = Rate(limits["rate_count"], limits["rate_s"])
+        return self._starts.capacity(row.kind, rate, at) <= 0
 
     def _awaited(self, live: Sequence[JobRow], tenant_limit: int | None) -> set[JobId]:
         """Returns one awaited job of each tenant whose running jobs fill its limit and all wait for results."""
-        waits: dict[str | None, list[list[JobRow]]] = {}
+        if tenant_limit is None:
+            return set()
+        by_tenant: dict[str | None, list[JobRow]] = {}
         for row in live:
-            jobs = map(self._rows.open.get, self._rows.awaited_results.get(row.id, ()))
-            alike = [job for job in jobs if job and (job.kind, job.tenant) == (row.kind, row.tenant)]
-            waits.setdefault(row.tenant, []).append(alike)
-        return {
-            min((job for jobs in each for job in jobs), key=lambda job: (job.state is State.LEASED, job.run_after)).id
-            for each in waits.values()
-            if tenant_limit is not None and len(each) >= tenant_limit and all(each)
-        }
+            by_tenant.setdefault(row.tenant, []).append(row)
+        chosen = set()
+        for running in by_tenant.values():
+            awaited = [self._awaited_by(row) for row in running]
+            if len(running) >= tenant_limit and all(awaited):
+                # A queued job comes before a running one.
+                first = min(chain.from_iterable(awaited), key=lambda job: (job.state is State.LEASED, job.run_after))
+                chosen.add(first.id)
+        return chosen
+
+    def _awaited_by(self, row: JobRow) -> list[JobRow]:
+        """Returns the open jobs of its own kind and tenant whose results a job has waited for."""
+        awaited = []
+        for job_id in self._rows.awaited_results.get(row.id, ()):
+            job = self._rows.open.get(job_id)
+            if job is not None and job.kind == row.kind and job.tenant == row.tenant:
+                awaited.append(job)
+        return awaited
 
     def _due(self, request: ClaimRequest, at: datetime) -> list[JobRow]:
-        lowest = float("-inf") if request.lowest is None else request.lowest
-        due = [
-            row
-            for row in self._fleet.unpaused(at)
-            if row.kind == request.kind and row.run_after <= at and row.priority >= lowest
-            if may_start(row, at)
-        ]
+        """Returns the jobs that a claim may take, in queue order."""
+        of_kind = [row for row in self._fleet.unpaused(at) if row.kind == request.kind]
+        due = [row for row in of_kind if row.run_after <= at and may_start(row, at)]
+        if request.lowest is not None:
+            due = [row for row in due if row.priority >= request.lowest]
         return sorted(due, key=_queue_order)
 
     def _lease(self, row: JobRow, request: ClaimRequest, holder: Holder, at: datetime) -> ClaimedJob:
@@ -316,7 +379,7 @@ class MemoryLeases:
             heartbeat_at=at,
             started_at=at,
             tries=row.tries + 1,
-            max_tries=request.max_tries if row.max_tries is None else row.max_tries,
+            max_tries=_max_tries(row, request),
         )
         job = _claimed(
             leased, self._rows.crashes[row.id], self._fleet.pausing_job(row), has_steps=self._steps.has_steps(row.id)
@@ -332,19 +395,26 @@ class MemoryLeases:
     def _reset_counts(self, row: JobRow) -> JobRow:
         """Makes the run of a leased job its first try, and forgets its crashes."""
         record = self._rows.crashes[row.id]
-        record.crashes = record.solo_crashes = 0
+        record.crashes = 0
+        record.solo_crashes = 0
         return self._rows.write(row, tries=min(row.tries, 1))
 
     def _counted(self) -> list[JobRow]:
+        """Returns the running jobs that count towards a fleet or tenant limit."""
         rows = [self._rows.open[job_id] for job_id in self._rows.counted if job_id in self._rows.open]
         return [row for row in rows if row.state is State.LEASED]
+
+    def _live(self, kind: str, at: datetime) -> list[JobRow]:
+        """Returns the counted jobs of a kind whose leases have not expired."""
+        return [row for row in self._counted() if row.kind == kind and lease_end(row) > at]
 
     def _after_redelivery(self, finish: Finish, row: JobRow) -> JobRow:
         """Adds a try and allows another start, if the completion is a retry with a new payload."""
         if finish.outcome is not Outcome.RETRY or finish.payload is None or row.cancel_asked_at is not None:
             return row
         record = self._rows.crashes[row.id]
-        record.once_epoch, record.redeliveries = None, record.redeliveries + 1
+        record.once_epoch = None
+        record.redeliveries += 1
         return self._rows.write(row, max_tries=(row.max_tries or 1) + 1)
 
     def _fail_if_started_once(self, row: JobRow, progress: str | None, at: datetime) -> bool:
@@ -360,7 +430,9 @@ class MemoryLeases:
     def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
         if row.cancel_asked_at is not None:
             return State.CANCELLED
-        return State.DONE if finish and self._enqueuer.duplicates.ends_repetition(row, finish) else State.QUEUED
+        if finish is not None and self._enqueuer.duplicates.ends_repetition(row, finish):
+            return State.DONE
+        return State.QUEUED
 
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""
@@ -402,8 +474,10 @@ def is_before(row: JobRow, marks: Sequence[ClaimCursor], at: datetime, *, by_tur
     for cursor in marks:
         if (cursor.kind, cursor.priority, cursor.tenant) == (row.kind, row.priority, tenant):
             begin = after(at, -MARGIN_S - (cursor.age_s or 0.0))
-            begin = begin if cursor.run_after is None else min(begin, cursor.run_after)
-            return (row.run_after, row.id.int) <= (begin, cursor.job_id.int if cursor.job_id else 0)
+            if cursor.run_after is not None:
+                begin = min(begin, cursor.run_after)
+            last_id = cursor.job_id.int if cursor.job_id else 0
+            return (row.run_after, row.id.int) <= (begin, last_id)
     return False
 
 
@@ -413,10 +487,14 @@ def _queue_order(row: JobRow) -> tuple[int, datetime, JobId]:
 
 def _needs_slot(row: JobRow, request: ClaimRequest) -> bool:
     """Returns whether a job may not be prefetched."""
-    max_tries = request.max_tries if row.max_tries is None else row.max_tries
-    if row.expires_at is not None or row.key_rate_s is not None:
-        return True
-    return row.lease_epoch > 0 or row.tries > 0 or max_tries == 1 or row.dedupe_scope is Scope.QUEUED
+    depends_on_start_time = row.expires_at is not None or row.key_rate_s is not None
+    has_run = row.lease_epoch > 0 or row.tries > 0
+    return depends_on_start_time or has_run or _max_tries(row, request) == 1 or row.dedupe_scope is Scope.QUEUED
+
+
+def _max_tries(row: JobRow, request: ClaimRequest) -> int:
+    """Returns the job's own `max_tries`, or else that of its kind."""
+    return request.max_tries if row.max_tries is None else row.max_tries
 
 
 def lease_end(row: JobRow) -> datetime:

@@ -4,7 +4,7 @@ This code is written for clarity, not speed. The SQL function `claim_turns` is t
 """
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from math import floor
@@ -35,25 +35,37 @@ def by_turns(
     """
     queues: dict[str | None, list[JobRow]] = {}
     for row in due:
-        queues.setdefault(None if row.id in exempt else row.tenant or None, []).append(row)
+        tenant = row.tenant if row.tenant and row.id not in exempt else None
+        queues.setdefault(tenant, []).append(row)
     for tenant, queue in queues.items():
         if tenant is not None and tenant_limit is not None:
-            del queue[max(0, tenant_limit - live.get(tenant, 0)) :]
-    named = sorted(tenant for tenant in queues if tenant is not None)
-    later = [tenant for tenant in named if tenant > (after or "")]
+            free = max(0, tenant_limit - live.get(tenant, 0))
+            del queue[free:]
+
+    # Each tenant gets one job in the first round. Later rounds split the remaining capacity evenly.
+    waiting = [tenant for tenant in _turn_order(queues, after) if queues.get(tenant)]
     taken: list[JobRow] = []
-    more = [tenant for tenant in (*later, None, *(t for t in named if t not in later)) if queues.get(tenant)]
     share = 1
-    while more and len(taken) < capacity:
-        this_round, more = more, []
-        for tenant in this_round:
-            got = queues[tenant][: min(share, capacity - len(taken))]
-            del queues[tenant][: len(got)]
-            taken += got
-            if len(got) == share:
-                more.append(tenant)
-        share = max(1, (capacity - len(taken)) // max(1, len(more)))
+    while waiting and len(taken) < capacity:
+        next_round = []
+        for tenant in waiting:
+            jobs = queues[tenant][: min(share, capacity - len(taken))]
+            del queues[tenant][: len(jobs)]
+            taken += jobs
+            if len(jobs) == share:
+                next_round.append(tenant)
+        waiting = next_round
+        share = max(1, (capacity - len(taken)) // max(1, len(waiting)))
     return taken
+
+
+def _turn_order(tenants: Iterable[str | None], after: str | None) -> list[str | None]:
+    """Orders the tenants by name, starting after `after` and wrapping around. None comes before the first name."""
+    named = sorted(tenant for tenant in tenants if tenant is not None)
+    last_served = after or ""
+    later = [tenant for tenant in named if tenant > last_served]
+    earlier = [tenant for tenant in named if tenant <= last_served]
+    return [*later, None, *earlier]
 
 
 @dataclass(slots=True)
@@ -73,7 +85,8 @@ class Starts:
 
     def refund(self, kind: str, rate: Rate, at: datetime) -> None:
         """Uncounts one start. A job claimed before its kind had a rate was never counted, so the count stops at 0."""
-        counted, start = self._jobs.setdefault(kind, Counter()), slice_at(at, rate)
+        counted = self._jobs.setdefault(kind, Counter())
+        start = slice_at(at, rate)
         counted[start] = max(counted[start] - 1, 0)
 
     def forget(self, later_than: datetime) -> None:

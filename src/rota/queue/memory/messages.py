@@ -81,11 +81,13 @@ class Mailbox:
             self._receivers[step.name] = _Receiver(write.topic, timeout_at)
             step = structs.replace(step, epoch=write.lease.epoch, started_at=at)
         receiver = self._receivers[step.name]
-        receiver.topic, step = write.topic, structs.replace(step, due_at=receiver.timeout_at)
+        receiver.topic = write.topic
+        step = structs.replace(step, due_at=receiver.timeout_at)
         taken = next((message for message in self.unread if message.name == write.topic), None)
         timeout_at = receiver.timeout_at or NEVER
-        if taken is not None and step.started_at != at and timeout_at <= at and timeout_at < taken.sent_at:
-            taken = None
+        has_timed_out = timeout_at <= at
+        if taken is not None and has_timed_out and step.started_at != at and taken.sent_at > timeout_at:
+            taken = None  # It was sent too late for this receive.
         receiver.taken = taken
         if taken is not None:
             self.unread.remove(taken)
@@ -98,36 +100,47 @@ class Mailbox:
                 message_number=taken.number,
                 arrival=taken.arrival,
             )
-        elif timeout_at <= at:
+        elif has_timed_out:
             step = structs.replace(step, state=StepState.TIMED_OUT, ended_at=at)
-        return step if step.state is StepState.WAITING else structs.replace(step, epoch=write.lease.epoch)
+        if step.state is StepState.WAITING:
+            return step
+        return structs.replace(step, epoch=write.lease.epoch)
 
     def discard(self, step: str) -> None:
         """Deletes the message that a receive has taken, with its key."""
-        if (taken := self._release(step)) is not None:
+        taken = self._release(step)
+        if taken is not None:
             self._keys.discard((taken.name, taken.key))
 
     def put_back(self, step: str, steps: dict[str, Step]) -> None:
         """Makes the message that a step has taken unread again, like the SQL function `return_message`."""
-        if (taken := self._release(step)) is not None:
-            self.unread = sorted([*self.unread, taken], key=lambda message: message.number)
-            self._wake(taken.name, steps, max(taken.sent_at, steps[step].started_at or taken.sent_at))
-            steps[step] = structs.replace(
-                steps[step], state=StepState.WAITING, result=None, ended_at=None, message_number=None
-            )
+        taken = self._release(step)
+        if taken is None:
+            return
+        self.unread = sorted([*self.unread, taken], key=lambda message: message.number)
+        taken_at = max(taken.sent_at, steps[step].started_at or taken.sent_at)
+        self._wake(taken.name, steps, taken_at)
+        steps[step] = structs.replace(
+            steps[step], state=StepState.WAITING, result=None, ended_at=None, message_number=None
+        )
 
     def forget(self, step: str) -> None:
         """Records that a step is deleted."""
         self._receivers.pop(step, None)
 
     def _release(self, step: str) -> Message | None:
-        if (receiver := self._receivers.get(step)) is None:
+        """Takes its message away from a receive, and returns it."""
+        receiver = self._receivers.get(step)
+        if receiver is None:
             return None
-        taken, receiver.taken = receiver.taken, None
+        taken = receiver.taken
+        receiver.taken = None
         return taken
 
     def _wake(self, topic: str, steps: dict[str, Step], at: datetime) -> list[str]:
+        """Makes the receives that wait for this topic due, and returns their names."""
         receives = [steps[name] for name, receiver in self._receivers.items() if receiver.topic == topic]
         waiting = [step for step in receives if step.state is StepState.WAITING and not step.abandoned]
-        steps.update({step.name: structs.replace(step, due_at=min(step.due_at or at, at)) for step in waiting})
+        for step in waiting:
+            steps[step.name] = structs.replace(step, due_at=min(step.due_at or at, at))
         return [step.name for step in waiting]

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from itertools import chain
 
 from msgspec import structs
 
@@ -79,7 +80,8 @@ class MemoryRetries:
         now: datetime | None = None,
     ) -> dict[JobId, RetryPlan]:
         """Retries those jobs that exist, and returns each plan with its real outcome."""
-        at, plans = self._rows.time(now), {}
+        at = self._rows.time(now)
+        plans = {}
         # Each job is planned again in its turn, because an earlier one may have taken its key.
         for job_id in self._plans(sorted(ids, reverse=True), choice, dependents, at):
             plan = self._plans([job_id], choice, dependents, at)[job_id]
@@ -94,11 +96,15 @@ class MemoryRetries:
         """Returns the cancelled dependents and the failed parents of these jobs, and theirs, the nearest first."""
         reached = list(dict.fromkeys(ids))
         given = len(reached)
-        failed = [row.id for row in self._rows.ended.values() if row.state is State.FAILED]
-        joined = {parent: self._steps.failed_joins(parent).values() for parent in failed}
-        for job_id in reached:
-            parents = [parent for parent, joins in joined.items() if any(job_id in jobs for jobs in joins)]
-            reached += [one for one in (*self._dependencies.cancelled_with(job_id), *parents) if one not in reached]
+        joined = {}
+        for row in self._rows.ended.values():
+            if row.state is State.FAILED:
+                joins = self._steps.failed_joins(row.id)
+                joined[row.id] = set(chain.from_iterable(joins.values()))
+        for job_id in reached:  # The list grows, so this is a breadth-first search.
+            cancelled = self._dependencies.cancelled_with(job_id)
+            parents = [parent for parent, jobs in joined.items() if job_id in jobs]
+            reached += [one for one in cancelled + parents if one not in reached]
         return reached[given:]
 
     def _plans(
@@ -112,7 +118,9 @@ class MemoryRetries:
         steps = [step for step in self._steps.load(row.id).steps if step.number is not None]
         run = rows.last_runs.get(row.id, LastRun())
         expires_at, expires_s = rows.dependents_deadlines.get(row.id, (None, None))
-        joins = self._steps.failed_joins(row.id)
+        joins = {}
+        for name, jobs in self._steps.failed_joins(row.id).items():
+            joins[name] = [job_id for job_id in jobs if self._has_failed(job_id)]
         return RetryFacts(
             id=row.id,
             kind=row.kind,
@@ -132,7 +140,7 @@ class MemoryRetries:
             holder=self._key_holder(self._as_retried(row, at), at),
             newer=self._newer(row),
             after=self._dependencies.cancelling(row.id),
-            joins={name: [job_id for job_id in jobs if self._has_failed(job_id)] for name, jobs in joins.items()},
+            joins=joins,
         )
 
     def _has_failed(self, job_id: JobId) -> bool:
@@ -140,17 +148,16 @@ class MemoryRetries:
         return row is None or (row.state in ENDED and row.state is not State.DONE)
 
     def _newer(self, row: JobRow) -> JobId | None:
+        """Returns the latest job that has started with the key of this ended one, but with another payload."""
         key = self._rows.replace_keys.get(row.id)
         if key is None or row.state not in ENDED:
             return None
-        ids = [job_id for job_id, other in self._rows.replace_keys.items() if other == key and job_id > row.id]
-        newer = [
-            other.id
-            for other in map(self._rows.find, ids)
-            if other is not None and other.state is not State.QUEUED and other.started_at is not None
-            if other.kind == row.kind and other.payload != row.payload
-            if other.tenant == row.tenant or None in (other.tenant, row.tenant)
-        ]
+        newer = []
+        for job_id, other_key in self._rows.replace_keys.items():
+            if other_key == key and job_id > row.id:
+                other = self._rows.find(job_id)
+                if other is not None and _supersedes(other, row):
+                    newer.append(job_id)
         return max(newer, default=None)
 
     def _key_holder(self, row: JobRow, at: datetime) -> JobId | None:
@@ -180,7 +187,8 @@ class MemoryRetries:
         self._rows.wake([row.kind], at)
         if changes.state is not State.QUEUED:
             self._dependencies.job_retried(row)
-            if (cancelled := self._dependencies.settle(row.id, at)) is not None:
+            cancelled = self._dependencies.settle(row.id, at)
+            if cancelled is not None:
                 self._batches.job_ended(cancelled, at)
 
     def _make_due(self, row: JobRow, at: datetime) -> JobRow:
@@ -202,3 +210,10 @@ class MemoryRetries:
             finished_at=None,
             result=None,
         )
+
+
+def _supersedes(newer: JobRow, row: JobRow) -> bool:
+    """Returns whether a newer job with the same key has run another payload for the same task and tenant."""
+    has_started = newer.state is not State.QUEUED and newer.started_at is not None
+    shares_tenant = newer.tenant == row.tenant or None in (newer.tenant, row.tenant)
+    return has_started and shares_tenant and newer.kind == row.kind and newer.payload != row.payload

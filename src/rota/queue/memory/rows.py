@@ -21,13 +21,13 @@ from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 REPLACING: Final = (OnDuplicate.REPLACE, OnDuplicate.DEBOUNCE)
-_STANDING: Final = attrgetter("priority", "queue", "tenant", "limit_key", "key_concurrency", "key_rate_count")
-"""What decides whether a job gets a place in its limit key."""
+_LIMIT_COLUMNS: Final = attrgetter("priority", "queue", "tenant", "limit_key", "key_concurrency", "key_rate_count")
+"""The columns that decide whether a job gets a slot of its limit key."""
 
 
 @dataclass(frozen=True, slots=True)
 class LastRun:
-    """As in the columns of `tries`."""
+    """The step at which a job's last run failed, and the jobs that undo its work. `tries` has the same columns."""
 
     failed_step: str | None = None
     undo_jobs: tuple[JobId, ...] = ()
@@ -118,22 +118,28 @@ class MemoryRows:
         self.open.pop(row.id, None)
         self.ended.pop(row.id, None)
         if new.state in ENDED:
-            self.ended[row.id] = new = replace(new, compensation_asked_at=None, expires_at=None, key_stage=None)
-            self.turns.discard(row.id)
-            self.skipped.discard(row.id)
-            if self.stand_ins.pop(row.id, None):
-                self.skipped.add(row.id)
-            self.parked_at.pop(row.id, None)
-            self.expires_s.pop(row.id, None)
-            self.last_enqueues.pop(row.id, None)
-            self.compensation_requests.pop(row.id, None)
-            self._again_epochs.pop(row.id, None)
-            self.crashes.pop(row.id, None)
-            self.counted.discard(row.id)  # If it is retried, no claim has counted it yet.
+            new = replace(new, compensation_asked_at=None, expires_at=None, key_stage=None)
+            self.ended[row.id] = new
+            self._clear_open_columns(row.id)
         else:
             self.open[row.id] = new
             self.dependents_deadlines.pop(row.id, None)
         return new
+
+    def _clear_open_columns(self, job_id: JobId) -> None:
+        """Deletes what is stored only for an open job."""
+        self.turns.discard(job_id)
+        if self.stand_ins.pop(job_id, None):
+            self.skipped.add(job_id)  # A job that ends with its duplicate does not block its order key.
+        else:
+            self.skipped.discard(job_id)
+        self.parked_at.pop(job_id, None)
+        self.expires_s.pop(job_id, None)
+        self.last_enqueues.pop(job_id, None)
+        self.compensation_requests.pop(job_id, None)
+        self._again_epochs.pop(job_id, None)
+        self.crashes.pop(job_id, None)
+        self.counted.discard(job_id)  # If it is retried, no claim has counted it yet.
 
     def note_progress(self, job_id: JobId, step: int | None) -> None:
         """Records the step of a new progress report. None changes nothing."""
@@ -155,28 +161,30 @@ class MemoryRows:
         return None
 
     def _keyed_job_changed(self, old: JobRow, new: JobRow) -> JobRow:
-        """Does what the trigger of the same name does."""
-        if new.state is State.QUEUED and (old.state is State.LEASED or old.run_after != new.run_after):
-            self.parked_at.pop(new.id, None)
-            return replace(new, key_stage=None)
-        if (
-            new.state is State.QUEUED
-            and new.key_stage == "admitted"
-            and new.limit_key
-            and _STANDING(old) != _STANDING(new)
-        ):
-            return replace(new, key_stage=None)
-        if new.lease_epoch > old.lease_epoch and new.limit_key and new.key_rate_s and new.started_at:
+        """Makes a changed job apply for its keys again, and counts a start against its key's rate.
+
+        The trigger `keyed_job_changed` does the same.
+        """
+        if new.state is State.QUEUED:
+            if old.state is State.LEASED or old.run_after != new.run_after:
+                self.parked_at.pop(new.id, None)
+                return replace(new, key_stage=None)
+            if new.key_stage == "admitted" and new.limit_key and _LIMIT_COLUMNS(old) != _LIMIT_COLUMNS(new):
+                return replace(new, key_stage=None)
+        is_claimed = new.lease_epoch > old.lease_epoch
+        if is_claimed and new.limit_key and new.key_rate_s and new.started_at:
             self.key_starts.append((new.limit_key, after(new.started_at, new.key_rate_s)))
         return new
 
     def requeue(self, row: JobRow, at: datetime, *, again: bool = False, **changes: Any) -> None:
         """Puts a leased job back into the queue. It is due at once if it may have missed a request to compensate."""
         request = self.compensation_requests.get(row.id)
-        since = self._again_epochs.get(row.id, 0) + 1 if again else row.lease_epoch
+        first_epoch = row.lease_epoch
         if again:
+            # Any run since the previous repetition may have missed the request.
+            first_epoch = self._again_epochs.get(row.id, 0) + 1
             self._again_epochs[row.id] = row.lease_epoch
-        if request is not None and request.epoch >= since:
+        if request is not None and request.epoch >= first_epoch:
             changes["run_after"] = at
             self.wake([row.kind], at)
         if self.queued_duplicate(row):
@@ -186,18 +194,26 @@ class MemoryRows:
 
     def deadline_from(self, row: JobRow, start: datetime) -> datetime | None:
         """Returns the deadline of a job that may start at this time."""
-        return after(start, self.expires_s[row.id]) if row.id in self.expires_s else row.expires_at
+        if row.id in self.expires_s:
+            return after(start, self.expires_s[row.id])
+        return row.expires_at
 
     def queued_duplicate(self, row: JobRow) -> JobRow | None:
         """Returns the queued job that has the queued-scope key of a running one."""
-        others = self.queued() if row.dedupe_scope is Scope.QUEUED else ()
-        return next(
-            (one for one in others if (one.dedupe_key, one.dedupe_scope) == (row.dedupe_key, Scope.QUEUED)), None
-        )
+        if row.dedupe_scope is not Scope.QUEUED:
+            return None
+        for other in self.queued():
+            if other.dedupe_key == row.dedupe_key and other.dedupe_scope == Scope.QUEUED:
+                return other
+        return None
 
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""
         return self.open.get(job_id) or self.ended.get(job_id)
+
+    def open_and_ended(self) -> list[JobRow]:
+        """Returns all jobs, in no particular order."""
+        return [*self.open.values(), *self.ended.values()]
 
     def in_order(self) -> list[JobRow]:
         """Returns the jobs that hold an order key or wait for one, in the order of their turns."""
@@ -206,14 +222,16 @@ class MemoryRows:
 
     def blocks_key(self, row: JobRow) -> bool:
         """Returns whether a job has failed and blocks its order key."""
-        return (
-            row.state is State.FAILED and row.order_key not in (None, f"pass:{row.kind}") and row.id not in self.skipped
-        )
+        if row.state is not State.FAILED or row.id in self.skipped:
+            return False
+        return row.order_key not in (None, f"pass:{row.kind}")
 
     def leased(self, lease: Lease) -> JobRow | None:
         """Returns the job's row if `lease` is its current lease, and None otherwise."""
         row = self.open.get(lease.job_id)
-        return row if row is not None and row.state is State.LEASED and row.lease_epoch == lease.epoch else None
+        if row is None or row.state is not State.LEASED or row.lease_epoch != lease.epoch:
+            return None
+        return row
 
     def queued(self) -> list[JobRow]:
         """Returns the queued jobs, in no particular order."""

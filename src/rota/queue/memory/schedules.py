@@ -40,35 +40,43 @@ class MemorySchedules:
     def apply(self, request: ScheduleRequest, *, now: datetime | None = None) -> list[ScheduleRow]:
         """Runs a request, and returns the rows that it has read, written or deleted."""
         if isinstance(request, ListSchedules):
-            return [
-                row
-                for key, row in sorted(self._stored.items())
-                if request.tenant in (None, row.tenant)
-                and row.name.startswith(request.prefix)
-                and key > (request.after_tenant, request.after_name)
-            ][: request.limit]
-        at, key = self._rows.time(now), (request.tenant, request.name)
+            return self._list(request)
+        at = self._rows.time(now)
+        key = (request.tenant, request.name)
         old = self._stored.get(key)
         if isinstance(request, SetSchedule):
-            new = _replaced(old, request, at)
-        elif old is None:
+            return [self._store(old, _replaced(old, request, at), at)]
+        if old is None:
             return []
-        elif isinstance(request, PauseSchedule):
-            new = structs.replace(old, paused=request.paused)
-        elif isinstance(request, RunSchedule):
+        if isinstance(request, PauseSchedule):
+            return [self._store(old, structs.replace(old, paused=request.paused), at)]
+        if isinstance(request, RunSchedule):
             self._stored[key], run = self._add_manual_run(old, at)
             return [structs.replace(old, run=run)]
-        else:
-            if isinstance(request, DeleteSchedule):
-                self._withdraw_run(self._stored.pop(key), at, replace=False)
-            return [old]
-        if old is not None and ((pauses := new.paused and not old.paused) or _job(old) != _job(new)):
-            new = self._withdraw_run(new, at, replace=not pauses)
-        if old is not None and old.paused and not new.paused:
-            due_at = new.due_at if new.due_at and new.due_at > at else None
-            new = structs.replace(new, timing_set_at=at, due_at=due_at, replaced_timings=())
-        self._stored[key] = new
-        return [new]
+        if isinstance(request, DeleteSchedule):
+            del self._stored[key]
+            self._withdraw_run(old, at, replace=False)
+        return [old]
+
+    def _list(self, request: ListSchedules) -> list[ScheduleRow]:
+        cursor = (request.after_tenant, request.after_name)
+        rows = [row for key, row in sorted(self._stored.items()) if key > cursor]
+        matching = [row for row in rows if request.tenant in (None, row.tenant) and row.name.startswith(request.prefix)]
+        return matching[: request.limit]
+
+    def _store(self, old: ScheduleRow | None, new: ScheduleRow, at: datetime) -> ScheduleRow:
+        """Writes a schedule with the effects of the table's triggers, and returns it as it is stored."""
+        if old is not None:
+            if new.paused and not old.paused:
+                new = self._withdraw_run(new, at, replace=False)
+            elif _job(old) != _job(new):
+                new = self._withdraw_run(new, at, replace=True)
+            if old.paused and not new.paused:
+                # The times that have passed during the pause do not run.
+                due_at = new.due_at if new.due_at and new.due_at > at else None
+                new = structs.replace(new, timing_set_at=at, due_at=due_at, replaced_timings=())
+        self._stored[new.tenant, new.name] = new
+        return new
 
     def enqueue_due(self, *, now: datetime | None = None) -> int:
         """Advances the due schedules and enqueues their runs. Returns the number of schedules."""
@@ -89,30 +97,42 @@ class MemorySchedules:
         return [_next_at(row) for row in active if self._open_run(row) is None]
 
     def _last_run(self, row: ScheduleRow, at: datetime) -> LastRun | None:
-        run = self._open_run(row) or (None if row.last_job_id is None else self._rows.find(row.last_job_id))
+        run = self._open_run(row)
+        if run is None and row.last_job_id is not None:
+            run = self._rows.find(row.last_job_id)
         if run is None:
             return None
-        is_late = run.state is State.QUEUED and run.started_at is None and run.expires_at and run.expires_at <= at
-        return LastRun(State.EXPIRED if is_late else run.state, run.finished_at)
+        is_unstarted = run.state is State.QUEUED and run.started_at is None
+        if is_unstarted and run.expires_at and run.expires_at <= at:
+            return LastRun(State.EXPIRED, run.finished_at)
+        return LastRun(run.state, run.finished_at)
 
     def _open_run(self, row: ScheduleRow) -> JobRow | None:
         job_id = self._enqueuer.find(open_key(row.key))
-        return None if job_id is None else self._rows.find(job_id)
+        if job_id is None:
+            return None
+        return self._rows.find(job_id)
 
     def _add_manual_run(self, row: ScheduleRow, at: datetime) -> tuple[ScheduleRow, Enqueued]:
         run = self._enqueuer.enqueue(run_of(row, at), now=at)
-        return structs.replace(row, last_job_id=run.id, manual_run_at=at) if run.created else row, run
+        if run.created:
+            row = structs.replace(row, last_job_id=run.id, manual_run_at=at)
+        return row, run
 
     def _withdraw_run(self, row: ScheduleRow, at: datetime, *, replace: bool) -> ScheduleRow:
+        """Cancels the schedule's queued run, unless that has steps. With `replace`, a new run takes its place."""
         run = self._open_run(row)
         if run is None or run.state is not State.QUEUED or self._steps.load(run.id, signals=False).steps:
             return row
         self._jobs.cancel([run.id], reason="Its schedule was changed, paused or deleted", now=at)
         if run.id != row.last_job_id:
             return row
-        if replace and run.created_at == row.manual_run_at:
-            return self._add_manual_run(row, at)[0]
-        return structs.replace(row, last_job_id=None, due_at=row.last_due_at if replace else row.due_at)
+        if not replace:
+            return structs.replace(row, last_job_id=None)
+        if run.created_at == row.manual_run_at:
+            row, _ = self._add_manual_run(row, at)
+            return row
+        return structs.replace(row, last_job_id=None, due_at=row.last_due_at)
 
 
 def _replaced(old: ScheduleRow | None, given: SetSchedule, at: datetime) -> ScheduleRow:
@@ -123,12 +143,15 @@ def _replaced(old: ScheduleRow | None, given: SetSchedule, at: datetime) -> Sche
         return ScheduleRow(**columns, created_at=at, timing_set_at=at)
     if (old.cron, old.tz, old.every_s) != (given.cron, given.tz, given.every_s):
         replaced = ReplacedTiming(old.cron, old.tz, old.every_s, old.timing_set_at, at)
+        columns["timing_set_at"] = at
         columns["replaced_timings"] = () if old.due_at else (*old.replaced_timings, replaced)
-        columns |= {"timing_set_at": at, "due_at": old.due_at if old.due_at and old.due_at <= at else None}
+        # A run that is already due still happens.
+        columns["due_at"] = old.due_at if old.due_at and old.due_at <= at else None
     return structs.replace(old, **columns)
 
 
 def _job(row: ScheduleRow) -> dict[str, object]:
+    """Returns the columns that define the job of each run."""
     columns = {name: getattr(row, name) for name in ("kind", *SCHEDULE_FIELDS)}
     return columns | {"payload": json.loads(row.payload), "metadata": json.loads(row.metadata)}
 

@@ -83,7 +83,7 @@ class MemorySteps:
     def load(self, job_id: JobId, *, signals: bool = True, now: datetime | None = None) -> StoredSteps:
         """Returns all steps of an open or ended job."""
         at = self._rows.time(now)
-        steps = sorted(self._steps.get(job_id, {}).values(), key=lambda s: (s.number is None, s.number or 0, s.name))
+        steps = sorted(self._steps.get(job_id, {}).values(), key=_load_order)
         read = [_as_read(step, at) for step in steps if signals or step.number is not None]
         return StoredSteps(read, self._generations.get(job_id, 0))
 
@@ -97,8 +97,10 @@ class MemorySteps:
         if name is None:
             return self._dependencies.after(job_id)
         joined = self._joins.get(job_id, {}).get(name)
-        if joined is None or self._steps[job_id][name].state is StepState.DONE:
-            return list(joined or ())
+        if joined is None:
+            return []
+        if self._steps[job_id][name].state is StepState.DONE:
+            return list(joined)
         return self._dependencies.outcomes(job_id, (one.id for one in joined))
 
     def mailbox(self, job_id: JobId) -> Mailbox:
@@ -107,7 +109,9 @@ class MemorySteps:
 
     def waits_for(self, job_id: JobId) -> tuple[str, ...]:
         """Returns the names of the steps at which a job is suspended."""
-        return self._waits_for.get(job_id, ()) if job_id in self._rows.open else ()
+        if job_id not in self._rows.open:
+            return ()
+        return self._waits_for.get(job_id, ())
 
     def has_steps(self, job_id: JobId) -> bool:
         """Returns whether a job has steps, so that its next run is a replay."""
@@ -134,29 +138,29 @@ class MemorySteps:
         if row is None:
             return Rejected()
         steps = self._steps.setdefault(row.id, {})
+        stored = steps.get(write.name)
         if isinstance(write, Restore):
-            stored = steps.get(write.name)
             if stored is None or stored.number is None or stored.state is StepState.WAITING:
                 steps[write.name] = structs.replace(write.step, epoch=row.lease_epoch, due_in_s=None)
             return write.step
         if isinstance(write, Discard):
             return _as_read(self._discard(steps, write, at), at)
+
         step_type = write.called if isinstance(write, Order | Interrupt) else _TYPES[type(write)]
-        stored = steps.get(write.name)
-        if stored is not None and stored.number is None:
-            # A signal came first. A wait receives it, and any other step replaces it.
-            received = structs.replace(stored, number=write.number, epoch=row.lease_epoch, started_at=at)
-            stored = received if step_type is StepType.WAIT else None
-        step: Step | Rejected
-        if stored is None:
-            step = self._advance(Step(write.name, step_type, StepState.WAITING, write.number), write, at)
-        elif stored.type is step_type and stored.state is StepState.WAITING:
-            step = self._advance(stored, write, at)
-        else:
+        step = Step(write.name, step_type, StepState.WAITING, write.number)
+        if stored is not None and stored.number is not None:
             step = stored
-        if isinstance(step, Rejected):
-            return step
-        steps[write.name] = step = _ordered(step, write)
+        elif stored is not None and step_type is StepType.WAIT:
+            # A signal came first. A wait receives it, and any other step replaces it.
+            step = structs.replace(stored, number=write.number, epoch=row.lease_epoch, started_at=at)
+        if step.type is step_type and step.state is StepState.WAITING:
+            advanced = self._advance(step, write, at)
+            if isinstance(advanced, Rejected):
+                return advanced
+            step = advanced
+
+        step = _ordered(step, write)
+        steps[write.name] = step
         if step.abandoned and step.type is StepType.RECEIVE:
             self.mailbox(row.id).put_back(step.name, steps)
         if row.dedupe_scope is Scope.QUEUED:
@@ -177,10 +181,7 @@ class MemorySteps:
         if isinstance(write, Order):
             return step
         if isinstance(write, Interrupt):
-            return structs.replace(
-                step, state=StepState.CANCELLED, error_class="rota.JobCancelled", error=write.reason,
-                epoch=write.lease.epoch, ended_at=at, due_at=None, turn=step.turn if step.abandoned else None,
-            )  # fmt: skip
+            return _interrupted(step, write, at)
         if isinstance(write, Spawn):
             return self._spawn(step, write, at)
         if isinstance(write, Join):
@@ -203,13 +204,21 @@ class MemorySteps:
             elif due_at is None and write.timeout_s is not None:
                 due_at = after(step.started_at or at, write.timeout_s)
             steps[step.name] = structs.replace(
-                step, state=StepState.WAITING, result=None, ended_at=None, turn=None, tries=write.tries,
-                error=write.error, due_at=due_at, message_number=None,
-            )  # fmt: skip
+                step,
+                state=StepState.WAITING,
+                result=None,
+                ended_at=None,
+                turn=None,
+                tries=write.tries,
+                error=write.error,
+                due_at=due_at,
+                message_number=None,
+            )
         return steps[step.name]
 
     def _spawn(self, step: Step, write: Spawn, at: datetime) -> Step | Rejected:
-        own_key, conditions = self._rows.open[write.lease.job_id].order_key, write.job.conditions
+        own_key = self._rows.open[write.lease.job_id].order_key
+        conditions = write.job.conditions
         if own_key is not None and conditions is not None and conditions.order_key == own_key:
             return Rejected("a child with the order_key of its parent could not start before the parent has ended")
         try:
@@ -226,11 +235,13 @@ class MemorySteps:
         if is_new:
             if job_id in write.jobs:
                 return Rejected("a job cannot join itself")
-            if (unknown := self._dependencies.unknown(job_id, write.jobs)) is not None:
+            unknown = self._dependencies.unknown(job_id, write.jobs)
+            if unknown is not None:
                 return Rejected(f"there is no job {unknown}")
             self._dependencies.add(job_id, write.jobs)
         jobs = write.jobs if is_new else [one.id for one in joins[write.name]]
-        joins[write.name] = outcomes = self._dependencies.outcomes(job_id, jobs)
+        outcomes = self._dependencies.outcomes(job_id, jobs)
+        joins[write.name] = outcomes
         if any(one.state is None for one in outcomes):
             return step
         last_end, arrival = self._dependencies.last_end(job_id, jobs)
@@ -244,12 +255,16 @@ class MemorySteps:
             return
         if name is None:
             self._rows.received_notes[lease.job_id] = notes
-        elif (step := self._steps[lease.job_id][name]).state is StepState.DONE:
-            self._steps[lease.job_id][name] = structs.replace(step, notes=notes)
+            return
+        steps = self._steps[lease.job_id]
+        if steps[name].state is StepState.DONE:
+            steps[name] = structs.replace(steps[name], notes=notes)
 
     def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
         """Marks the named steps. This store knows no transactions."""
-        steps = self._steps.get(lease.job_id, {}) if self._rows.leased(lease) else {}
+        if self._rows.leased(lease) is None:
+            return Uncommitted([])
+        steps = self._steps.get(lease.job_id, {})
         done = [step for step in steps.values() if step.type is StepType.STEP and step.state is StepState.DONE]
         names = [step.name for step in done if step.name in rolled_back]
         for name in names:
@@ -259,7 +274,8 @@ class MemorySteps:
     def compensation_request(self, lease: Lease) -> str | None:
         """Records that a running job compensates, and returns the reason if it has been cancelled."""
         rows = self._rows
-        if (row := rows.leased(lease)) is None:
+        row = rows.leased(lease)
+        if row is None:
             return None
         if row.id not in rows.compensating:
             rows.compensating.add(row.id)
@@ -285,7 +301,9 @@ class MemorySteps:
             JobNotFound: There is no such job.
             SignalRefused: The job has ended, or the wait has timed out.
         """
-        at, row, steps = self._rows.time(now), self._row(job_id), self._steps.get(job_id, {})
+        at = self._rows.time(now)
+        row = self._row(job_id)
+        steps = self._steps.get(job_id, {})
         step = steps.get(name) or Step(name, StepType.WAIT, StepState.WAITING)
         refusal = _refusal(row, name, value) or _wait_refusal(step, at)
         if refusal is None and name not in steps:
@@ -325,10 +343,13 @@ class MemorySteps:
             JobNotFound: There is no such job.
             SignalRefused: The job has ended, or has too many unread messages.
         """
-        at, row, mailbox = self._rows.time(now), self._row(job_id), self.mailbox(job_id)
+        at = self._rows.time(now)
+        row = self._row(job_id)
+        mailbox = self.mailbox(job_id)
         if mailbox.has(name, key):
             return False
-        if (refusal := _refusal(row, name, value) or mailbox.refusal(value)) is not None:
+        refusal = _refusal(row, name, value) or mailbox.refusal(value)
+        if refusal is not None:
             raise SignalRefused(f"The message {name!r} to job {job_id} was not stored: {refusal}.")
         if enqueue is not None:
             self._keep(row, enqueue).numbers.append(mailbox.last_number + 1)
@@ -338,9 +359,10 @@ class MemorySteps:
         return True
 
     def _keep(self, row: JobRow, enqueue: StandbyEnqueue) -> StandbyEnqueue:
+        """Stores a standby enqueue with its first message or signal, and returns it."""
         if not (enqueue.numbers or enqueue.signals):
             enqueue.last_number = self.mailbox(row.id).last_number
-            enqueue.after_cancel = (row.cancel_asked_at or row.compensation_asked_at) is not None
+            enqueue.after_cancel = row.cancel_asked_at is not None or row.compensation_asked_at is not None
             self._standby.setdefault(row.id, []).append(enqueue)
         return enqueue
 
@@ -348,23 +370,35 @@ class MemorySteps:
         """Starts a successor for what a job that has just ended has not received, like the SQL function."""
         if row.id not in self._standby:
             return
-        mailbox, steps = self.mailbox(row.id), self._steps.get(row.id, {})
-        left = [one for one in unserved(self._standby.pop(row.id), mailbox, steps) if outlives(one, row.state, mailbox)]
+        mailbox = self.mailbox(row.id)
+        steps = self._steps.get(row.id, {})
+        enqueues = unserved(self._standby.pop(row.id), mailbox, steps)
+        left = [enqueue for enqueue in enqueues if outlives(enqueue, row.state, mailbox)]
         if not left:
             return
-        job = structs.replace(left[0].job, batch_id=None, after=tuple(filter(self._rows.find, left[0].job.after)))
+        first, *others = left
+        after_existing = tuple(job_id for job_id in first.job.after if self._rows.find(job_id))
+        job = structs.replace(first.job, batch_id=None, after=after_existing)
         successor = self._enqueuer.enqueue(job, now=at).id
-        mailbox.move_to(self.mailbox(successor), after_number=left[0].last_number)
+        mailbox.move_to(self.mailbox(successor), after_number=first.last_number)
         for enqueue in left:
-            enqueue.gone, enqueue.after_cancel = self.mailbox(successor).gone, False
-            for step in [steps.pop(name) for name in dict.fromkeys(enqueue.signals) if name in steps]:
-                self.signal(successor, step.name, noted(step.result or "null", step.notes), now=at)
-                if step.number is not None:
-                    steps[step.name] = structs.replace(step, state=StepState.WAITING, result=None, ended_at=None)
-        self._standby[successor] = left[1:]
+            enqueue.gone = self.mailbox(successor).gone
+            enqueue.after_cancel = False
+            self._move_signals(enqueue.signals, steps, successor, at)
+        self._standby[successor] = others
+
+    def _move_signals(self, names: Sequence[str], steps: dict[str, Step], successor: JobId, at: datetime) -> None:
+        """Takes signals out of the steps of an ended job, and sends them to its successor."""
+        signals = [steps.pop(name) for name in dict.fromkeys(names) if name in steps]
+        for step in signals:
+            self.signal(successor, step.name, noted(step.result or "null", step.notes), now=at)
+            if step.number is not None:
+                # The signal was stored in a wait, which stays without it.
+                steps[step.name] = structs.replace(step, state=StepState.WAITING, result=None, ended_at=None)
 
     def _row(self, job_id: JobId) -> JobRow:
-        if (row := self._rows.find(job_id)) is None:
+        row = self._rows.find(job_id)
+        if row is None:
             raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
         return row
 
@@ -376,16 +410,17 @@ class MemorySteps:
         Raises:
             JobNotFound: There is no such job.
         """
+        if job_id in self._rows.ended:
+            return wake_result(False, job_id)
         if job_id not in self._rows.open:
-            return wake_result(False if job_id in self._rows.ended else None, job_id)
-        at, steps = self._rows.time(now), self._steps.get(job_id, {})
-        sleeps = [
-            step
-            for step in steps.values()
-            if step.type is StepType.SLEEP and step.state is StepState.WAITING and not step.abandoned
-            if name == step.name or (name is None and not TIMEOUT_NAME.search(step.name))
-            if step.due_at is not None and step.due_at > at
-        ]
+            return wake_result(None, job_id)
+        at = self._rows.time(now)
+        steps = self._steps.get(job_id, {})
+        sleeps = [step for step in steps.values() if _is_sleeping(step, at)]
+        if name is None:
+            sleeps = [step for step in sleeps if not TIMEOUT_NAME.search(step.name)]
+        else:
+            sleeps = [step for step in sleeps if step.name == name]
         for step in sleeps:
             steps[step.name] = structs.replace(step, due_at=at)
             if step.name in self.waits_for(job_id):
@@ -421,8 +456,11 @@ class MemorySteps:
         if step is None or step.state is not StepState.WAITING:
             return at
         if step.type is StepType.JOIN:
-            return NEVER if any(one.state is None for one in self.dependencies(job_id, name)) else at
-        return NEVER if step.due_at is None else max(at, step.due_at)
+            has_open_jobs = any(one.state is None for one in self.dependencies(job_id, name))
+            return NEVER if has_open_jobs else at
+        if step.due_at is None:
+            return NEVER
+        return max(at, step.due_at)
 
     # Clearing
 
@@ -439,6 +477,7 @@ class MemorySteps:
             self.streams.steps_cleared(job_id, self._numbered(job_id))
 
     def _numbered(self, job_id: JobId) -> set[str]:
+        """Returns the names of the steps that the handler has reached. A signal that came early has no number."""
         return {name for name, step in self._steps.get(job_id, {}).items() if step.number is not None}
 
     def clear_for_again(self, job_id: JobId) -> None:
@@ -447,7 +486,8 @@ class MemorySteps:
         self.clear(job_id, repeats=False)
         self._rows.received_notes.pop(job_id, None)
         for step in waits:
-            if step.state is StepState.DONE and step.after_turn is not None and (step.turn is None or step.abandoned):
+            is_received = step.turn is not None and not step.abandoned
+            if step.state is StepState.DONE and step.after_turn is not None and not is_received:
                 self._steps[job_id][step.name] = _as_unreceived(step)
         if job_id in self._standby:
             self._standby[job_id] = unserved(self._standby[job_id], self.mailbox(job_id), self._steps.get(job_id, {}))
@@ -466,10 +506,12 @@ class MemorySteps:
 
     def failed_joins(self, job_id: JobId) -> dict[str, list[JobId]]:
         """Returns the joins that have returned a failure, each with the jobs that did not succeed."""
-        steps, joins = self._steps.get(job_id, {}), self._joins.get(job_id, {})
-        ended = {name: joined for name, joined in joins.items() if steps[name].state is StepState.DONE}
-        failed = {name: [one.id for one in joined if one.state is not State.DONE] for name, joined in ended.items()}
-        return {name: jobs for name, jobs in failed.items() if jobs}
+        failed = {}
+        for name, joined in self._joins.get(job_id, {}).items():
+            jobs = [one.id for one in joined if one.state is not State.DONE]
+            if jobs and self._steps[job_id][name].state is StepState.DONE:
+                failed[name] = jobs
+        return failed
 
     def apply_changes(self, job_id: JobId, changes: StepChanges, due_at: datetime) -> None:
         """Applies the plan of a manual retry, like the SQL function `apply_step_changes`."""
@@ -486,8 +528,9 @@ class MemorySteps:
             steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None, due_at=None)
         if changes.clears_from is not None:
             self.clear(job_id, from_number=changes.clears_from)
-        for step in signals if changes.keeps_signals else ():
-            steps.setdefault(step.name, _as_unreceived(step))
+        if changes.keeps_signals:
+            for step in signals:
+                steps.setdefault(step.name, _as_unreceived(step))
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
@@ -498,13 +541,25 @@ class MemorySteps:
         self._rows.compensating.discard(job_id)
 
     def _delete(self, job_id: JobId, names: Iterable[str], *, repeats: bool = False) -> None:
+        mailbox = self._mailboxes.get(job_id)
         for name in names:
-            if (mailbox := self._mailboxes.get(job_id)) is not None:
+            if mailbox is not None:
                 if repeats or self._steps[job_id][name].turn is None:
                     mailbox.put_back(name, self._steps[job_id])
                 mailbox.forget(name)
             del self._steps[job_id][name]
             self._joins.get(job_id, {}).pop(name, None)
+
+
+def _load_order(step: Step) -> tuple[bool, int, str]:
+    """Sorts steps by their numbers. The signals that no wait has received have none, and come last."""
+    return step.number is None, step.number or 0, step.name
+
+
+def _is_sleeping(step: Step, at: datetime) -> bool:
+    if step.type is not StepType.SLEEP or step.state is not StepState.WAITING or step.abandoned:
+        return False
+    return step.due_at is not None and step.due_at > at
 
 
 def _as_unreceived(wait: Step) -> Step:
@@ -529,19 +584,42 @@ def _ordered(step: Step, write: StepWrite) -> Step:
         )
     if step.abandoned:
         return step
-    turn = None if step.state is StepState.WAITING else step.turn or write.turn
-    return structs.replace(step, turn=turn, after_turn=after_turn)
+    if step.state is StepState.WAITING:
+        return structs.replace(step, turn=None, after_turn=after_turn)
+    return structs.replace(step, turn=step.turn or write.turn, after_turn=after_turn)
 
 
 def _begun(step: Step, write: Begin, at: datetime) -> Step:
     if step.started_at is not None:
         return step
-    epoch, missed_turn = write.lease.epoch, write.missed_turn
-    return structs.replace(step, epoch=epoch, started_at=at, due_at=at, missed_turn=missed_turn, follows_failure=True)
+    return structs.replace(
+        step, epoch=write.lease.epoch, started_at=at, due_at=at, missed_turn=write.missed_turn, follows_failure=True
+    )
+
+
+def _interrupted(step: Step, write: Interrupt, at: datetime) -> Step:
+    if not step.abandoned:
+        step = structs.replace(step, turn=None)
+    return structs.replace(
+        step,
+        state=StepState.CANCELLED,
+        error_class="rota.JobCancelled",
+        error=write.reason,
+        epoch=write.lease.epoch,
+        ended_at=at,
+        due_at=None,
+    )
+
+
+def _is_stored(write: Failed, step: Step) -> bool:
+    """Returns whether the step already has this failure, or a later one."""
+    if write.error_class == POSTPONED:
+        return write.tries < step.tries  # A postponement does not count as a try.
+    return write.tries <= step.tries
 
 
 def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
-    if isinstance(write, Failed) and write.tries + (write.error_class == POSTPONED) <= step.tries:
+    if isinstance(write, Failed) and _is_stored(write, step):
         return step
     if not step.abandoned:
         step = structs.replace(step, turn=None)
@@ -565,11 +643,16 @@ def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
 def _due_at(write: StepWrite, at: datetime) -> datetime | None:
     if isinstance(write, Sleep):
         return write.until or after(at, write.duration_s or 0.0)
-    return after(at, write.timeout_s) if isinstance(write, Wait) and write.timeout_s is not None else None
+    if isinstance(write, Wait) and write.timeout_s is not None:
+        return after(at, write.timeout_s)
+    return None
 
 
 def _as_read(step: Step, at: datetime) -> Step:
-    return step if step.due_at is None else structs.replace(step, due_in_s=(step.due_at - at).total_seconds())
+    """Adds the time until the step is due, as the statements that read steps do."""
+    if step.due_at is None:
+        return step
+    return structs.replace(step, due_in_s=(step.due_at - at).total_seconds())
 
 
 def _refusal(row: JobRow, name: str, value: str) -> str | None:
@@ -578,7 +661,9 @@ def _refusal(row: JobRow, name: str, value: str) -> str | None:
         return f"its name must have 1 to {NAME_LENGTH_MAX} characters"
     if len(value.encode()) > RESULT_BYTES_MAX:
         return f"its value is larger than {RESULT_BYTES_MAX} bytes"
-    return None if row.state in (State.QUEUED, State.LEASED) else f"the job has ended ({row.state})"
+    if row.state not in (State.QUEUED, State.LEASED):
+        return f"the job has ended ({row.state})"
+    return None
 
 
 def _wait_refusal(step: Step, at: datetime) -> str | None:
@@ -587,5 +672,8 @@ def _wait_refusal(step: Step, at: datetime) -> str | None:
         return f"the job's step of that name is a {step.type}, not a wait"
     if step.state is StepState.CANCELLED:
         return "the job was cancelled while it waited for it"
-    is_overdue = step.state is StepState.WAITING and not step.abandoned and (step.due_at or at) < at
-    return "the wait for it has timed out" if is_overdue or step.state is StepState.TIMED_OUT else None
+    is_waiting = step.state is StepState.WAITING and not step.abandoned
+    is_overdue = is_waiting and step.due_at is not None and step.due_at < at
+    if is_overdue or step.state is StepState.TIMED_OUT:
+        return "the wait for it has timed out"
+    return None

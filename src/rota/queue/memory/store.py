@@ -47,20 +47,27 @@ class MemoryStore:
     leases_class = MemoryLeases
     jobs_class = MemoryJobs
 
-    def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
-        self.rows = rows = self.rows_class(clock=clock, random=random)
+    def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:  # noqa: PLR0915 - a line for each method
+        rows = self.rows_class(clock=clock, random=random)
         history = self.history_class()
         dependencies = MemoryDependencies(rows)
         enqueuer = MemoryEnqueue(rows, dependencies)
-        self.steps = steps = MemorySteps(rows, enqueuer, dependencies)
+        steps = MemorySteps(rows, enqueuer, dependencies)
+        batches = self.batches_class(rows, enqueuer, dependencies, steps)
+        fleet = self.fleet_class(rows, enqueuer, steps)
+        leases = self.leases_class(rows, enqueuer, batches, fleet, history, steps=steps)
+        jobs = self.jobs_class(rows, enqueuer, batches, leases, history, dependencies=dependencies, steps=steps)
+        conditions = MemoryConditions(rows, batches, fleet, leases.is_stalled)
+        retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps)
+
+        self.rows = rows
+        self.steps = steps
         self.streams = steps.streams
-        self._batches = batches = self.batches_class(rows, enqueuer, dependencies, steps)
-        self.fleet = fleet = self.fleet_class(rows, enqueuer, steps)
-        self._leases = leases = self.leases_class(rows, enqueuer, batches, fleet, history, steps=steps)
-        self._jobs = jobs = self.jobs_class(
-            rows, enqueuer, batches, leases, history, dependencies=dependencies, steps=steps
-        )
         self.schedules = MemorySchedules(rows, enqueuer, jobs, steps)
+        self.fleet = fleet
+        self._batches = batches
+        self._leases = leases
+        self._jobs = jobs
 
         self.clock = rows.clock
 
@@ -86,18 +93,18 @@ class MemoryStore:
         self.renew = leases.renew
         self.finish = leases.finish
         self.release = leases.release
-        conditions = MemoryConditions(rows, batches, fleet, leases.is_stalled)
+        self.declare_on_failure = leases.failures.declare_on_failure
+
         self.admit = conditions.admit
         self.hold_key = conditions.hold_key
-        self.declare_on_failure = leases.failures.declare_on_failure
 
         self.cancel = jobs.cancel
         self.move = jobs.move
         self.tries = jobs.tries
         self.results = jobs.results
-        retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps)
+        self.show = jobs.show
+
         self._plan_retry = retries.plan_retry
         self.retry = retries.retry
         self._retry_jobs = retries.retry_jobs
         self.ended_dependents = retries.ended_dependents
-        self.show = jobs.show

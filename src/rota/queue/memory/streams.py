@@ -9,7 +9,7 @@ from msgspec import structs
 from rota.model.ids import JobId
 from rota.queue import streams
 from rota.queue.memory.rows import MemoryRows
-from rota.queue.streams import Append, Appended, StoredItem, StreamPage, StreamTail, repeats
+from rota.queue.streams import Append, Appended, Emitted, StoredItem, StreamPage, StreamTail, repeats
 
 
 @dataclass(slots=True)
@@ -40,26 +40,38 @@ class MemoryStreams:
         if self._rows.leased(lease) is None:
             return Appended.LOST
         stream = self._streams.setdefault(lease.job_id, _Stream())
+        # An append that is sent twice is stored once.
         if stream.last_append < (lease.epoch, append.sequence):
-            stream.last_append, stream.is_full = (lease.epoch, append.sequence), False
-            for item in append.items:
-                place = None if item.place is None else (item.after_step, item.place)
-                earlier = stream.places.get(place, ()) if place is not None and stream.has_steps else ()
-                steps = self._step_count(lease.job_id) if earlier else 0
-                if item.value is None or any(
-                    repeats(item, one, steps=steps, retried_at=stream.retried_at) for one in earlier
-                ):
-                    continue
-                size = stream.bytes + len(item.value.encode())
-                if len(stream.items) >= streams.ITEMS_MAX or size > streams.BYTES_MAX:
-                    stream.is_full = True
-                    break
-                stream.items.append(StoredItem(len(stream.items), item.value, item.step, lease.epoch, item.tries, at))
-                stream.bytes = size
-                if place is not None:
-                    stream.places.setdefault(place, []).append(stream.items[-1])
+            stream.last_append = (lease.epoch, append.sequence)
+            self._store_items(stream, append, at)
             stream.has_steps |= any(item.calls for item in append.items)
         return Appended.FULL if stream.is_full else Appended.STORED
+
+    def _store_items(self, stream: _Stream, append: Append, at: datetime) -> None:
+        """Stores the new items of an append, up to the first one that does not fit."""
+        stream.is_full = False
+        for item in append.items:
+            if item.value is None or self._is_repeated(stream, item, append.lease.job_id):
+                continue
+            size = stream.bytes + len(item.value.encode())
+            if len(stream.items) >= streams.ITEMS_MAX or size > streams.BYTES_MAX:
+                stream.is_full = True
+                return
+            stored = StoredItem(len(stream.items), item.value, item.step, append.lease.epoch, item.tries, at)
+            stream.items.append(stored)
+            stream.bytes = size
+            if item.place is not None:
+                stream.places.setdefault((item.after_step, item.place), []).append(stored)
+
+    def _is_repeated(self, stream: _Stream, item: Emitted, job_id: JobId) -> bool:
+        """Returns whether a replay emits an item that an earlier run has stored at the same place."""
+        if item.place is None or not stream.has_steps:
+            return False
+        earlier = stream.places.get((item.after_step, item.place))
+        if not earlier:
+            return False
+        steps = self._step_count(job_id)
+        return any(repeats(item, stored, steps=steps, retried_at=stream.retried_at) for stored in earlier)
 
     def pages(self, starts: Sequence[tuple[JobId, int]]) -> list[StreamPage | None]:
         """Returns the items of each job from an offset on, or None if the job does not exist."""
@@ -68,8 +80,10 @@ class MemoryStreams:
     def _page(self, job_id: JobId, offset: int) -> StreamPage | None:
         if job_id not in self._rows.open and job_id not in self._rows.ended:
             return None
-        page, size = StreamPage([], ended=job_id in self._rows.ended), 0
-        for item in self._streams.get(job_id, _Stream()).items[offset : offset + streams.PAGE_ITEMS_MAX]:
+        stream = self._streams.get(job_id, _Stream())
+        page = StreamPage([], ended=job_id in self._rows.ended)
+        size = 0
+        for item in stream.items[offset : offset + streams.PAGE_ITEMS_MAX]:
             if size >= streams.PAGE_BYTES_MAX:
                 break
             page.items.append(item)
@@ -80,18 +94,22 @@ class MemoryStreams:
         """Returns the size of a stream and its last `items`, with the first `chars` of their values."""
         stream = self._streams.get(job_id, _Stream())
         last = stream.items[max(0, len(stream.items) - items) :]
-        return StreamTail(len(stream.items), stream.bytes, [structs.replace(i, value=i.value[:chars]) for i in last])
+        shortened = [structs.replace(item, value=item.value[:chars]) for item in last]
+        return StreamTail(len(stream.items), stream.bytes, shortened)
 
     def steps_cleared(self, job_id: JobId, left: Collection[str]) -> None:
         """Forgets the places that follow other steps than those `left`, like `forget_stream_places`."""
-        if (stream := self._streams.get(job_id)) is not None:
-            stream.has_steps = bool(left)
-            kept = {*left, ""} if left else set()
-            stream.places = {place: items for place, items in stream.places.items() if place[0] in kept}
+        stream = self._streams.get(job_id)
+        if stream is None:
+            return
+        stream.has_steps = bool(left)
+        kept = {*left, ""} if left else set()
+        stream.places = {place: items for place, items in stream.places.items() if place[0] in kept}
 
     def retried(self, job_id: JobId) -> None:
         """Records that an ended job is open again."""
-        if (stream := self._streams.get(job_id)) is not None:
+        stream = self._streams.get(job_id)
+        if stream is not None:
             stream.retried_at = len(stream.items)
 
     def delete_job(self, job_id: JobId) -> None:
