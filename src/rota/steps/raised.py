@@ -181,9 +181,11 @@ def _find_class(names: list[tuple[str, str]], raises: Raises) -> type[Exception]
         return typing.cast(type[Exception], known[names[0]])
     if not (bases := [known[name] for name in names if name in known]):
         # A deployment may have moved the classes to another module.
+        if not any(cls.__qualname__ == qualname for cls in raises for _, qualname in names):
+            return None
         moved = {cls.__qualname__: cls for cls in known.values()}
-        is_covered = any(cls.__qualname__ == qualname for cls in raises for _, qualname in names)
-        return _find_class([_name(moved[n[1]]) if n[1] in moved else n for n in names], raises) if is_covered else None
+        new_names = [_name(moved[qualname]) if qualname in moved else (module, qualname) for module, qualname in names]
+        return _find_class(new_names, raises)
     module, qualname = names[0]
     return type(qualname.rpartition(".")[2], (*bases, _StandIn), {"__module__": module, "__qualname__": qualname})
 

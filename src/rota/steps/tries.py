@@ -92,10 +92,8 @@ def step_failed(step: Step) -> StepFailed | Cancelled:
     if step.error_class == CANCELLED:
         return Cancelled(step.error or None)
     tries = "1 try" if step.tries == 1 else f"{step.tries} tries"
-    return StepFailed(
-        f"Step {step.name!r} failed after {tries}: {step.error}",
-        step=step.name, error_class=step.error_class or "", error=step.error or "",
-    )  # fmt: skip
+    message = f"Step {step.name!r} failed after {tries}: {step.error}"
+    return StepFailed(message, step=step.name, error_class=step.error_class or "", error=step.error or "")
 
 
 def _backoff(policy: RetryWaits, tries: int, random: Random) -> float:

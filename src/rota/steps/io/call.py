@@ -57,7 +57,7 @@ class Call:
         "tries",
         "type",
         "waiting",
-    )  # fmt: skip
+    )
 
     released: asyncio.Future[None] | threading.Event
 

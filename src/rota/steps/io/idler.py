@@ -91,9 +91,13 @@ class Idler:
     def _report(self, activity: Activity, now: float, patience_s: float, *, must_stay: bool = False) -> Evict | None:
         services, calls = self.services, self.parked.values()
         report = Idle(
-            tuple(sorted(call.name for call in calls if call.recheck_at < math.inf)), self.replays, patience_s,
-            has_timers=bool(activity.timers), has_threads=any(call.blocking for call in calls), must_stay=must_stay,
-        )  # fmt: skip
+            names=tuple(sorted(call.name for call in calls if call.recheck_at < math.inf)),
+            replays=self.replays,
+            patience_s=patience_s,
+            has_timers=bool(activity.timers),
+            has_threads=any(call.blocking for call in calls),
+            must_stay=must_stay,
+        )
         if report == self.report and (self._watch is not None or self.eviction is not None):
             return self.eviction
         services.pause_timeout()

@@ -289,10 +289,8 @@ class StepRun:
                     marker.answer = not replay.position.has_steps_ahead(name, is_branch=is_branch)
             # The steps that follow have their turns already.
             turn = branches.take_turn(call, at_once=stored is not None or not marker.answer)
-            write = self._marking = Succeeded(
-                self.services.job.lease, name, call.number, "true" if marker.answer else "false",
-                turn=turn, after_turn=call.after_turn,
-            )  # fmt: skip
+            lease, result = self.services.job.lease, "true" if marker.answer else "false"
+            write = self._marking = Succeeded(lease, name, call.number, result, turn=turn, after_turn=call.after_turn)
             try:
                 return branches.accepted(name, StepType.STEP, await self.services.write(write, blocking=blocking))
             finally:
@@ -434,10 +432,11 @@ class StepRun:
         self.branches.unstarted.pop(name, None)
         seconds = arguments.wait_timeout(name, timeout_s)
         timer = self.claim(timer_of(name))
-        work = race({
+        calls = {
             "jobs": lambda: self.join(name, jobs, result_type, check=check, blocking=False),
             "timer": lambda: self.sleep(timer, seconds, blocking=False),
-        })  # fmt: skip
+        }
+        work = race(calls)
         winner, results = run_on_new_loop(work) if blocking else await work
         if winner == "timer":
             raise join_timed_out(name, seconds or 0.0)
@@ -535,9 +534,15 @@ class StepRun:
             await self.branches.wait_for_event(call, Step(call.name, call.type, StepState.DONE), ends_run=True)
 
     async def _call(
-        self, name: str, called: StepType, advance: Advance, *, blocking: bool, before_turn: Prepare | None = None,
+        self,
+        name: str,
+        called: StepType,
+        advance: Advance,
+        *,
+        blocking: bool,
+        before_turn: Prepare | None = None,
         is_timeout: bool = False,
-    ) -> Step:  # fmt: skip
+    ) -> Step:
         """Returns a step that has ended, in its turn. A call that the handler cancels raises that in its turn too.
 
         Args:

@@ -60,9 +60,14 @@ class Scheduler:
     """
 
     def __init__(
-        self, services: StepServices, suspend: Callable[[Evict | None], None], sleep: SleepFor, *,
-        threads: Collection[object], is_in_transaction: Callable[[], bool],
-    ) -> None:  # fmt: skip
+        self,
+        services: StepServices,
+        suspend: Callable[[Evict | None], None],
+        sleep: SleepFor,
+        *,
+        threads: Collection[object],
+        is_in_transaction: Callable[[], bool],
+    ) -> None:
         check_asyncio()
         self.idler: Idler | None = None
         self._step_threads = threads
@@ -370,11 +375,14 @@ class Scheduler:
         activity = Activity()
         if loops or self._task is not None:
             activity = task_activity(
-                self._task, services.handler_coroutine(), handler_awaits=services.handler_awaits(),
-                created=services.created_tasks(loops), callers=self._tasks,
+                self._task,
+                services.handler_coroutine(),
+                handler_awaits=services.handler_awaits(),
+                created=services.created_tasks(loops),
+                callers=self._tasks,
                 parked={call.task for call in calls if call.task is not None},
                 has_parked_threads=any(call.blocking for call in calls),
-            )  # fmt: skip
+            )
         if self.idler is not None:
             activity.timers = [self.idler.timers.after_pauses(timer) for timer in activity.timers]
         threads = {} if self._thread is None else started_threads(self._thread) | {self._thread: Work.BUSY}

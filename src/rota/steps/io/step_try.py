@@ -61,9 +61,21 @@ class CurrentStep:
     """
 
     __slots__ = (
-        "_before_record", "_delegated", "_generation", "_max_tries", "_must_stop", "_number", "_services", "_state",
-        "_stop_seen", "_threads", "_timed_out", "_timer", "name", "tries",
-    )  # fmt: skip
+        "_before_record",
+        "_delegated",
+        "_generation",
+        "_max_tries",
+        "_must_stop",
+        "_number",
+        "_services",
+        "_state",
+        "_stop_seen",
+        "_threads",
+        "_timed_out",
+        "_timer",
+        "name",
+        "tries",
+    )
 
     _threads: StepThreads
     _max_tries: int | None
@@ -485,10 +497,18 @@ class StepTry(Struct):
             self._log_change(warning)
         self.replay.count_result(name, text)
         write = Failed(
-            services.job.lease, name, place.number, failed.failure.error_class or "", failed.error, None,
-            self.current.tries, time.monotonic() - self.began, text, after_turn=place.after_turn,
+            services.job.lease,
+            name,
+            place.number,
+            error_class=failed.failure.error_class or "",
+            error=failed.error,
+            retry_in_s=None,
+            tries=self.current.tries,
+            ran_s=time.monotonic() - self.began,
+            result=text,
+            after_turn=place.after_turn,
             missed_turn=place.missed_turn,
-        )  # fmt: skip
+        )
         written = await services.write(self._in_turn(write), blocking=blocking)
         return Tried(self.branches.accepted(name, StepType.STEP, written), services.replays or not self.commits, error)
 
@@ -518,15 +538,23 @@ class StepTry(Struct):
             if self.span is not None:
                 self.span.fail(error_class := failed.failure.error_class or "failed", failed.error)
                 self.span.add_exception(error_class, failed.error, failed.failure.traceback or "")
+        of_kind = await services.backoff(tries, failed.ancestries, blocking=blocking)
         wait_s = retry_in_s(
-            failed, tries=tries, max_tries=max_tries, retry=self.call.retry, random=services.random,
-            of_kind=await services.backoff(tries, failed.ancestries, blocking=blocking),
-        )  # fmt: skip
+            failed, tries=tries, max_tries=max_tries, retry=self.call.retry, of_kind=of_kind, random=services.random
+        )
         write = Failed(
-            services.job.lease, name, self.place.number, failed.failure.error_class or "", failed.error, wait_s,
-            tries - failed.is_postponed, ran_s, end_reason=failed.end_reason,
-            after_turn=self.place.after_turn, missed_turn=self.place.missed_turn,
-        )  # fmt: skip
+            services.job.lease,
+            name,
+            self.place.number,
+            error_class=failed.failure.error_class or "",
+            error=failed.error,
+            retry_in_s=wait_s,
+            tries=tries - failed.is_postponed,
+            ran_s=ran_s,
+            end_reason=failed.end_reason,
+            after_turn=self.place.after_turn,
+            missed_turn=self.place.missed_turn,
+        )
         step = self.branches.accepted(
             name, StepType.STEP, await services.write(self._in_turn(write), blocking=blocking)
         )

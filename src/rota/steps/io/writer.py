@@ -154,9 +154,12 @@ class StepWriter:
                 else:
                     if backoff.failures % 30 == 0:
                         log.error(
-                            "a step could not be written; trying again", job_id=str(write.lease.job_id),
-                            step=write.name, error=str(error), exc_info=not isinstance(error, RotaError),
-                        )  # fmt: skip
+                            "a step could not be written; trying again",
+                            job_id=str(write.lease.job_id),
+                            step=write.name,
+                            error=str(error),
+                            exc_info=not isinstance(error, RotaError),
+                        )
                     await asyncio.sleep(backoff.next_s())
         for (_, on_written), step in zip(batch, stored, strict=True):
             on_written(step)

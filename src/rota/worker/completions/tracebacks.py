@@ -28,9 +28,16 @@ EXCEPTIONS_MAX: Final = 100
 STATEMENT_LINES_MAX: Final = 10
 
 _CALLERS: Final = (
-    "rota.worker", "rota.steps", "rota.queue", "rota.tasks", "rota.testing", "rota.contrib", "concurrent.futures",
-    "asyncio", "rota.io.windows",
-)  # fmt: skip
+    "rota.worker",
+    "rota.steps",
+    "rota.queue",
+    "rota.tasks",
+    "rota.testing",
+    "rota.contrib",
+    "concurrent.futures",
+    "asyncio",
+    "rota.io.windows",
+)
 """The packages whose frames can be above a handler's in a traceback."""
 _STDLIB: Final = PurePath(traceback.__file__).parent
 _INSTALLED: Final = frozenset({"site-packages", "dist-packages"})

@@ -217,9 +217,13 @@ def unstarted_outcome(ended: RunEnded) -> outcomes.GiveBack | None:
 def suspended(job: ClaimedJob, suspension: Suspension) -> Release:
     """Returns the completion of a run that waits at its steps. No try is counted."""
     return Release(
-        job.lease, reason=suspension.reason, how=TryEnd.SUSPENDED, waits_for=suspension.waits_for,
-        failure=suspension.failure, wait_s=suspension.replay_in_s,
-    )  # fmt: skip
+        job.lease,
+        reason=suspension.reason,
+        how=TryEnd.SUSPENDED,
+        waits_for=suspension.waits_for,
+        failure=suspension.failure,
+        wait_s=suspension.replay_in_s,
+    )
 
 
 def failed(lease: Lease, error: str, failure: Failure | None, *, how: TryEnd | None = None) -> Finish:
