@@ -9,7 +9,7 @@ from msgspec import structs
 import rota
 from rota.testing import in_memory
 from rota.testing.steps import StepsOfRun
-from tests.unit.steps.test_decisions import app, finish, replay_steps
+from tests.unit.steps.io.test_decisions import app, finish, replay_steps
 
 __all__ = ["app", "replay_steps"]  # fixtures
 

@@ -12,7 +12,7 @@ import pytest
 import rota
 from rota.steps.raised import encode_raised, restore_raised
 from rota.testing import in_memory
-from tests.unit.steps.test_decisions import app, finish, replay_steps
+from tests.unit.steps.io.test_decisions import app, finish, replay_steps
 
 __all__ = ["app", "replay_steps"]  # fixtures
 
