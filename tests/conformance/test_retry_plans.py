@@ -8,7 +8,7 @@ from rota.queue.history.retry_plan import StepChoice
 from rota.queue.io.store import Store
 from rota.queue.job import Conditions, NewJob, Outcome, State, debounce_key, merge_key, queued_key, replace_key
 from rota.queue.progress import Progress
-from rota.queue.steps import NEVER, Begin, Failed, Succeeded, Wait
+from rota.queue.steps import NEVER, Begin, Failed, Sleep, Spawn, Succeeded, Wait
 from tests.conformance.queues import HOLDER, LEASE_S, Queue, empty
 from tests.conformance.step_calls import load, signal, started, states, write, write_all
 
@@ -153,6 +153,22 @@ async def test_an_interrupted_undo_needs_a_choice(queue):
     assert await retry(queue, lease.job_id) == "needs_choice"
     assert await retry(queue, lease.job_id, keep_steps=True) == "queued"
     assert await states(queue, lease.job_id) == {"flight": "done", "hotel": "waiting"}
+
+
+@pytest.mark.parametrize("sleeps_afterwards", [False, True])
+@pytest.mark.parametrize(("after_turn", "outcome"), [(2, "needs_choice"), (1, "queued")])
+async def test_a_spawn_needs_a_choice_if_it_followed_the_failure(queue, after_turn, outcome, sleeps_afterwards):
+    lease = await started(queue)
+    await write(queue, Succeeded(lease, "flight", 1, "1", turn=1, after_turn=0))
+    await write(queue, failed(lease, "hotel", 2, turn=2, after_turn=1))
+    queue.advance(1)
+    await write(queue, Spawn(lease, "refund", 3, NewJob("refund"), turn=3, after_turn=after_turn))
+    if sleeps_afterwards:
+        await write(queue, Sleep(lease, "settle", 4, 0, turn=4, after_turn=3))
+    await queue.finish_one(lease, Outcome.FAILED, failed_step="hotel")
+    notes = (await plan(queue, lease.job_id)).notes
+    assert notes == ["After step 'hotel' failed, the task ran step 'refund'."] * (outcome == "needs_choice")
+    assert await retry(queue, lease.job_id) == outcome
 
 
 async def test_a_step_that_has_begun_takes_its_result(queue):

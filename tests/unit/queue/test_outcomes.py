@@ -5,10 +5,13 @@ import copy
 import dataclasses
 import pickle
 from contextlib import contextmanager
+from datetime import timedelta
+from enum import IntEnum, StrEnum
 
 import pytest
 
 import rota
+from rota.queue.outcomes import split_payload
 from rota.testing import in_memory
 
 OUTCOMES = [
@@ -160,3 +163,61 @@ def test_an_exception_given_to_an_outcome_is_redacted():
     error = rota.Retry(error=OSError("cannot reach postgresql://shop:hunter2@db/shop")).error
     assert error.startswith("OSError: cannot reach")
     assert "hunter2" not in error
+
+
+WITH_DELAY = [rota.Retry, rota.Snooze, rota.Again, rota.GiveBack]
+WITH_TEXT = [
+    (rota.Retry, "error", {}),
+    (rota.Snooze, "reason", {"after_s": 1}),
+    (rota.GiveBack, "reason", {}),
+    (rota.Fail, "reason", {}),
+    (rota.Cancelled, "reason", {}),
+]
+
+
+@pytest.mark.parametrize("outcome", WITH_DELAY)
+def test_a_delay_is_a_plain_number_or_a_timedelta(outcome):
+    assert outcome(after_s=timedelta(minutes=1)).after_s == 60
+    assert type(outcome(after_s=IntEnum("Delay", {"SHORT": 5}).SHORT).after_s) is int
+    with pytest.raises(TypeError, match=rf"^rota\.{outcome.__name__} takes a number of seconds, not a str$"):
+        outcome(after_s="5")
+
+
+@pytest.mark.parametrize(("outcome", "field", "required"), WITH_TEXT)
+def test_a_reason_is_a_plain_string_or_an_exception(outcome, field, required):
+    def stored(reason):
+        return getattr(outcome(**required, **{field: reason}), field)
+
+    assert (stored(OSError("full")), stored(TimeoutError())) == ("OSError: full", "TimeoutError")
+    assert type(stored(StrEnum("Reason", ["busy"]).busy)) is str
+    with pytest.raises(TypeError, match=rf"^rota\.{outcome.__name__} takes a string, not a int$"):
+        stored(5)
+
+
+def test_a_retry_checks_the_queue_to_which_it_moves_the_job():
+    assert rota.Retry(queue="slow").queue == "slow"
+    with pytest.raises(rota.RotaError, match="queue"):
+        rota.Retry(queue="")
+
+
+def test_a_subclass_may_set_its_own_attributes_but_not_the_fields():
+    class Declined(rota.Fail):
+        pass
+
+    declined = Declined("stolen")
+    declined.code = 5
+    assert declined.code == 5
+    with pytest.raises(dataclasses.FrozenInstanceError, match="'reason'"):
+        declined.reason = "lost"
+
+
+def test_an_outcome_without_a_payload_is_not_changed_by_splitting_it_off():
+    for outcome in (rota.Again(5), rota.Snooze(5)):
+        assert split_payload(outcome) == (outcome, None)
+
+
+def test_a_payload_that_no_job_has_encoded_fails_the_job():
+    failure = rota.Fail("rota.Again(payload=…) was created outside the job: create it in the task")
+    outside = rota.Again(payload={"page": 2})
+    for outcome in (outside, pickle.loads(pickle.dumps(outside)), type("Next", (rota.Again,), {})(payload=1)):
+        assert split_payload(outcome) == (failure, None)

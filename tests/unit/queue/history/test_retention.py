@@ -46,3 +46,8 @@ def test_each_job_falls_under_one_rule(declared: list[Keep], kind: str, failed: 
         if rule.failed == failed and (kind not in rule.others if rule.kind is None else rule.kind == kind)
     ]
     assert len(fitting) == 1
+
+
+def test_the_defaults_leave_out_the_kinds_that_are_spared():
+    found = rules([Keep("b", 60.0)], keep_s=50.0, keep_failed_s=70.0, spared=["c", "a", "b"])
+    assert [rule.others for rule in found] == [("a", "b", "c"), ("a", "b", "c"), (), ()]

@@ -1,14 +1,24 @@
 """The decisions of a manual retry."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from uuid import UUID
 
 import pytest
 from msgspec import structs
 
-from rota.queue.history.retry_plan import RetryFacts, StepChoice, plan_retries
+from rota.errors import JobNotFound, StepError
+from rota.queue.history.retry_plan import (
+    RetryChanges,
+    RetryFacts,
+    RetryPlan,
+    StepChoice,
+    as_retried,
+    listed,
+    plan_of,
+    plan_retries,
+)
 from rota.queue.history.retry_steps import StepChanges
-from rota.queue.job import State
+from rota.queue.job import Retried, State
 from rota.queue.steps import NEVER, Step, StepState, StepType
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
@@ -176,3 +186,228 @@ def test_a_retry_from_any_handled_failure_names_the_steps_that_followed_it(cause
     planned = plan(facts(cause, step("refund", 3), joins=joins), from_step="hotel")
     assert "retry from that step instead" in planned.notes[1]
     assert planned.outcome == "queued" and "the task ran step 'refund'" in planned.notes[0]
+
+
+# Outcomes
+
+
+def test_a_plain_job_is_queued_without_notes():
+    assert plan(facts(epoch=7)) == RetryPlan(
+        id=JOB,
+        kind="trip",
+        state=State.FAILED,
+        outcome="queued",
+        holder=None,
+        repeats=[],
+        awaited=[],
+        signals=[],
+        undo_jobs=[],
+        newer=None,
+        notes=[],
+        changes=RetryChanges(JOB, State.FAILED, 7),
+    )
+
+
+@pytest.mark.parametrize(
+    ("fields", "choice", "outcome", "has_notes"),
+    [
+        ({"state": State.LEASED}, {}, "leased", False),
+        ({"state": State.DONE}, {}, "done", False),
+        ({"for_runner": True}, {}, "runner", False),
+        ({"for_runner": True, "state": State.QUEUED}, {}, "queued", True),
+        ({"holder": OTHER}, {"from_step": "absent"}, "no_such_step", False),
+        ({"holder": OTHER, "after": [OTHER]}, {}, "held", True),
+        ({"after": [OTHER]}, {}, "cancelled", True),
+    ],
+)
+def test_the_first_refusal_that_applies_is_the_outcome(fields, choice, outcome, has_notes):
+    planned = plan(facts(FLIGHT, newer=OTHER, **fields), **choice)
+    assert (planned.outcome, bool(planned.notes)) == (outcome, has_notes)
+    assert planned.holder == (OTHER if outcome == "held" else None)
+
+
+@pytest.mark.parametrize(
+    ("state", "choice", "steps", "repeats"),
+    [
+        (State.FAILED, {}, StepChanges(reopened=["hotel"]), ["hotel"]),
+        (State.FAILED, {"from_step": "flight"}, StepChanges(reopened=["hotel"], clears_from=1), []),
+        (State.FAILED, {"restart": True}, StepChanges(clears_from=0), []),
+        (State.FAILED, {"restart": True, "keep_signals": True}, StepChanges(clears_from=0, keeps_signals=True), []),
+        (State.QUEUED, {}, None, []),
+        (State.DONE, {}, None, []),
+    ],
+)
+def test_only_a_job_that_has_ended_without_success_continues_at_its_steps(state, choice, steps, repeats):
+    planned = plan(facts(FLIGHT, HOTEL, state=state), **choice)
+    assert (planned.changes.steps, planned.repeats) == (steps, repeats)
+
+
+JOIN = step("all", 1, type="join")
+
+
+@pytest.mark.parametrize(
+    ("job", "outcome"),
+    [
+        (facts(), "queued"),
+        (facts(after=[OTHER]), "blocked"),
+        (facts(JOIN, joins={"all": []}), "queued"),
+        (facts(JOIN, joins={"all": [OTHER]}), "blocked"),
+        (facts(JOIN, step("report", 2), joins={"all": []}), "blocked"),
+    ],
+)
+def test_a_dependent_that_would_fail_again_is_blocked(job, outcome):
+    assert plan(job, is_dependent=True).outcome == outcome
+
+
+def test_a_plan_names_the_awaited_jobs_that_are_not_retried_before_it():
+    third, fourth = UUID(int=3), UUID(int=4)
+    parent = facts(JOIN, joins={"all": [fourth, OTHER]}, after=[third])
+    assert plan(parent).awaited == [OTHER, third, fourth]
+    assert plan(parent, from_step="all").awaited == [third]
+    plans = plan_retries([parent, facts(id=fourth)], StepChoice())
+    assert (list(plans), plans[JOB].awaited) == ([fourth, JOB], [OTHER, third])
+
+
+@pytest.mark.parametrize(
+    ("fields", "retried"),
+    [
+        ({}, Retried(JOB, "queued")),
+        ({"after": [OTHER]}, Retried(JOB, "queued")),
+        ({"holder": OTHER}, Retried(JOB, "held", OTHER)),
+    ],
+)
+def test_a_job_that_is_cancelled_again_counts_as_queued(fields, retried):
+    assert as_retried(plan(facts(**fields)), StepChoice()) == retried
+
+
+def test_an_unknown_step_or_job_is_an_error():
+    planned = plan(facts(FLIGHT), from_step="car")
+    with pytest.raises(StepError, match=f"^Job {JOB} has no step 'car'. `rota jobs show {JOB}` lists its steps.$"):
+        as_retried(planned, StepChoice(from_step="car"))
+    assert plan_of(JOB, {JOB: planned}) is planned
+    with pytest.raises(JobNotFound, match=f"There is no job {OTHER}"):
+        plan_of(OTHER, {JOB: planned})
+
+
+# Notes
+
+UNDONE = "If that has undone a step that stays, retry from that step instead."
+STAYS = "The failure of step 'hotel' stays, unless you retry from there or earlier."
+REFUND = step("refund", 3)
+
+
+@pytest.mark.parametrize(
+    ("steps", "fields", "choice", "notes"),
+    [
+        ([HOTEL, REFUND], {"failed_step": "hotel"}, {}, ["After step 'hotel' failed, the task ran step 'refund'."]),
+        (
+            [HOTEL, step("refund", 3, "failed")],
+            {"failed_step": "hotel"},
+            {"from_step": "flight"},
+            ["After step 'hotel' failed, the task ran step 'refund'."],
+        ),
+        (
+            [step("hotel", 2, "cancelled"), REFUND],
+            {"state": State.QUEUED},
+            {"from_step": "hotel"},
+            ["After step 'hotel' was cancelled, the task ran step 'refund'.", UNDONE],
+        ),
+        ([HOTEL, step("car", 3, "waiting", abandoned=True, turn=3)], {"failed_step": "hotel"}, {}, []),
+        ([HOTEL, REFUND], {}, {}, [STAYS]),
+        ([HOTEL, REFUND], {}, {"from_step": "refund"}, [STAYS]),
+        ([HOTEL, REFUND], {"state": State.QUEUED}, {}, []),
+        ([step("hotel", 2, type="join"), REFUND], {"joins": {"hotel": []}}, {}, [STAYS]),
+        # The task has received an exception of `raises`, or has never received the failure.
+        ([step("hotel", 2, "failed", result=""), REFUND], {}, {}, []),
+        ([step("hotel", 2, "failed", abandoned=True), REFUND], {}, {}, []),
+        ([step("hotel", 2, "failed", abandoned=True), REFUND], {}, {"from_step": "hotel"}, []),
+    ],
+)
+def test_the_notes_name_what_followed_a_failure_and_the_failures_that_stay(steps, fields, choice, notes):
+    assert plan(facts(FLIGHT, *steps, **fields), **choice).notes == notes
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_named"),
+    [
+        ({"type": "sleep"}, True),
+        ({"type": "wait"}, True),
+        ({"type": "receive"}, True),
+        ({"type": "join"}, False),
+        ({"type": "step"}, False),
+        ({"due_at": NOW + timedelta(seconds=1)}, False),
+        ({"due_at": None}, False),
+        ({"state": "timed_out"}, False),
+        ({"abandoned": True}, False),
+    ],
+)
+def test_a_timer_that_has_run_out_is_named(fields, is_named):
+    timer = step("paid", 1, **{"state": "waiting", "type": "wait", "due_at": NOW} | fields)
+    note = "The time of step 'paid' has run out, unless you retry from there."
+    assert plan(facts(timer)).notes == [note] * is_named
+
+
+PAID = step("paid", 1, type="wait")
+DUE = {"epoch": 0, "run_after": LATER.astimezone(timezone(timedelta(hours=2)))}
+OLD_PROGRESS = {"has_progress": True, "may_have_run_again": True}
+
+
+@pytest.mark.parametrize(
+    ("job", "choice", "note"),
+    [
+        (facts(FLIGHT, undo_jobs=[OTHER]), {}, f"Its failure has enqueued job {OTHER}, which may undo its work."),
+        (facts(PAID), {"restart": True}, "It discards signal 'paid', which the job must then receive again."),
+        (
+            facts(PAID, HOTEL, REFUND, failed_step="hotel"),
+            {},
+            "A restart would discard signal 'paid', which the job must then receive again.",
+        ),
+        (facts(has_progress=True), {"restart": True}, "Its progress is cleared."),
+        (facts(FLIGHT), {"restart": True}, None),
+        (
+            facts(**OLD_PROGRESS),
+            {"restart": True},
+            "Its progress stays, because an older release has not stored which work reported it.",
+        ),
+        (facts(**OLD_PROGRESS), {}, None),
+        (facts(HOTEL, **OLD_PROGRESS), {}, None),
+        (
+            facts(newer=OTHER),
+            {},
+            f"Job {OTHER} has run since, with the same key and a newer payload. This job has the older one.",
+        ),
+        (
+            facts(celery_group="g1"),
+            {},
+            "It is part of the Celery group g1. If that is a chord which has failed, its callback does not run: "
+            "send the chord again.",
+        ),
+        (facts(**DUE), {}, "It was due at 2030-01-04 00:00:00 UTC, but runs at once."),
+        (facts(**DUE, ended_with_dependency=True), {}, "It keeps its start time, 2030-01-04 00:00:00 UTC."),
+        (facts(**DUE, state=State.QUEUED), {}, None),
+        (facts(epoch=1, run_after=LATER), {}, None),
+        (facts(epoch=0, run_after=NOW), {}, None),
+        (facts(expires_s=60), {}, "Its deadline is removed."),
+        (facts(expires_s=60, ended_with_dependency=True, after=[OTHER]), {}, None),
+        (
+            facts(expires_at=NOW, ended_with_dependency=True, after=[OTHER]),
+            {},
+            "Its deadline, 2030-01-01 00:00:00 UTC, has passed, so it expires. Another retry removes that.",
+        ),
+    ],
+)
+def test_each_other_difference_from_a_fresh_job_has_a_note(job, choice, note):
+    assert plan(job, **choice).notes[-1:] == ([] if note is None else [note])
+
+
+@pytest.mark.parametrize(
+    ("items", "text"),
+    [
+        (["a"], "step 'a'"),
+        (["a", 2], "steps 'a', 2"),
+        (["a", "b", "c"], "steps 'a', 'b', 'c'"),
+        (range(1003), "steps 0, 1, 2 and 1,000 more"),
+    ],
+)
+def test_a_note_names_three_items_and_counts_the_others(items, text):
+    assert listed("step", items) == text

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from rota.model.ids import JobId
 from rota.model.lease import Lease
+from rota.queue.arguments.mistakes import Mistake
 from rota.queue.history.tries import (
     DROPPED,
     EVENT_BYTES_MAX,
@@ -19,8 +20,10 @@ from rota.queue.history.tries import (
     LOG_LINES_MAX,
     JobLog,
     LogEntry,
+    StoredLogEntry,
     TryEnd,
     overlap_s,
+    without_repeated_warnings,
 )
 
 LEASE = Lease(JobId(UUID(int=1)), 3)
@@ -91,6 +94,63 @@ def test_any_fields_can_be_stored(fields: dict[str, object]) -> None:
 def test_large_fields_are_truncated() -> None:
     line = JobLog(LEASE).record("info", "said", {f"k{n}": "😀" * 5000 for n in range(200)}, now=0.0)
     assert line is not None and len((line.fields or "").encode()) < 2 * FIELDS_BYTES_MAX
+
+
+def test_the_record_that_exceeds_the_bytes_of_events_and_fields_is_replaced_by_a_warning():
+    log = JobLog(LEASE)
+    for _ in range(LOG_BYTES_MAX // 1024 - 1):
+        log.record("info", "é" * 512, {}, now=0.0)
+    fields = {"a": "x" * 1014}  # 1,022 bytes of JSON
+    assert log.record("info", "é", fields, now=0.0).event == "é"
+    assert log.record("info", "x", {}, now=1.0) == LogEntry(LEASE, 257, 1.0, "warning", FULL, None)
+    assert log.record("info", "", {}, now=2.0) is None
+    assert log.close(now=3.0) == LogEntry(LEASE, 258, 3.0, "warning", DROPPED, '{"dropped":2}')
+
+
+def stored_fields(fields):
+    return json.loads(JobLog(LEASE).record("info", "said", fields, now=0.0).fields)
+
+
+@pytest.mark.parametrize(("count", "share"), [(1, 2048), (8, 256), (200, 20)])
+def test_the_first_hundred_of_too_large_fields_share_a_quarter_of_the_space(count, share):
+    stored = stored_fields({f"k{number}": "x" * FIELDS_BYTES_MAX for number in range(count)})
+    assert stored == {f"k{number}": "x" * (share - 3) + "…" for number in range(min(count, 100))}
+
+
+def test_the_long_name_of_an_unstorable_field_is_cut():
+    assert stored_fields({"k" * 81: object}) == {"k" * 77 + "…": "<class 'object'>"}
+
+
+MISTAKE = Mistake.NOT_COMMITTED.value
+
+
+def test_a_full_log_still_stores_a_warning_about_a_mistake():
+    log = JobLog(LEASE, lines=LOG_LINES_MAX, dropped=1)
+    stored = log.record("warning", MISTAKE, {"reason": "a"}, now=2.0)
+    assert stored == LogEntry(LEASE, LOG_LINES_MAX + 1, 2.0, "warning", MISTAKE, '{"reason":"a"}')
+
+
+def warning(number, reason, *, lease=LEASE, event=MISTAKE):
+    return LogEntry(lease, number, 0.0, "warning", event, reason and json.dumps({"reason": reason}))
+
+
+def test_a_job_stores_each_warning_about_a_mistake_once():
+    stored = [StoredLogEntry(LEASE.job_id, 1, 1, START, "warning", MISTAKE, '{"reason": "old"}')]
+    new = [
+        warning(1, "new"),
+        warning(2, None),
+        warning(3, "old", event=Mistake.EARLY_COMMIT.value),
+        warning(4, "old", lease=Lease(UUID(int=2), 3)),
+        warning(5, "old", event="of the task"),
+        warning(6, "old", event="of the task"),
+    ]
+    repeated = [warning(7, "new"), warning(8, None), warning(9, "old")]
+    assert without_repeated_warnings([*new, *repeated], stored) == new
+
+
+def test_a_warning_that_is_sent_again_after_a_lost_reply_is_no_repetition():
+    stored = [StoredLogEntry(LEASE.job_id, LEASE.epoch, 1, START, "warning", MISTAKE, '{"reason": "a"}')]
+    assert without_repeated_warnings([warning(1, "a")], stored) == [warning(1, "a")]
 
 
 # Overlap

@@ -10,9 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 import rota
-from rota.model.lease import Lease
-from rota.queue.arguments.mistakes import EVENTS, Mistake
-from rota.queue.history.tries import LOG_LINES_MAX, JobLog, StoredLogEntry, without_repeated_warnings
+from rota.queue.arguments.mistakes import EVENTS
 from rota.testing import in_memory
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -88,12 +86,3 @@ async def test_only_a_repeated_enqueue_without_a_key_warns():
     found = await reasons(app, flow)
     assert [reason.split("'")[1] for reason in found] == ["first", "between", "in_branch"]
     assert "ctx.spawn" in found[0]
-
-
-def test_a_full_log_stores_each_warning_once():
-    log, event = JobLog(Lease(uuid4(), 2)), Mistake.NOT_COMMITTED.value
-    for _ in range(LOG_LINES_MAX):
-        log.record("info", "line", {}, now=0)
-    new, again, old = (log.record("warning", event, {"reason": reason}, now=0) for reason in "aab")
-    stored = [StoredLogEntry(log.lease.job_id, 1, 1, NOW, "warning", event, old.fields)]
-    assert without_repeated_warnings([new, again, old], stored) == [new]

@@ -6,7 +6,7 @@ import runpy
 
 import pytest
 
-from rota.queue.failures import fingerprint, from_message, parse_fingerprint
+from rota.queue.failures import fingerprint, from_message
 from rota.worker.completions.tracebacks import TRACEBACK_BYTES_MAX, failure_of
 from rota.worker.completions.transitions import describe_error
 
@@ -165,9 +165,3 @@ def test_an_exception_whose_methods_raise_or_whose_chain_loops_is_described():
     looped = ValueError("again")
     looped.__cause__ = looped
     assert failure_of(looped).traceback == "ValueError: again"
-
-
-def test_a_fingerprint_is_read_as_people_paste_it():
-    assert parse_fingerprint(" 0123456789ABCDEF\r\n") == "0123456789abcdef"
-    with pytest.raises(ValueError, match="16 hex digits"):
-        parse_fingerprint("0123")
