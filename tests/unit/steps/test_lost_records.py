@@ -5,9 +5,10 @@ import pytest
 import rota
 from rota.queue.steps import Step, StepState, StepType
 from rota.steps.io import records
-from rota.steps.lost_records import loss_of
+from rota.steps.lost_records import Loss, loss_of
 from rota.testing import in_memory
 from tests.conformance.queues import UNKNOWN_ID
+from tests.unit.steps.stored import step
 
 
 @pytest.fixture
@@ -184,3 +185,37 @@ async def test_a_job_that_may_run_only_once_fails_with_the_reason(app):
         await queue.drain()
         with pytest.raises(rota.JobFailed, match="lost the record of step 'child'"):
             await app.result(job)
+
+
+@pytest.mark.parametrize(
+    ("later", "options", "is_restored"),
+    [
+        (step("load", after_turn=1), {}, True),
+        (step("load", "spawn", after_turn=1), {}, True),
+        (step("load", "sleep", after_turn=1), {}, False),
+        (step("load", after_turn=0), {}, False),
+        (step("load", "sleep"), {"tried": {"other": 1}}, True),
+        (step("load", "sleep"), {"tried": {"other": 0}}, False),
+        (step("load", "sleep"), {"progress_step": 1}, True),
+    ],
+)
+def test_a_lost_record_is_restored_if_an_effect_has_followed_it(later, options, is_restored):
+    first, second = step("truncate", number=1, turn=1, after_turn=0), step("index", number=2, turn=2, after_turn=1)
+    loss = loss_of([first, second, later], {"load"}, **{"with_conn": (), "tried": {}} | options)
+    assert loss == Loss(["truncate", "index"], has_effects=False, to_restore=[first] * is_restored)
+
+
+@pytest.mark.parametrize(
+    ("type", "state", "is_restored"),
+    [
+        ("wait", "done", True),
+        ("receive", "timed_out", True),
+        ("receive", "done", False),
+        ("join", "done", False),
+        ("spawn", "done", False),
+    ],
+)
+def test_a_record_that_depends_on_other_rows_is_left_to_a_replay(type, state, is_restored):
+    lost = step("lost", type, state, number=1, turn=1)
+    loss = loss_of([lost], (), with_conn=(), tried={"load": 1})
+    assert loss == Loss(["lost"], has_effects=type == "spawn", to_restore=[lost] * is_restored)

@@ -1,15 +1,18 @@
 """`ctx.patched` is false exactly for the jobs that have passed it, after any series of deployments."""
 
 import asyncio
+from hashlib import sha256
 from random import Random
 
 import pytest
 from msgspec import structs
 
 import rota
+from rota.steps.markers import Marker
 from rota.testing import in_memory
 from rota.testing.steps import StepsOfRun
 from tests.unit.steps.io.test_decisions import app, finish, replay_steps
+from tests.unit.steps.stored import step
 
 __all__ = ["app", "replay_steps"]  # fixtures
 
@@ -131,3 +134,27 @@ async def test_a_crash_that_loses_a_marker_leaves_it_true(app, monkeypatch):
 
     with in_memory(app) as queue:
         assert await finish(app, queue, await app.enqueue(flow)) == [True, None]
+
+
+@pytest.mark.parametrize(
+    ("name", "prefix"),
+    [("m" * 170, "m" * 170), ("m" * 171, "m" * 170 + "…" + sha256(b"m" * 171).hexdigest()[:8])],
+    ids=["short", "long"],
+)
+def test_each_further_call_of_a_marker_has_a_name_of_its_own(name, prefix):
+    marker = Marker(name)
+    assert (marker.answer, marker.is_stored) == (None, False)
+    assert [marker.next_name() for _ in range(3)] == [name, f"{prefix} (call 2)", f"{prefix} (call 3)"]
+
+
+@pytest.mark.parametrize(
+    ("stored", "answer"),
+    [
+        (step("m", result="true"), True),
+        (step("m (call 2)", result="false"), False),
+        (step("m", state="waiting"), None),
+        (step("more", result="true"), None),
+    ],
+)
+def test_any_call_that_has_ended_has_the_answer_of_its_marker(stored, answer):
+    assert Marker("m").stored_answer([stored]) is answer

@@ -6,11 +6,12 @@ import subprocess
 from dataclasses import dataclass
 from decimal import Decimal
 
+import httpx
 import pydantic
 import pytest
 
 import rota
-from rota.steps.raised import encode_raised, restore_raised
+from rota.steps.raised import checked_raises, encode_raised, is_outcome, restore_raised
 from rota.testing import in_memory
 from tests.unit.steps.io.test_decisions import app, finish, replay_steps
 
@@ -149,7 +150,94 @@ def test_classes_may_move_to_another_module():
 
 def test_what_json_cannot_hold_is_reported():
     assert encode_raised("pay", Declined(code=object()), (Declined,))[1].endswith("restore them: code.")
-    with pytest.raises(rota.StepError, match="cannot be restored"):
+    with pytest.raises(rota.StepError, match=r"^The ExceptionGroup of step 'pay' cannot be restored .* your own\.$"):
         encode_raised("pay", ExceptionGroup("all", [KeyError()]), (Exception,))
-    with pytest.raises(rota.StepError, match="bytes of JSON"):
+    with pytest.raises(rota.StepError, match=r"^The KeyError of step 'pay' .*bytes of JSON"):
         encode_raised("pay", KeyError("x" * 2**20), (Exception,))
+
+
+def test_the_option_is_a_class_or_a_tuple_of_them():
+    assert (checked_raises("pay", KeyError), checked_raises("pay", (OSError,))) == ((KeyError,), (OSError,))
+    with pytest.raises(rota.StepError, match=r"^Step 'pay' cannot have Fail in raises, because it controls the job"):
+        checked_raises("pay", (KeyError, rota.Fail))
+
+
+@pytest.mark.parametrize(
+    ("error", "raises", "postpones", "expected"),
+    [
+        (KeyError(), LookupError, False, True),
+        (KeyError(), OSError, False, False),
+        (rota.Fail(), Exception, False, False),
+        (rota.NoSlot("busy", after_s=5), Exception, True, False),
+        (rota.NoSlot("busy", after_s=5), rota.NoSlot, True, True),
+    ],
+)
+def test_a_postponement_is_stored_only_if_its_own_class_is_named(error, raises, postpones, expected):
+    assert is_outcome(error, (raises,), postpones=postpones) is expected
+
+
+def restored(error, raises=(Exception,)):
+    return restore_raised("pay", encode_raised("pay", error, raises)[0], raises)
+
+
+def test_the_stored_form_has_the_classes_the_values_and_the_standard_types():
+    error = KeyError(Decimal("1.5"), "a", object)
+    error.keys, error.lock, error.raw = (1,), object(), [b"x"]
+    text, warning = encode_raised("pay", error, (LookupError,))
+    assert json.loads(text) == {
+        "classes": [["builtins", "KeyError"], ["builtins", "LookupError"], ["builtins", "Exception"]],
+        "args": ["1.5", "a", "<class 'object'>"],
+        "attributes": {"keys": [1]},
+        "types": {"0": "Decimal", "keys": "tuple"},
+        "dropped": ["lock", "raw"],
+    }
+    assert warning == "These attributes of KeyError are dropped, because JSON cannot restore them: lock, raw."
+    again = restore_raised("pay", text, (LookupError,))
+    assert again.args == (Decimal("1.5"), "a", "<class 'object'>")
+    assert vars(again) == {"keys": (1,), "_dropped_by_step": {"lock": "pay", "raw": "pay"}}
+
+
+def test_a_response_and_its_request_are_stored_without_a_warning():
+    request = httpx.Request("GET", "https://pay.example")
+    error = httpx.HTTPStatusError("declined", request=request, response=httpx.Response(402, request=request))
+    error.code = 5
+    assert encode_raised("pay", error, (Exception,))[1] is None
+    again = restored(error)
+    assert (again.response.status_code, again.request, again.code) == (402, again.response.request, 5)
+
+
+class Priced(Exception):
+    prices: list[Decimal]
+
+
+def test_an_annotation_restores_an_attribute_as_long_as_the_value_fits():
+    error = Priced()
+    error.prices = [Decimal("1.5")]
+    assert restored(error).prices == [Decimal("1.5")]
+    error.prices = "unknown"
+    assert restored(error).prices == "unknown"
+
+
+def test_a_class_of_the_main_script_has_one_name_in_all_processes():
+    in_child = type("Odd", (Exception,), {"__module__": "__rota_child__"})
+    assert json.loads(encode_raised("pay", in_child(), (in_child,))[0])["classes"][0] == ["__main__", "Odd"]
+
+
+def test_a_stand_in_has_the_names_of_the_stored_class():
+    text, _ = encode_raised("pay", Stolen(code=1), (Declined,))
+    text = text.replace(f'"{__name__}","Stolen"', '"absent","Bank.Card.Lost"')
+    stand_in = type(restore_raised("pay", text, (Declined,)))
+    assert (stand_in.__module__, stand_in.__qualname__, stand_in.__name__) == ("absent", "Bank.Card.Lost", "Lost")
+
+
+def test_an_exception_that_raises_does_not_cover_is_not_restored():
+    text, _ = encode_raised("pay", Stolen(code=1), (Declined,))
+    assert restore_raised("pay", text, (OSError,)) is None
+
+
+@pytest.mark.parametrize("hides_input", [False, True])
+def test_a_validation_error_hides_its_input_if_it_did(hides_input):
+    with pytest.raises(pydantic.ValidationError) as raised:
+        pydantic.TypeAdapter(int, config={"hide_input_in_errors": hides_input}).validate_python("hunter2")
+    again = restored(raised.value)
+    assert (again.title, "hunter2" not in str(again)) == (raised.value.title, hides_input)

@@ -1,5 +1,6 @@
 """A step's result that JSON changes fails no job that ignores it, and misleads none that reads it."""
 
+import json
 from base64 import b64decode
 from dataclasses import dataclass
 from random import Random
@@ -9,6 +10,10 @@ import pydantic
 import pytest
 
 import rota
+from rota.interfaces.sessions import Stat, marked
+from rota.steps.replay import run_again
+from rota.steps.result_notes import notes_on, with_notes
+from rota.steps.results import encode_result, signature_of
 from rota.testing import in_memory
 
 
@@ -95,3 +100,68 @@ async def test_declaring_the_type_repairs_a_stored_result():
         job = await app.enqueue(flow)
         await queue.drain(for_s=1)
         assert await app.result(job, timeout_s=0) == len(OUTPUT)
+
+
+def stored_and_read(value, annotation):
+    """Returns the notes of a result, and the result as the task receives it."""
+    signature = signature_of("work", int, annotation)
+    text, warning = encode_result("work", value, signature.type)
+    notes = notes_on(value, text, signature, changed=warning is not None)
+    return notes and json.loads(notes), with_notes("work", signature.decode(text), str(text), notes or "{}")
+
+
+@pytest.mark.parametrize(("value", "annotation"), [([1], Any), (OUTPUT, bytes), (Event(1), Event)])
+def test_a_result_that_json_keeps_has_no_notes(value, annotation):
+    assert stored_and_read(value, annotation) == (None, value)
+
+
+def test_a_subclass_is_noted_under_its_path_for_older_workers():
+    notes, got = stored_and_read([Event(1), Paid(2, 5)], list[Event])
+    assert {path: note for path, note in notes.items() if path[0] == "$"} == {"$[1]": f"{__name__}.Paid"}
+    assert got == [Event(1), Paid(2, 5)]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "expected"),
+    [
+        ("Paid", '{"id":1,"cents":5}', Paid(1, 5)),
+        ("Refunded", '{"id":1,"cents":5}', Refunded(1, 5)),
+        ("Removed", '{"id":1,"cents":5}', Event(1)),
+        ("Paid", '{"id":1}', Event(1)),
+    ],
+)
+def test_the_note_of_a_subclass_applies_only_if_it_fits_the_code(name, text, expected):
+    assert with_notes("work", Event(1), text, json.dumps({"$": f"{__name__}.{name}"})) == expected
+
+
+def test_bytes_without_a_type_work_as_base64_text():
+    notes, (text, empty, plain) = stored_and_read([b"x", b"", "eA=="], Any)
+    assert notes == {"$[0]": "bytes", "$[1]": "bytes"}
+    assert (text == plain, text != plain, text != "other", bool(text), bool(empty)) == (True, False, True, True, False)
+    assert (text.strip("e="), text.rstrip("e="), {plain: 1}[text]) == ("A", "eA", 1)
+
+
+@pytest.mark.parametrize("read", [*AS_BYTES, lambda it: it.rstrip(), lambda it: it != OUTPUT])
+def test_base64_text_refuses_to_be_used_as_bytes(read):
+    with pytest.raises(rota.StepError) as refused:
+        read(stored_and_read([OUTPUT], Any)[1][0])
+    assert str(refused.value) == (
+        "$[0] in the result of step 'work' was binary, and is Base64 text. Declare its type, as with type=bytes, and "
+        "retry."
+    )
+
+
+def test_a_mapping_that_has_lost_entries_refuses_every_use():
+    notes, got = stored_and_read([{1: "a", "1": "b"}], Any)
+    assert notes["$[0]"] == "colliding keys"
+    with pytest.raises(rota.StepError) as refused:
+        got[0].items()
+    assert str(refused.value) == (
+        "$[0] in the result of step 'work' has lost entries whose keys are equal in JSON. Use string keys, and "
+        + run_again()
+    )
+
+
+def test_an_op_result_of_this_machine_keeps_its_origin():
+    notes, got = stored_and_read([marked(Stat(True, 1), from_runner) for from_runner in (True, False)], list[Stat])
+    assert (notes, [result.from_runner for result in got]) == ({"local": ["$[1]"]}, [True, False])

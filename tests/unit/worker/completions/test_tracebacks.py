@@ -3,11 +3,22 @@
 import asyncio
 import json
 import runpy
+import traceback
+from hashlib import sha256
 
 import pytest
 
+from rota.errors import JobTimeout, StepFailed
 from rota.queue.failures import fingerprint, from_message
-from rota.worker.completions.tracebacks import TRACEBACK_BYTES_MAX, failure_of
+from rota.worker.completions.tracebacks import (
+    TRACEBACK_BYTES_MAX,
+    application_frames,
+    class_name,
+    failure_of,
+    format_traceback,
+    handler_frames,
+    place_of,
+)
 from rota.worker.completions.transitions import describe_error
 
 
@@ -165,3 +176,119 @@ def test_an_exception_whose_methods_raise_or_whose_chain_loops_is_described():
     looped = ValueError("again")
     looped.__cause__ = looped
     assert failure_of(looped).traceback == "ValueError: again"
+
+
+def hashed(*origins):
+    return sha256("\n".join(origins).encode()).hexdigest()
+
+
+def test_the_cause_is_stable_because_stored_groups_are_hashes_of_it():
+    functions = "test_tracebacks.py:caught test_tracebacks.py:wrap"
+    literal = 'raiseRuntimeError("Theimportfailed")fromcause'
+    assert failure_of(caught(wrap, OSError("disk 7 is full"))).cause == hashed(
+        "OSError test_tracebacks.py:wrap test_tracebacks.py:fail raiseerror raiseerror disk # is full",
+        f"RuntimeError {functions} {literal} {literal} ",
+    )
+    assert failure_of(ExceptionGroup("all", [KeyError()])).cause == hashed("ExceptionGroup    all", "KeyError    ")
+    assert failure_of(SystemExit("bye")).cause == hashed("SystemExit    bye")
+
+
+@pytest.mark.parametrize("error", [JobTimeout("late"), asyncio.CancelledError("late")])
+def test_the_cause_of_an_interruption_is_its_class_alone(error):
+    assert failure_of(caught(fail, error)).cause == hashed(class_name(error))
+
+
+def test_a_context_counts_unless_it_is_suppressed():
+    error = ValueError()
+    error.__context__ = KeyError()
+    assert failure_of(error).cause == hashed("KeyError    ", "ValueError    ")
+    error.__suppress_context__ = True
+    assert failure_of(error).cause == hashed("ValueError    ")
+
+
+@pytest.mark.parametrize(("before", "counts"), [(99, True), (100, False)])
+def test_only_the_first_hundred_exceptions_of_a_chain_count(before, counts):
+    error = KeyError()
+    for _ in range(before):
+        error, cause = ValueError(), error
+        error.__cause__ = cause
+    assert failure_of(error).cause == hashed(*["KeyError    "] * counts, "ValueError    ")
+
+
+def test_a_member_that_is_repeated_hides_no_other():
+    same = KeyError()
+    assert failure_of(ExceptionGroup("", [OSError(), same, same])).cause == hashed(
+        "ExceptionGroup    ", "KeyError    ", "OSError    "
+    )
+
+
+def test_a_failure_names_the_step_that_raised_it():
+    assert (failure_of(StepFailed("", step="pay")).step, failure_of(KeyError()).step) == ("pay", None)
+
+
+def test_the_main_module_has_the_same_name_in_a_child_process():
+    assert class_name(type("Odd", (Exception,), {"__module__": "__rota_child__"})()) == "__main__.Odd"
+
+
+def test_a_long_name_or_message_loses_its_middle():
+    def with_length(length):
+        return failure_of(type("A" + "x" * (length - 2) + "Z", (Exception,), {"__module__": "builtins"})()).error_class
+
+    assert len(with_length(300)) == 300
+    assert with_length(301) == f"A{'x' * 82}\n… 51 bytes omitted …\n{'x' * 166}Z"
+    text = format_traceback(ValueError("é" * 3000 + "."))
+    assert text == f"ValueError: {'é' * 668}\n… 1,968 bytes omitted …\n{'é' * 1348}."
+
+
+def test_an_exception_that_cannot_be_formatted_is_still_stored():
+    class Hidden(Exception):
+        @property
+        def __cause__(self):
+            raise KeyboardInterrupt
+
+        __suppress_context__ = True
+
+    failure = failure_of(Hidden())
+    assert (failure.cause, failure.step) == (hashed(""), None)
+    assert failure.traceback.endswith(".Hidden: its traceback cannot be formatted: that raises KeyboardInterrupt")
+
+
+def raised_through(*modules):
+    """Returns an error with one frame for each module, which is a name and a folder."""
+    function = None
+    for name, folder in reversed(modules):
+        names = {"__name__": name, "__package__": name.rpartition(".")[0], "inner": function}
+        exec(compile("def call(): inner()", f"{folder}{name}.py", "exec"), names)
+        function = names["call"]
+    error = caught(function)
+    return error.with_traceback(error.__traceback__.tb_next)
+
+
+def modules_of(entry):
+    return [frame.f_globals["__name__"] for frame, _ in traceback.walk_tb(entry)]
+
+
+WORKER, TASKS = ("rota.worker.run", "/src/"), ("asyncio.tasks", "/lib/")
+SHOP, LIBRARY = ("store.shop", "/srv/"), ("stripe.api", "/venv/site-packages/")
+
+
+def test_the_frames_of_the_worker_are_left_out():
+    error = raised_through(TASKS, WORKER, SHOP, WORKER, LIBRARY, TASKS)
+    assert modules_of(handler_frames(error)) == ["store.shop", "rota.worker.run", "stripe.api", "asyncio.tasks"]
+    assert modules_of(application_frames(error)) == ["store.shop", "rota.worker.run", "stripe.api"]
+    assert format_traceback(error).splitlines()[1] == '  File "/srv/store.shop.py", line 1, in call'
+
+
+@pytest.mark.parametrize(
+    ("modules", "place"),
+    [
+        ([WORKER, SHOP, LIBRARY], "store.shop"),
+        ([SHOP, ("generated.code", "")], "store.shop"),
+        ([SHOP, ("rota.formats.text", "/src/")], "store.shop"),
+        ([("rota.demo.tasks", "/venv/site-packages/"), LIBRARY], "rota.demo.tasks"),
+        ([WORKER, LIBRARY, WORKER], "stripe.api"),
+        ([WORKER, ("rota.steps.run", "/src/")], "rota.steps.run"),
+    ],
+)
+def test_the_place_of_an_error_is_in_the_application_if_possible(modules, place):
+    assert place_of(raised_through(*modules)) == f"{place}.py:1"

@@ -3,24 +3,30 @@
 import json
 import math
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from random import Random
 from typing import Any
 from uuid import UUID
 
 import pytest
+from msgspec import structs
 
-from rota.errors import ExecRefused, NoSlot, PayloadError
+from rota.errors import ExecRefused, NoSlot, PayloadError, StepFailed
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.failures import Failure
+from rota.queue.failures import Failure, from_message
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
+from rota.queue.limits import Limits, Rate
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, encode
+from rota.queue.progress import Progress
 from rota.queue.retry import Exponential, Fixed
+from rota.steps.aftermath import Aftermath
+from rota.worker.completions.reported import Reported
 from rota.worker.completions.tracebacks import failure_of
 from rota.worker.completions.transitions import (
     NOT_COMMITTED,
@@ -28,17 +34,22 @@ from rota.worker.completions.transitions import (
     UNWRITTEN,
     WAIT_S_MAX,
     Stop,
+    as_started,
     completed,
     describe_error,
     failed_try,
     fenced_try,
     give_back,
+    give_back_unstarted,
     invalid_payload,
     not_committed,
     settle,
+    starts_too_late,
     stopped,
+    with_aftermath,
     with_follow_ups,
     with_next_pass_run,
+    with_progress,
     yielding,
 )
 from rota.worker.handlers.handler import make_handler
@@ -100,6 +111,19 @@ class Report:
         (
             Fail("no licence"),
             Finish(LEASE, Outcome.FAILED, error="no licence", failure=Failure("rota.Fail", "no licence")),
+        ),
+        (
+            Fail(),
+            Finish(
+                LEASE,
+                Outcome.FAILED,
+                error="The task failed the job",
+                failure=Failure("rota.Fail", "The handler failed the job"),
+            ),
+        ),
+        (
+            Retry(5.0, "busy", "slow"),
+            Finish(LEASE, Outcome.RETRY, error="busy", wait_s=5.0, failure=BUSY, queue="slow"),
         ),
         (Cancelled("not wanted"), Finish(LEASE, Outcome.CANCELLED, error="not wanted")),
         (Cancelled(), Finish(LEASE, Outcome.CANCELLED)),
@@ -163,6 +187,7 @@ def test_a_result_that_cannot_be_stored_fails_the_job(returned: Any) -> None:
     assert isinstance(write, Finish)
     assert (write.outcome, write.result) == (Outcome.FAILED, None)
     assert (write.error or "").startswith("The result cannot be stored: $")
+    assert write.failure == from_message("InvalidResult", write.error)
 
 
 @pytest.mark.parametrize(
@@ -187,6 +212,44 @@ def test_a_failed_try_is_retried_until_the_last() -> None:
         LEASE, Outcome.FAILED, error="why"
     )
     assert failed_try(claimed(scope=Scope.QUEUED), kind=KIND, error="", random=random).keyed
+
+
+class BrokenPolicy:
+    def wait_s(self, tries, *, random):
+        raise SystemExit("odd")
+
+
+@pytest.mark.parametrize(("error", "kept"), [("why", "why"), ("x" * 9000, "x" * 4093 + "…")], ids=["short", "long"])
+def test_a_retry_policy_that_raises_is_replaced_by_the_default_delay(error, kept):
+    write = failed_try(claimed(), kind=replace(KIND, retry=BrokenPolicy()), error=error, random=Random(1))
+    assert write.wait_s == 30
+    assert write.error.startswith(f"{kept}; the retry policy failed, so the job waits 30 s: SystemExit: odd (")
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        partial(settle, returned=Retry()),
+        partial(settle, error=Retry()),
+        partial(settle, error=OSError()),
+        partial(settle, error=Reported(Retry(), "{}")),
+        partial(stopped, why=Stop(loss=Loss.STALLED)),
+        partial(stopped, why=Stop(over=True)),
+        partial(stopped, why=Stop()),
+        partial(not_committed, write=None),
+        fenced_try,
+    ],
+)
+def test_each_kind_of_failed_try_waits_as_the_policy_says(end):
+    policy = Exponential(0.5)
+    write = end(claimed(tries=2), kind=replace(KIND, retry=policy), random=Random(1))
+    assert write.wait_s == policy.wait_s(2, random=Random(1))
+
+
+@pytest.mark.parametrize("tries", [1, 3])
+def test_the_error_of_a_try_is_stored_without_secrets(tries):
+    error = "cannot reach postgresql://shop:hunter2@db/shop"
+    assert "hunter2" not in failed_try(claimed(tries=tries), kind=KIND, error=error, random=Random(1)).error
 
 
 def test_an_invalid_payload_is_not_retried() -> None:
@@ -218,6 +281,9 @@ def again(error: str, how: TryEnd | None = TryEnd.STOPPED) -> Finish:
             Finish(LEASE, Outcome.CANCELLED, how=TryEnd.STOPPED),
         ),
         (Stop(given_back=True), Release(LEASE)),
+        (Stop(given_back=True, give_back_reason="shutdown"), Release(LEASE, reason="shutdown")),
+        (Stop(started=False, cancel_asked=True), Finish(LEASE, Outcome.CANCELLED, how=TryEnd.STOPPED)),
+        (Stop(started=False, cancel_asked=True, given_back=True), Release(LEASE)),
         (Stop(given_back=True, loss=Loss.STALLED), again(STALLED.format(lease_s=300))),
         (Stop(given_back=True, started=False), Release(LEASE)),
         (Stop(given_back=True, started=False, loss=Loss.STALLED), Release(LEASE)),
@@ -226,6 +292,26 @@ def again(error: str, how: TryEnd | None = TryEnd.STOPPED) -> Finish:
 )
 def test_each_reason_to_stop_maps_to_its_completion(why: Stop, write: Finish | Release | None) -> None:
     assert stopped(claimed(), kind=KIND, why=why, random=Random(1)) == write
+
+
+@pytest.mark.parametrize("fields", [{"loss": Loss.STALLED}, {"over": True}, {}])
+def test_a_stopped_try_stores_where_the_task_was(fields):
+    write = stopped(claimed(), kind=KIND, why=Stop(traceback="in work", **fields), random=Random(1))
+    assert write.failure.traceback == "in work"
+
+
+@pytest.mark.parametrize(
+    ("settings", "limit"),
+    [
+        ({"lease_s": 30}, "the lease time (30 s)"),
+        ({"lease_s": 30, "stall_s": 60}, "the lease time (60 s)"),
+        ({"stall_s": 60, "quiet_s": 90}, "longer than task_stall_s (90 s)"),
+    ],
+)
+def test_a_stall_names_the_limit_that_applied(settings, limit):
+    error = f"The job made no progress for {limit}; its worker stopped it by ending the process"
+    write = fenced_try(claimed(tries=3), kind=replace(KIND, **settings), random=Random(1), gone_in_s=2)
+    assert write == Finish(LEASE, Outcome.FAILED, error=error, how=TryEnd.FENCED, failure=Failure("Stalled"))
 
 
 def test_the_stall_message_is_stable() -> None:
@@ -253,6 +339,30 @@ def test_an_unstoppable_job_is_not_retried_before_its_process_is_gone() -> None:
 def test_giving_back_releases_the_job() -> None:
     assert give_back(claimed()) == Release(LEASE)
     assert give_back(claimed(scope=Scope.QUEUED), wait_s=2.0) == Release(LEASE, wait_s=2.0, keyed=True)
+
+
+@pytest.mark.parametrize(
+    ("settings", "has_deadline", "unstart_s"),
+    [
+        ({}, False, None),
+        ({}, True, 0),
+        ({"at_most_once": True}, False, 0),
+        ({"limits": Limits(rate=Rate(5, 60))}, False, 60),
+    ],
+)
+def test_the_start_of_an_unstarted_job_is_taken_back_where_it_has_counted(settings, has_deadline, unstart_s):
+    job = structs.replace(claimed(), _has_deadline=has_deadline)
+    assert give_back_unstarted(job, kind=replace(KIND, **settings)) == Release(LEASE, unstart_s=unstart_s)
+
+
+def test_a_job_starts_only_with_half_of_its_lease_left():
+    assert [starts_too_late(left_s=left_s, lease_s=10) for left_s in (4.9, 5)] == [True, False]
+
+
+def test_a_job_that_runs_at_most_once_is_on_its_only_try():
+    job = claimed(tries=2)
+    assert as_started(job, kind=replace(KIND, at_most_once=True)) == claimed(tries=1, max_tries=1)
+    assert as_started(job, kind=KIND) is job
 
 
 # Describing exceptions
@@ -311,6 +421,10 @@ def test_an_exception_whose_methods_raise_is_still_described() -> None:
 def test_a_long_message_is_cut() -> None:
     description = describe_error(ValueError("frame\n" * 2_000_000))
     assert description.startswith("ValueError: frame frame") and len(description.encode()) <= TEXT_BYTES_MAX
+
+
+def test_a_group_is_described_by_the_failure_of_its_step():
+    assert describe_error(ExceptionGroup("", [KeyError(), StepFailed("pay")])) == "StepFailed: pay"
 
 
 def test_an_error_that_was_never_raised_has_no_location() -> None:
@@ -396,3 +510,18 @@ def test_a_completion_carries_progress_follow_ups_and_kind_settings() -> None:
     assert whole == Finish(
         LEASE, Outcome.DONE, progress="1", follow_ups=more, keyed=True, follows="nightly", alone=True
     )
+
+
+def test_progress_is_stored_with_the_step_that_reported_it():
+    write = with_progress(Release(LEASE), Progress({"page": 4}, 2))
+    assert write == Release(LEASE, progress='{"page":4}', progress_step=2)
+    with pytest.raises(PayloadError, match="The progress "):
+        with_progress(Release(LEASE), NAN)
+
+
+def test_only_a_job_that_has_failed_or_was_cancelled_stores_its_undo_jobs():
+    aftermath = Aftermath(undo_jobs=[UUID(int=9)])
+    for outcome in Outcome:
+        undo_jobs = (UUID(int=9),) if outcome in (Outcome.FAILED, Outcome.CANCELLED) else ()
+        assert with_aftermath(Finish(LEASE, outcome), aftermath) == Finish(LEASE, outcome, undo_jobs=undo_jobs)
+    assert with_aftermath(Release(LEASE), aftermath) == Release(LEASE)
