@@ -79,3 +79,19 @@ def test_an_error_that_quotes_a_failure_names_its_step_in_any_wording(wording):
 )
 def test_only_rotas_own_delay_ends_when_a_runner_comes(error, expected):
     assert report_of(error).end_reason is failed_try_of(error).end_reason is expected
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        ("Step 'hotel' failed: for a reason that was cut", "hotel"),
+        ("Step 'hotel' failed: Step 'car' failed: Step 'hotel' failed:", "hotel"),
+        ("Step 'tent' failed: OSError: down", None),
+    ],
+)
+def test_the_first_headline_in_an_error_names_the_step(error, expected):
+    aftermath = Aftermath()
+    for turn, name in enumerate(("car", "hotel")):
+        aftermath.received(name, turn, failure(name))
+    aftermath.received("tent", 2, OSError("down"))
+    assert aftermath.quoted_step(error) == expected

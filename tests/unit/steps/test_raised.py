@@ -5,10 +5,12 @@ import json
 import subprocess
 from dataclasses import dataclass
 from decimal import Decimal
+from typing import Annotated
 
 import httpx
 import pydantic
 import pytest
+from pydantic_core import PydanticCustomError
 
 import rota
 from rota.steps.raised import checked_raises, encode_raised, is_outcome, restore_raised
@@ -241,3 +243,13 @@ def test_a_validation_error_hides_its_input_if_it_did(hides_input):
         pydantic.TypeAdapter(int, config={"hide_input_in_errors": hides_input}).validate_python("hunter2")
     again = restored(raised.value)
     assert (again.title, "hunter2" not in str(again)) == (raised.value.title, hides_input)
+
+
+def test_a_validation_error_keeps_a_custom_type_and_message():
+    def check(value):
+        raise PydanticCustomError("stolen", "The card {last} is stolen", {"last": 42})
+
+    with pytest.raises(pydantic.ValidationError) as raised:
+        pydantic.TypeAdapter(Annotated[int, pydantic.AfterValidator(check)]).validate_python(1)
+    again = restored(raised.value)
+    assert again.errors() == raised.value.errors()

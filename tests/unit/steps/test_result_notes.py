@@ -2,7 +2,7 @@
 
 import json
 from base64 import b64decode
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from random import Random
 from typing import Any
 
@@ -132,6 +132,18 @@ def test_a_subclass_is_noted_under_its_path_for_older_workers():
 )
 def test_the_note_of_a_subclass_applies_only_if_it_fits_the_code(name, text, expected):
     assert with_notes("work", Event(1), text, json.dumps({"$": f"{__name__}.{name}"})) == expected
+
+
+def test_the_note_of_a_subclass_names_its_latest_class():
+    base = make_dataclass("Base", [])
+    _old, new = (make_dataclass("Child", [], bases=(base,)) for _ in range(2))
+    assert type(with_notes("work", base(), "{}", json.dumps({"$": f"{new.__module__}.Child"}))) is new
+    only = make_dataclass("Only", [], bases=(base,))
+    assert type(with_notes("work", base(), "{}", json.dumps({"$": f"{only.__module__}.Only"}))) is only
+
+
+def test_a_result_that_cannot_be_read_back_gets_no_notes():
+    assert notes_on("text", '"text"', signature_of("work", int, int), changed=True) is None
 
 
 def test_bytes_without_a_type_work_as_base64_text():

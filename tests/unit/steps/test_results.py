@@ -4,6 +4,7 @@ import functools
 from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass
 from decimal import Decimal
+from ipaddress import IPv4Address
 from typing import Any, Never, NoReturn, Self
 
 import pydantic
@@ -14,6 +15,11 @@ from rota.queue.steps import RESULT_BYTES_MAX
 from rota.steps import results
 from rota.steps.replay import run_again
 from rota.steps.results import decode_result, decoder_of, encode_result, misfit, result_decoder, signature_of
+
+
+@pytest.fixture(autouse=True)
+def empty_cache(monkeypatch):
+    monkeypatch.setattr(results, "_signatures", {})
 
 
 @dataclass
@@ -62,6 +68,7 @@ async def fetch(id) -> "Order":
         (Order.load, Order, True),
         (Rush.load, Rush, True),
         (len, Any, False),
+        (functools.update_wrapper(Rush(1), returning(int)), int, False),
         (returning(Awaitable[Order]), Order, False),
         (returning(Coroutine[None, None, Order]), Order, False),
         (returning(NoReturn), Any, False),
@@ -83,7 +90,6 @@ def test_the_option_type_replaces_the_annotation(function):
 
 
 def test_a_nested_function_is_inspected_once_while_the_cache_has_room(monkeypatch):
-    monkeypatch.setattr(results, "_signatures", {})
     monkeypatch.setattr(results, "CACHED_MAX", 2)
     first = signature_of("a", returning(int), None)
     method = signature_of("a", Order.load, None)
@@ -128,6 +134,25 @@ def test_the_option_type_must_be_a_type(function, given):
 @pytest.mark.parametrize(("annotation", "value"), [(Order, Order(1)), ("Missing", {"id": 1}), (Any, {"id": 1})])
 def test_the_result_of_a_task_is_plain_json_if_its_annotation_cannot_be_used(annotation, value):
     assert result_decoder(returning(annotation))('{"id":1}') == value
+
+
+def test_only_a_step_reads_a_type_that_needs_pydantic():
+    @dataclass
+    class Host:
+        address: IPv4Address | pydantic.AnyUrl
+
+    text = '{"address":"10.0.0.1"}'
+    assert decoder_of("a", Host)(text) == Host(IPv4Address("10.0.0.1"))
+    assert result_decoder(returning(Host))(text) == {"address": "10.0.0.1"}
+
+
+def test_any_error_of_a_results_own_code_is_a_misfit():
+    @dataclass
+    class Checked:
+        def __post_init__(self):
+            raise KeyError("unknown")
+
+    assert misfit("{}", decoder_of("a", Checked)) == "$: its own code raised KeyError."
 
 
 def encoded(value, result_type=Any):

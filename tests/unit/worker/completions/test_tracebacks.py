@@ -292,3 +292,18 @@ def test_the_frames_of_the_worker_are_left_out():
 )
 def test_the_place_of_an_error_is_in_the_application_if_possible(modules, place):
     assert place_of(raised_through(*modules)) == f"{place}.py:1"
+
+
+def look_up(prices):
+    currency = "eur"
+    price = prices[currency]
+    return round(price)
+
+
+def test_only_the_statement_that_raised_counts_and_not_its_neighbours():
+    functions, statement = "test_tracebacks.py:caught test_tracebacks.py:look_up", "price=prices[currency]"
+    assert failure_of(caught(look_up, {})).cause == hashed(f"KeyError {functions} {statement} {statement} #")
+
+
+def test_an_error_that_was_never_raised_has_no_place():
+    assert place_of(KeyError()) is None
