@@ -9,23 +9,45 @@ from typing import Final, Literal
 
 FailureClass = Literal["platform", "runner", "input"]
 
-_INPUT_OP_CODES: Final = frozenset({
-    "invalid_path", "invalid_args", "argv_not_allowed", "exec_not_allowed", "file_too_large", "output_too_large",
-    "render_failed",
-})  # fmt: skip
+_INPUT_OP_CODES: Final = frozenset(
+    {
+        "invalid_path",
+        "invalid_args",
+        "argv_not_allowed",
+        "exec_not_allowed",
+        "file_too_large",
+        "output_too_large",
+        "render_failed",
+    }
+)
 _INFRASTRUCTURE_CODES: Final = ("disk_full", "container_unavailable")
-_INVALID_REQUEST_CODES: Final = frozenset({
-    "bad_target", "bad_org", "bad_mode", "credential_not_allowed", "invalid_request", "too_large",
-})  # fmt: skip
+_INVALID_REQUEST_CODES: Final = frozenset(
+    {
+        "bad_target",
+        "bad_org",
+        "bad_mode",
+        "credential_not_allowed",
+        "invalid_request",
+        "too_large",
+    }
+)
 _NOT_STARTED: Final = range(125, 128)
 """The exit statuses of a container runtime, a shell or the loader for a program that they cannot start."""
 _SIGNALLED: Final = range(129, 160)
 """A container runtime or a shell reports a signal as 128 plus its number."""
 _MACHINE_FAULTS: Final = (
-    "cannot allocate memory", "out of memory", "no space left on device", "disk quota exceeded", "too many open files",
-    "no file descriptors available", "resource temporarily unavailable", "input/output error", "received signal",
-    "spawn eagain", "spawn enomem",
-)  # fmt: skip
+    "cannot allocate memory",
+    "out of memory",
+    "no space left on device",
+    "disk quota exceeded",
+    "too many open files",
+    "no file descriptors available",
+    "resource temporarily unavailable",
+    "input/output error",
+    "received signal",
+    "spawn eagain",
+    "spawn enomem",
+)
 """The messages of C libraries, ffmpeg and Node.js for a machine that is short of a resource or is shutting down."""
 _MISSING_FEATURES: Final = ("unknown encoder", "unknown decoder", "no such filter", "unrecognized option")
 """The argv gate admits only names that ffmpeg has, so these messages describe the runner's build of it."""

@@ -16,11 +16,13 @@ GivenLabels = Mapping[str, str] | Iterable[str] | None
 
 def parse_labels(given: object) -> tuple[str, ...]:
     """Returns the sorted labels of a dict, a list or a comma-separated text. Raises `ValueError` if one is invalid."""
+    if given is None:
+        return ()
     if isinstance(given, str):
         given = [re.sub(r" *= *", "=", part.strip()) for part in given.split(",") if part.strip()]
     elif isinstance(given, Mapping):
         given = [f"{name}={value}" if isinstance(value, str) else {name: value} for name, value in given.items()]
-    labels: list[Any] = [] if given is None else list(given) if isinstance(given, Iterable) else [given]
+    labels: list[Any] = list(given) if isinstance(given, Iterable) else [given]
     for label in labels:
         if not isinstance(label, str) or not re.match(_PATTERN, label):
             raise ValueError(

@@ -54,7 +54,10 @@ class Body:
         """The bytes remaining in the current chunk, or in the whole body if it is not chunked."""
         self._line = bytearray()
         self._trailer_bytes = 0
-        self._next = _Part.SIZE if length is None else _Part.DATA if length else _Part.NOTHING
+        if length is None:
+            self._next = _Part.SIZE
+        else:
+            self._next = _Part.DATA if length else _Part.NOTHING
 
     @property
     def ended(self) -> bool:

@@ -33,9 +33,12 @@ def build_request(call: Call, job_id: str) -> tuple[Want, Work]:
         if value is not None and not (_is_number(value) and 0 < value <= high_s):
             raise _refused(call, f"{name}={value!r}: use more than 0 seconds, or None")
     want_fields = {
-        "type": "WANT", "job_id": job_id, "service": call.service, "priority": call.priority,
+        "type": "WANT",
+        "job_id": job_id,
+        "service": call.service,
+        "priority": call.priority,
         "tenant": tenant_of(call.tenant),
-    }  # fmt: skip
+    }
     work_fields = {"args": _args(call), "timeout_s": call.timeout_s, "env": _plain(call.env), "subject": call.name}
     if call.outputs != {}:
         check_file_types(call)

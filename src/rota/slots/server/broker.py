@@ -76,17 +76,27 @@ class Broker:
         self._commands: list[Command] = []
         self._handlers: Mapping[type, Callable[[Any, float], None]] = MappingProxyType(
             {
-                Connected: self._connected, MessageReceived: self._message_received, Garbled: self._garbled,
-                Dropped: self._dropped, CommandEnded: self._ended, CommandProgressed: self._progressed,
-                Tick: self._tick, Drain: self._drain, ConfigReloaded: self._config_reloaded,
+                Connected: self._connected,
+                MessageReceived: self._message_received,
+                Garbled: self._garbled,
+                Dropped: self._dropped,
+                CommandEnded: self._ended,
+                CommandProgressed: self._progressed,
+                Tick: self._tick,
+                Drain: self._drain,
+                ConfigReloaded: self._config_reloaded,
             }
-        )  # fmt: skip
+        )
         self._message_handlers: Mapping[type, Callable[[Client, Any, float], None]] = MappingProxyType(
             {
-                messages.Want: self._want, messages.Unwant: self._unwant, messages.Job: self._job,
-                messages.Decline: self._decline, messages.Cancel: self._cancel, messages.Query: self._query,
+                messages.Want: self._want,
+                messages.Unwant: self._unwant,
+                messages.Job: self._job,
+                messages.Decline: self._decline,
+                messages.Cancel: self._cancel,
+                messages.Query: self._query,
             }
-        )  # fmt: skip
+        )
 
     def handle(self, event: Event, now: float) -> list[Command]:
         """Applies one event.
@@ -127,10 +137,16 @@ class Broker:
     def hello(self) -> messages.Hello:
         """Returns a HELLO with the current state."""
         return messages.Hello(
-            self.rules.instance_id, dict(self.rules.services), dict(self.rules.waitgroups), self._clients_count,
-            self.draining, self.rules.frame_bytes_max, name=self.name, missing=dict(self.rules.missing),
+            instance_id=self.rules.instance_id,
+            services=dict(self.rules.services),
+            waitgroups=dict(self.rules.waitgroups),
+            clients=self._clients_count,
+            draining=self.draining,
+            frame_bytes_max=self.rules.frame_bytes_max,
+            name=self.name,
+            missing=dict(self.rules.missing),
             signatures=dict(self.rules.signatures),
-        )  # fmt: skip
+        )
 
     # Configuration
 
@@ -273,11 +289,11 @@ class Broker:
             if call.state == "offered":
                 self._end_offer(call)
                 del call.client.calls[call.job_id]
-                self._refuse(
-                    call.client, ErrorCode.OFFER_EXPIRED, call.job_id,
+                reason = (
                     f"The offer was not answered within {self.rules.offer_timeout_s:g} s: the slot was released. "
-                    "Send WANT again if it is still wanted.",
-                )  # fmt: skip
+                    "Send WANT again if it is still wanted."
+                )
+                self._refuse(call.client, ErrorCode.OFFER_EXPIRED, call.job_id, reason)
                 self._grant(call.group, now)
 
     def _drain(self, _event: Drain, now: float) -> None:
@@ -296,16 +312,12 @@ class Broker:
             self._refuse_service(client, want.service, job_id)
             return
         if job_id in client.calls:
-            self._refuse(
-                client, ErrorCode.DUPLICATE_WANT, job_id,
-                f"This job id is {client.calls[job_id].state} already; each exec call has its own.",
-            )  # fmt: skip
+            reason = f"This job id is {client.calls[job_id].state} already; each exec call has its own."
+            self._refuse(client, ErrorCode.DUPLICATE_WANT, job_id, reason)
             return
         if len(client.calls) >= self.rules.wants_max:
-            self._refuse(
-                client, ErrorCode.TOO_MANY_WANTS, job_id,
-                f"This connection has {len(client.calls):,} calls here, which is the limit.",
-            )  # fmt: skip
+            reason = f"This connection has {len(client.calls):,} calls here, which is the limit."
+            self._refuse(client, ErrorCode.TOO_MANY_WANTS, job_id, reason)
             return
         if self.draining:
             self._refuse(client, ErrorCode.DRAINING, job_id, "This exec server is draining: it grants no more slots.")
@@ -355,10 +367,8 @@ class Broker:
         job_id = message.job_id
         call = client.calls.get(job_id)
         if call is None or call.state == "waiting":
-            self._refuse(
-                client, ErrorCode.NO_OFFER, job_id,
-                "This job has no offer, or it expired: nothing was started. Send WANT, and JOB after OFFER.",
-            )  # fmt: skip
+            reason = "This job has no offer, or it expired: nothing was started. Send WANT, and JOB after OFFER."
+            self._refuse(client, ErrorCode.NO_OFFER, job_id, reason)
         elif call.state == "running":
             self._refuse(client, ErrorCode.RUNNING, job_id, "This job is already running; it is not run twice.")
         elif job_id in self._running:
@@ -430,9 +440,7 @@ class Broker:
 
     def _refuse_service(self, client: Client, service: str, job_id: str) -> None:
         known = ", ".join(sorted(self.rules.services)[:20]) or "none"
-        self._refuse(
-            client, ErrorCode.UNKNOWN_SERVICE, job_id, f"There is no service {service} here, only: {known}."
-        )  # fmt: skip
+        self._refuse(client, ErrorCode.UNKNOWN_SERVICE, job_id, f"There is no service {service} here, only: {known}.")
 
     def _hello_later(self, changed: Client, now: float) -> None:
         if changed.counts and self._hello_at is None and self.clients:

@@ -76,9 +76,16 @@ def overview(broker: BrokerView, now: float) -> messages.Overview:
     listed = rows[: messages.OVERVIEW_ROWS_MAX]
     hello = broker.hello()
     return messages.Overview(
-        hello.instance_id, hello.clients, groups, services, listed, broker.draining,
-        broker.waiting + broker.in_use > len(listed), hello.name, hello.missing,
-    )  # fmt: skip
+        instance_id=hello.instance_id,
+        clients=hello.clients,
+        waitgroups=groups,
+        services=services,
+        jobs=listed,
+        draining=broker.draining,
+        truncated=broker.waiting + broker.in_use > len(listed),
+        name=hello.name,
+        missing=hello.missing,
+    )
 
 
 def _times(
@@ -107,7 +114,16 @@ def _times(
 
 
 def _row(call: Call, now: float, before: int | None = None, estimate: Eta = (None, None)) -> messages.JobView:
+    low_s, high_s = estimate
     return messages.JobView(
-        call.job_id, f"c{call.client.number}", call.service, call.state, call.priority, call.tenant, before,
-        max(0.0, now - call.since), *estimate,
-    )  # fmt: skip
+        job_id=call.job_id,
+        client=f"c{call.client.number}",
+        service=call.service,
+        state=call.state,
+        priority=call.priority,
+        tenant=call.tenant,
+        ahead=before,
+        for_s=max(0.0, now - call.since),
+        eta_low_s=low_s,
+        eta_high_s=high_s,
+    )

@@ -53,7 +53,7 @@ from rota.slots.messages import (
     ServerMessage,
     Want,
     encode,
-)  # fmt: skip
+)
 from rota.slots.runtimes import RunTimes
 
 POSITION_WAIT_S: Final = 2.0
@@ -313,24 +313,22 @@ class SlotClient:
         """Returns the current state, for monitoring; see `rota.interfaces.commands.ExecServers`."""
         instances = self.instances()
         polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
-        kinds = {
-            kind: KindShare(
-                tuple(needed), claim_share.pool_of(needed, instances),
-                min((claim_share.share(service, instances, legacy=polled) for service in needed), default=0),
-                claim_share.slots_of(needed, instances),
-            )
-            for kind, needed in services.items()
-        }  # fmt: skip
-        job_calls = [run for run in self._runs.values() if run.call.name is not None and not run.has_ended][
-            :REPORTED_CALLS_MAX
-        ]
+        kinds = {}
+        for kind, needed in services.items():
+            pool = claim_share.pool_of(needed, instances)
+            share = min((claim_share.share(service, instances, legacy=polled) for service in needed), default=0)
+            kinds[kind] = KindShare(tuple(needed), pool, share, claim_share.slots_of(needed, instances))
+        job_runs = [run for run in self._runs.values() if run.call.name is not None and not run.has_ended]
         parked = sorted(self._demand.parked().items())
         wanted = sorted({service for share in kinds.values() for service in share.pool})
         times = {service: known for service in wanted if (known := self._run_times.range_s(service)) is not None}
         return ExecCapacity(
-            len(instances) + polled, kinds, tuple(self._describe_call(run) for run in job_calls),
-            tuple((service, priority, count) for (service, priority), count in parked), times,
-        )  # fmt: skip
+            connected=len(instances) + polled,
+            kinds=kinds,
+            calls=tuple(self._describe_call(run) for run in job_runs[:REPORTED_CALLS_MAX]),
+            parked=tuple((service, priority, count) for (service, priority), count in parked),
+            times=times,
+        )
 
     def _describe_call(self, run: ExecRun) -> QueuedCall:
         runs = self._demand.placed_on(run.job_id) is not None
@@ -338,10 +336,9 @@ class SlotClient:
             # The answer arrives later and is used in the next report.
             self._locate(run.job_id).add_done_callback(lambda future: _store_position(run, future))
         call = run.call
-        return QueuedCall(
-            call.name or "", call.service, call.priority, lease_clock() - run.wanted_at,
-            None if runs else run.last_position, runs,
-        )  # fmt: skip
+        for_s = lease_clock() - run.wanted_at
+        position = None if runs else run.last_position
+        return QueuedCall(call.name or "", call.service, call.priority, for_s, position, runs)
 
     def tally(self) -> ExecStats:
         """Returns a copy of the counters, with the current values of the gauges."""

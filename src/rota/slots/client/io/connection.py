@@ -139,11 +139,18 @@ class SocketConnection:
         headers = {} if self._token is None else {"Authorization": f"Bearer {self._token}"}
         async with timeouts.timeout(OPEN_TIMEOUT_S):
             socket = await connect(
-                self.address.broker_url, additional_headers=headers,
+                self.address.broker_url,
+                additional_headers=headers,
                 ssl=(self._tls or True) if self.address.tls else None,
-                compression=None, proxy=None, max_size=RECEIVE_BYTES_MAX, user_agent_header=None,
-                ping_interval=None, open_timeout=None, close_timeout=CLOSE_TIMEOUT_S, logger=SILENT,
-            )  # fmt: skip
+                compression=None,
+                proxy=None,
+                max_size=RECEIVE_BYTES_MAX,
+                user_agent_header=None,
+                ping_interval=None,
+                open_timeout=None,
+                close_timeout=CLOSE_TIMEOUT_S,
+                logger=SILENT,
+            )
         writing = asyncio.create_task(self._write(socket))
         pinging = asyncio.create_task(_ping(socket))
         try:

@@ -36,7 +36,7 @@ from rota.slots.messages import (
     Unwant,
     Want,
     from_client,
-)  # fmt: skip
+)
 
 POLL_S: Final = 1.0
 """The interval between `GET /token` requests."""

@@ -114,9 +114,15 @@ def calls_of(job_id: str, servers: Sequence[ServerStatus]) -> list[JobCall]:
             service = server.overview.services.get(view.service)
             running = 0 if service is None else server.overview.waitgroups[service.waitgroup].running
             call = JobCall(
-                server.address.shown, view.service, view.state, view.for_s, view.ahead, running, view.eta_low_s,
+                server.address.shown,
+                view.service,
+                view.state,
+                view.for_s,
+                view.ahead,
+                running,
+                view.eta_low_s,
                 view.eta_high_s,
-            )  # fmt: skip
+            )
             known = best.get(view.job_id)
             if known is None or _rank(call) < _rank(known):
                 best[view.job_id] = call

@@ -125,7 +125,7 @@ class CommandRun:
         try:
             run = RunCommand(
                 self._plan.argv, dict(self._plan.env), self._folder, len(descriptors), self._plan.limits.data_bytes_max
-            )  # fmt: skip
+            )
             subreaper.begin(run, descriptors, self)
         except SubreaperDied as error:
             self.died(error)

@@ -92,11 +92,13 @@ async def run_exec_server(
 
     def commands(ended: Any, moved: Any) -> Commands:
         runner = Commands(
-            config.services, ended=ended, moved=moved,
+            config.services,
+            ended=ended,
+            moved=moved,
             scratch=None if section.scratch is None else path_of(section.scratch),
             state=None if section.state is None else path_of(section.state),
             pipe_hosts=_pipe_hosts(config),
-        )  # fmt: skip
+        )
         runner.open()
         runners.append(runner)
         return runner
@@ -182,9 +184,10 @@ async def _log_host_checks(config: ExecConfig) -> None:
         return
     enforced = await asyncio.to_thread(data_limit_enforced)
     log.info(
-        "memory ceilings", together=f"looked at each {SAMPLE_INTERVAL_S:g} s",
+        "memory ceilings",
+        together=f"looked at each {SAMPLE_INTERVAL_S:g} s",
         each_process="limited by the system too" if enforced else "not limited by this system",
-    )  # fmt: skip
+    )
 
 
 async def _save(load: RunTimes, times: StateFile) -> None:

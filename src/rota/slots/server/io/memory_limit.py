@@ -24,9 +24,12 @@ def data_limit_enforced() -> bool:
     """Returns whether allocations beyond `RLIMIT_DATA` fail. It runs a subprocess, so call it in a thread."""
     try:
         result = subprocess.run(  # noqa: S603 - a fixed program
-            [sys.executable, "-I", "-S", "-c", _PROGRAM], stdin=subprocess.DEVNULL, capture_output=True,
-            timeout=PROBE_TIMEOUT_S, check=False,
-        )  # fmt: skip
+            [sys.executable, "-I", "-S", "-c", _PROGRAM],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=PROBE_TIMEOUT_S,
+            check=False,
+        )
     except (OSError, subprocess.SubprocessError):
         return False
     return result.returncode == 0

@@ -94,10 +94,14 @@ class ExecServer:
         self._routes = routes
         self._driver: BrokerDriver | None = None
         self._http = HttpServer(
-            "The exec server", ListenAddress(listen.host, listen.port, listen.tls_cert, listen.tls_key),
-            ws="rota.io.net.websocket_server:DirectWebSocket", ws_max_size=broker.rules.frame_bytes_max,
-            ws_ping_interval=listen.ping_s, ws_ping_timeout=listen.ping_s, ws_per_message_deflate=False,
-        )  # fmt: skip
+            "The exec server",
+            ListenAddress(listen.host, listen.port, listen.tls_cert, listen.tls_key),
+            ws="rota.io.net.websocket_server:DirectWebSocket",
+            ws_max_size=broker.rules.frame_bytes_max,
+            ws_ping_interval=listen.ping_s,
+            ws_ping_timeout=listen.ping_s,
+            ws_per_message_deflate=False,
+        )
         self._sessions: set[asyncio.Task[None]] = set()
 
     @staticmethod
