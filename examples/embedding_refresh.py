@@ -44,8 +44,9 @@ async def refresh_embeddings() -> rota.Again:
         items = await conn.fetch(
             "SELECT id, body, version FROM search.items WHERE tenant = $1 AND embedded_version < version "
             "ORDER BY id LIMIT $2",
-            ctx.job.tenant, PAGE_ITEMS,
-        )  # fmt: skip
+            ctx.job.tenant,
+            PAGE_ITEMS,
+        )
     if items:
         vectors = await embed([item["body"] for item in items])
         # Store the version that was read. An item that changed in the meantime stays stale, and the next run takes it.

@@ -60,8 +60,9 @@ async def build_failed(failure: rota.JobFailure) -> None:
         repository = await conn.fetchval(
             "UPDATE code_index.runs SET status = 'failed', reason = $2 WHERE job_id = $1 AND status = 'open' "
             "RETURNING repository",
-            failure.job_id, failure.error,
-        )  # fmt: skip
+            failure.job_id,
+            failure.error,
+        )
         await conn.execute("UPDATE code_index.repositories SET breaker_open = true WHERE name = $1", repository)
 
 
@@ -81,8 +82,10 @@ async def build_index(repository: str) -> None:
         async with ctx.connection() as conn:
             await conn.execute(
                 "UPDATE code_index.files SET summary = $3 WHERE repository = $1 AND path = $2",
-                repository, path, summary,
-            )  # fmt: skip
+                repository,
+                path,
+                summary,
+            )
         ctx.progress((number + 1) / len(files), path)  # keeps the lease
     async with ctx.connection() as conn, ctx.finish_with(conn):
         await conn.execute("UPDATE code_index.runs SET status = 'done', reason = NULL WHERE job_id = $1", ctx.id)

@@ -37,8 +37,10 @@ async def set_status(conn: asyncpg.Connection, number: int, title: str, status: 
         await conn.execute(
             "INSERT INTO write_back.tickets VALUES ($1, $2, $3) "
             "ON CONFLICT (pull_request, title) DO UPDATE SET status = excluded.status",
-            number, title, status,
-        )  # fmt: skip
+            number,
+            title,
+            status,
+        )
         key = rota.queued_key(f"write_back:{number}")
         await write_back.using(tenant=repository, dedupe=key, conn=conn).aenqueue(number)
 
