@@ -109,3 +109,59 @@ async def test_a_wrapped_input_failure_ends_the_job_unless_something_else_failed
 )
 def test_the_class_of_a_job_is_platform_only_if_the_gateway_observed_it(state, recorded, claimed, expected):
     assert failure_classes.of_job(state, {"class": recorded, "claimedClass": claimed}) == expected
+
+
+@pytest.mark.parametrize(
+    ("state", "error", "expected"),
+    [
+        ("Failed", {"class": "platform", "code": "disk_full"}, "platform"),
+        ("Failed", {"class": "platform", "code": "container_unavailable"}, "platform"),
+        ("Failed", {"class": "platform", "code": "timeout"}, "runner"),
+        ("Failed", {"class": "runner", "code": "disk_full"}, "runner"),
+        ("Failed", None, "runner"),
+        ("Expired", None, None),
+        ("Cancelled", {"class": "platform", "code": "disk_full"}, None),
+    ],
+)
+def test_a_failed_job_blames_the_platform_only_for_its_infrastructure(state, error, expected):
+    assert failure_classes.of_job(state, error) == expected
+
+
+@pytest.mark.parametrize(
+    ("target", "code", "retryable", "expected"),
+    [
+        ("CloudPool", "disk_full", True, True),
+        ("CloudPool", "container_unavailable", True, True),
+        ("CloudPool", "disk_full", False, False),
+        ("CloudPool", "timeout", True, False),
+        ("OrgRunner", "disk_full", True, False),
+    ],
+)
+def test_only_a_retryable_infrastructure_error_of_the_pool_is_a_platform_fault(target, code, retryable, expected):
+    assert failure_classes.is_platform_fault(target, code, retryable=retryable) is expected
+
+
+def test_a_program_was_interrupted_if_it_got_a_signal_or_could_not_start():
+    interrupted = [status for status in range(-2, 256) if failure_classes.was_interrupted(status)]
+    assert interrupted == [-2, -1, 125, 126, 127, *(128 + signal for signal in range(1, 32))]
+
+
+@pytest.mark.parametrize("browser", ["Chrome Headless Shell", "Chrome for Testing"])
+def test_a_browser_download_is_the_runners_fault(browser):
+    output = f"Bundling\nDownloading {browser} https://example.com/chrome.zip\n"
+    assert failure_classes.lacks_browser(output)
+    assert failure_classes.of_program(1, output) == "runner"
+    assert not failure_classes.lacks_browser(f"Using {browser}")
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        *((code, "input") for code in ("bad_target", "bad_org", "bad_mode", "invalid_request", "too_large")),
+        ("insufficient_credits", None),
+        ("organisation_disabled", None),
+        ("unheard_of", "platform"),
+    ],
+)
+def test_a_refusal_blames_the_platform_unless_the_request_or_the_account_caused_it(code, expected):
+    assert failure_classes.of_refusal(code) == expected
