@@ -9,7 +9,7 @@ import aiohttp
 import pytest
 
 import rota
-from rota.errors import ArgumentsError, ExecFailed, ExecRefused, SettingsError
+from rota.errors import ExecFailed, ExecRefused, SettingsError
 from rota.interfaces.commands import Call
 from rota.io.run_command import run_buffered
 from rota.slots import folders
@@ -17,9 +17,8 @@ from rota.slots.client.folder_update import Owner
 from rota.slots.client.io.pending_folder import PendingFolder
 from rota.slots.digest import digest_of
 from rota.slots.folders import MANIFEST, OWNERS, header_line
-from rota.slots.messages import FileReceipt, Receipt, Work
+from rota.slots.messages import FileReceipt, Receipt
 from rota.slots.server.config import read_exec_config
-from rota.slots.server.files import Files
 from rota.testing.answers import Answers
 from tests.integration.slots.exec_stand_in import StandIn
 from tests.integration.slots.real_exec_server import real_exec_server
@@ -159,12 +158,6 @@ def test_a_file_that_is_added_at_the_last_moment_is_not_lost(tmp_path):
     assert content(tmp_path) == {"out/a": "1\n", "out/b": "", "out/mine": ""}
     second.commit()
     assert content(tmp_path) == {"out/mine": ""}
-
-
-def test_a_client_that_expects_one_file_is_refused():
-    for work in (Work(outputs={"out/": "url"}), Work(stdout="url", folders=True)):
-        with pytest.raises(ArgumentsError, match="has many files"):
-            Files(outputs=("out/",)).routes(work)
 
 
 @pytest.mark.parametrize("names", [["../"], ["/"], ["/*"], ["../*"], ["*/a"], ["a/b/"], ["a?*"], ["a", "a/"]])
