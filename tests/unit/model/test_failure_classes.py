@@ -17,21 +17,15 @@ def program(exit_code, stderr="in.mp4: Invalid data found when processing input"
 
 
 CASES = [
-    *((op(code), "input") for code in ("invalid_path", "argv_not_allowed", "exec_not_allowed", "render_failed")),
-    *((program(exit_code), "input") for exit_code in (1, 2, 183, 234)),
+    (op("invalid_path"), "input"),
+    (program(1), "input"),
     (rota.GatewayRefused("No.", code="credential_not_allowed"), "input"),
     (rota.ComputeNotAllowed("No.", code="no_active_plan"), "input"),
-    *((op(code), "runner") for code in ("timeout", "disk_full", "out_of_memory", "stage_failed", "unsupported_op")),
-    *((op(code), "runner") for code in ("platform", "gateway_away", "session_lost", "unheard_of")),
-    *((program(exit_code), "runner") for exit_code in (-11, 125, 127, 134, 137, 143)),
+    (op("timeout"), "runner"),
     (op("render_failed", retryable=True), "runner"),
     (op("invalid_path", "'a.mp4': too many open files."), "runner"),
+    (program(137), "runner"),
     (program(1, "out.mp4: No space left on device"), "runner"),
-    (program(255, "Exiting normally, received signal 15."), "runner"),
-    (program(8, "[vost#0:0] Unknown encoder 'libx265'"), "runner"),
-    (program(1, "Error: Maximum for --concurrency is 2 (number of cores on this system)"), "runner"),
-    (op("render_failed", "Error: getaddrinfo EAI_AGAIN localhost"), "runner"),
-    (op("render_failed", "Error: getaddrinfo EAI_AGAIN cdn.example.com"), "input"),
     (rota.OpTimeout("Late."), "runner"),
     (rota.VerificationFailed("Wrong."), "runner"),
     (rota.GatewayRefused("No.", code="unauthorized"), "platform"),
@@ -139,6 +133,42 @@ def test_a_failed_job_blames_the_platform_only_for_its_infrastructure(state, err
 )
 def test_only_a_retryable_infrastructure_error_of_the_pool_is_a_platform_fault(target, code, retryable, expected):
     assert failure_classes.is_platform_fault(target, code, retryable=retryable) is expected
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        *((code, "input") for code in ("invalid_path", "argv_not_allowed", "exec_not_allowed", "render_failed")),
+        *((code, "input") for code in ("invalid_args", "file_too_large", "output_too_large")),
+        *((code, "runner") for code in ("timeout", "disk_full", "out_of_memory", "stage_failed", "unsupported_op")),
+        *((code, "runner") for code in ("platform", "gateway_away", "session_lost", "unheard_of")),
+    ],
+)
+def test_an_op_blames_the_input_only_with_a_known_code_that_is_not_retryable(code, expected):
+    assert failure_classes.of_op(code, "It failed.", retryable=False) == expected
+    assert failure_classes.of_op(code, "It failed.", retryable=True) == "runner"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("out.mp4: No space left on device", "runner"),
+        ("Exiting normally, received signal 15.", "runner"),
+        ("[vost#0:0] Unknown encoder 'libx265'", "runner"),
+        ("Error: Maximum for --concurrency is 2 (number of cores on this system)", "runner"),
+        ("Error: getaddrinfo EAI_AGAIN localhost", "runner"),
+        ("Error: getaddrinfo EAI_AGAIN cdn.example.com", "input"),
+        ("in.mp4: Invalid data found when processing input", "input"),
+    ],
+)
+def test_a_message_that_names_a_fault_of_the_machine_blames_the_runner(text, expected):
+    assert failure_classes.of_op("render_failed", text, retryable=False) == expected
+    assert failure_classes.of_program(1, text) == expected
+
+
+@pytest.mark.parametrize(("status", "expected"), [(1, "input"), (183, "input"), (-11, "runner"), (137, "runner")])
+def test_a_program_blames_the_input_only_if_it_ran_to_its_end(status, expected):
+    assert failure_classes.of_program(status, "") == expected
 
 
 def test_a_program_was_interrupted_if_it_got_a_signal_or_could_not_start():

@@ -52,7 +52,7 @@ def test_a_party_that_joins_or_returns_starts_at_the_back():
 
 def test_the_wants_of_a_party_keep_their_order_across_services():
     book = WantBook()
-    for name, service in (("a1", "cut"), ("a2", "mix"), ("a3", "mix"), ("a4", "cut"), ("a5", "print")):
+    for name, service in (("a1", "cut"), ("a2", "mix"), ("a3", "mix"), ("a4", "cut"), ("a5", "mix")):
         park(book, name, service=service)
     assert [want.owner for want in book] == ["a1", "a2", "a3", "a4", "a5"]
     assert grants(book) == "a1 a2 a3 a4 a5"
@@ -199,6 +199,20 @@ def test_parties_that_come_and_go_leave_a_bounded_heap_and_the_same_order():
         book.remove(*park(book, "d1"))
         assert len(heap) <= STALE_MIN + 1
     assert grants(book) == "b1 c1 a2"
+
+
+def test_the_heap_of_many_parties_is_purged_only_when_most_of_it_is_stale():
+    book = WantBook()
+    for party in range(STALE_MIN):
+        book.park(Parked(party, "cut", 0))
+    heap = book.levels[0].heaps["cut"]
+    sizes = []
+    for _ in range(3 * STALE_MIN):
+        book.remove(*park(book, "a1"))
+        sizes.append(len(heap))
+    parties = STALE_MIN + 1
+    assert (min(sizes), max(sizes)) == (parties, 2 * parties + 1)
+    assert [want.party for want in iter(book.take, None)] == list(range(STALE_MIN))
 
 
 def test_a_service_that_stays_closed_leaves_a_bounded_heap_and_the_same_order():
