@@ -164,6 +164,14 @@ def _margins(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float
     return stop_margin_s, watchdog_margin_s, max(interval_s, margin_s), max(interval_s / 2, margin_s)
 
 
+def _reason_to_stop(held: HeldLease) -> Loss:
+    if held.ends_at < inf:
+        return Loss.CANCELLED
+    if held.has_progress:
+        return Loss.UNWRITTEN
+    return Loss.STALLED
+
+
 @dataclass(slots=True)
 class LeaseTable:
     """The leases that one process holds.
@@ -363,10 +371,7 @@ class LeaseTable:
         stays in the table until `drop`, so that the completion can still be written in time.
         """
         return [
-            (
-                held.lease,
-                Loss.CANCELLED if held.ends_at < inf else Loss.UNWRITTEN if held.has_progress else Loss.STALLED,
-            )
+            (held.lease, _reason_to_stop(held))
             for held in self._held.values()
             if now >= self._stop_at(held) and held.is_active
         ]
