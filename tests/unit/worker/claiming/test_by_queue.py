@@ -1,18 +1,22 @@
 """The claim policy of a Celery app: when a refill is enough, and how the prefetch window opens and closes."""
 
+from math import inf
+
 import pytest
 
+from rota.queue.claims.claim_cursor import SLOW_SCANS
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import SharedClaim
 from rota.queue.limits import Limits
 from rota.worker.claiming import events
 from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.by_queue import SURVEY_EVERY_S, SURVEY_PAUSE_S, ByQueue, suits_refills
-from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.capacity import CLAIM_BYTES, Slots
 from rota.worker.claiming.held import Wait
 from rota.worker.claiming.planner import BATCH_WAIT_S, Planner
 from rota.worker.claiming.window import CHECK_AFTER_S
-from tests.unit.worker.claiming.held_jobs import job
+from tests.unit.worker.claiming.held_jobs import job, jobs_of
+from tests.unit.worker.claiming.parts import competition_of, measure, record, request, run, set_due, slots_of
 
 
 class Worker:
@@ -36,6 +40,7 @@ class Worker:
             result = self.may_prefetch
             if isinstance(statement, events.Claim):
                 claims.append(statement)
+                assert len(claims) < 100, "the planner does not come to rest"
                 result = self._reply(statement)
             self.planner.handle(events.Replied(result), now)
         return claims
@@ -131,3 +136,110 @@ def test_a_resized_window_applies_at_once():
 def test_refills_are_for_workers_with_few_queues(queues, kinds, expected):
     assert suits_refills([f"queue{number}" for number in range(queues)], kinds=kinds) is expected
     assert not suits_refills(None, kinds=kinds)
+
+
+# The policy alone
+
+
+def surveyed(*, due, uses_refills=True, limit=100, **options):
+    """Returns a policy for the Celery tasks `a` and `b` and the task `c`, after a survey that ended at time 0."""
+    slots = slots_of(*(KindSettings(name, limit=limit) for name in "abc"), places=2)
+    policy = ByQueue(slots, frozenset("ab"), uses_refills=uses_refills, **options)
+    competition = competition_of(slots, policy)
+    record(competition, policy.claim(competition, now=-1), SharedClaim([], {}, {}), sent_at=-1, now=0)
+    set_due(competition, due)
+    return policy, competition
+
+
+def refill(policy, competition, jobs, *, now=0, took_s=0):
+    claim = policy.claim(competition, now=now)
+    assert claim.refill is not None
+    return record(competition, claim, SharedClaim(jobs, {}, {}), sent_at=now, now=now + took_s)
+
+
+def test_a_survey_includes_every_kind_and_serves_the_oldest_jobs():
+    policy, competition = surveyed(due={"a": 0}, uses_refills=False)
+    requests = [request(name, 100) for name in "abc"]
+    assert policy.claim(competition, now=0) == events.Claim(requests, 2, is_survey=True, in_order=True, completes=True)
+    assert policy.watched_kinds() == {"a", "b", "c"}
+
+
+@pytest.mark.parametrize(("limit", "spare", "names"), [(2, 0, "ab"), (1, 0, ""), (5, 3, "ab"), (4, 3, "")])
+def test_a_refill_covers_only_tasks_whose_limits_it_cannot_exceed(limit, spare, names):
+    policy, _ = surveyed(due={}, limit=limit)
+    policy.watched_kinds()
+    policy.resize(concurrency=2, spare=spare, start_once=frozenset())
+    assert policy.watched_kinds() == set(names)
+
+
+def test_a_window_survives_a_resize_that_keeps_its_size():
+    policy, competition = surveyed(due={})
+    policy.resize(concurrency=2, spare=3, start_once=frozenset())
+    policy.window.behind(0)
+    policy.resize(concurrency=4, spare=3, start_once=frozenset())
+    assert (policy.window.check_at, competition.slots.free_places()) == (CHECK_AFTER_S, 4)
+
+
+@pytest.mark.parametrize(("listens", "is_survey"), [(True, False), (False, True)])
+def test_without_notifications_another_task_may_always_be_due(listens, is_survey):
+    policy, competition = surveyed(due={"a": 0}, listens=listens)
+    assert policy.claim(competition, now=0).is_survey is is_survey
+
+
+@pytest.mark.parametrize("state", ["full", "prefetched", "returning", "short", "quick"])
+def test_prefetching_needs_a_survey(state):
+    policy, competition = surveyed(due={"a": 0}, limit=10)
+    slots, prefetcher = competition.slots, competition.prefetcher
+    assert not policy.claim(competition, now=0).is_survey
+    if state == "full":
+        run(slots, "aa")
+    if state in ("prefetched", "returning"):
+        slots.held.add_prefetched("b", jobs_of("b"), sent_at=-1, now=-1)
+    if state == "returning":
+        prefetcher.expire(now=0)
+    if state == "quick":
+        prefetcher.held_back = slots.sharing
+        slots.had_turn("a", now=0)
+    if state in ("short", "quick"):
+        measure(prefetcher, "a")
+    assert policy.claim(competition, now=0).is_survey
+
+
+def test_slow_refills_give_way_to_surveys_for_a_while():
+    policy, competition = surveyed(due={"a": 0})
+    for _ in range(SLOW_SCANS):
+        refill(policy, competition, jobs_of("a"), now=100, took_s=3)
+    assert [policy.claim(competition, now=now).is_survey for now in (109.9, 110)] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "served", "left"),
+    [
+        ([job("b", 7), job("b", 6)], {"b": 2}, {"a": inf, "b": 6, "c": 0}),
+        ([job("b", 7)], {"a": 0, "b": 1}, {"c": 0}),
+        ([job("b", 7, payload="x" * (CLAIM_BYTES // 2))], {"b": 1}, {"a": inf, "b": 7, "c": 0}),
+    ],
+    ids=["full", "short", "cut short"],
+)
+def test_only_a_short_refill_shows_that_no_celery_task_has_a_job_left(jobs, served, left):
+    policy, competition = surveyed(due={"a": inf, "b": inf})
+    claim = policy.claim(competition, now=0)
+    competition.due.record_priorities({"c": 0})
+    requests = record(competition, claim, SharedClaim(jobs, {}, {}))
+    assert ({one.kind: one.free for one in requests}, competition.due.highest) == (served, left)
+
+
+def test_a_short_refill_cancels_the_survey_that_a_full_one_has_planned():
+    policy, competition = surveyed(due={"a": 0})
+    refill(policy, competition, jobs_of("aa"))
+    refill(policy, competition, jobs_of("a"))
+    assert not policy.claim(competition, now=99).is_survey
+
+
+@pytest.mark.parametrize(("due", "now", "survey_at"), [("a", 0.1, SURVEY_PAUSE_S), ("ab", 5, 5), ("", 5, inf)])
+def test_an_empty_refill_plans_a_survey_a_pause_after_the_last(due, now, survey_at):
+    policy, competition = surveyed(due=dict.fromkeys(due, inf))
+    refill(policy, competition, [], now=now)
+    assert (competition.due.highest, competition.due.next_recheck_at) == ({}, survey_at)
+    competition.due.recheck(9)
+    assert list(competition.due.highest) == list(due[:1])

@@ -1,19 +1,23 @@
-"""Shared CPU slots, their reserve for urgent jobs, and dynamic limits."""
+"""The room within a worker's limits: CPU slots and their reserve, dynamic limits, and the budget."""
+
+from math import inf
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.job import ClaimedJob, ClaimRequest, Release
+from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Release
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
-from rota.worker.claiming.capacity import CLAIM_MAX, Slots
+from rota.worker.claiming.capacity import ALL_LIMITS, CLAIM_BYTES, CLAIM_MAX, Slots, at_least, may_be_cut_short
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.plain import PlainClaims, divide
 from rota.worker.claiming.prefetch import Prefetcher
 from rota.worker.completions.transitions import give_back_unstarted, starts_too_late
+from tests.unit.worker.claiming import parts
 from tests.unit.worker.claiming.held_jobs import job
+from tests.unit.worker.claiming.parts import run, slots_of
 
 
 def cpu_bound_kind(name: str, *, cpus: int, urgent: int | None = None) -> KindSettings:
@@ -148,6 +152,104 @@ def test_requests_carry_the_fleet_wide_limits() -> None:
     limits = Limits(fleet=3, fair=True)
     (request,) = Slots({"a": KindSettings("a", limits=limits)}).requests("a")
     assert request.limits == limits
+
+
+def test_a_request_carries_the_settings_of_its_kind_and_the_number_of_its_running_jobs():
+    slots = slots_of(KindSettings("a", limit=5, lease_s=7.0, max_tries=4))
+    assert slots.request("a") == ClaimRequest("a", 5, 7.0, 4)
+    run(slots, "aa")
+    assert slots.request("a") == ClaimRequest("a", 3, 7.0, 4, running=2)
+
+
+@pytest.mark.parametrize(("lowest", "expected"), [(None, 5), (4, 5), (6, 6)])
+def test_a_lowest_priority_is_only_ever_raised(lowest, expected):
+    assert at_least(parts.request("a", 1, lowest=lowest), 5) == parts.request("a", 1, lowest=expected)
+
+
+@pytest.mark.parametrize(("size", "expected"), [(CLAIM_BYTES // 4 - 1, False), (CLAIM_BYTES // 4, True)])
+def test_a_claim_may_have_been_cut_short_from_half_of_its_size_limit(size, expected):
+    assert may_be_cut_short([job("a", payload="x" * size)] * 2) is expected
+
+
+def test_the_last_payload_of_a_kind_is_remembered_only_if_a_full_claim_of_them_would_be_too_large():
+    slots, fits = slots_of("a"), CLAIM_BYTES // CLAIM_MAX
+    small, large = job("a", payload="x" * fits), job("a", payload="x" * (fits + 1))
+    slots.record_payloads({"a": [small, small, large]})
+    assert slots.payload_bytes == {"a": fits + 1}
+    slots.record_payloads({"a": [large, large, small]})
+    assert slots.payload_bytes == {}
+
+
+def test_only_urgent_requests_divide_the_reserved_cpu_slots():
+    slots = slots_of(*(cpu_bound_kind(name, cpus=8, urgent=50) for name in "ab"), cpus=8)
+    urgent = [parts.request(name, 8, lowest=50) for name in "ab"]
+    assert slots.cpu_shares(urgent) == {"a": 4, "b": 4}
+    assert slots.cpu_shares([parts.request("a", 1), urgent[1]]) == {"a": 1, "b": 5}
+
+
+def test_no_cpu_slot_is_reserved_without_an_urgent_priority():
+    assert slots_of(cpu_bound_kind("a", cpus=8), cpus=8).cpus_reserved == 0
+
+
+# The budget
+
+
+def test_kinds_share_the_budget_from_when_their_limits_could_exceed_it():
+    slots = slots_of(KindSettings("a", limit=2), KindSettings("b", limit=2), "x", places=4, outside="x")
+    run(slots, "abx")
+    assert slots.sharing == set()
+    for limit in (3, 1):
+        slots.put_kind(KindSettings("b", limit=limit))
+        assert (slots.sharing, slots.free_places()) == ({"a", "b"}, 2)
+
+
+def test_a_further_kind_has_the_next_turn_and_the_others_keep_their_order():
+    slots = slots_of("c", "b", "a")
+    slots.had_turn("a", now=5)
+    slots.put_kind(KindSettings("d"))
+    assert list(slots.line.items()) == [("d", -inf), ("b", -inf), ("c", -inf), ("a", 5)]
+
+
+@pytest.mark.parametrize(
+    ("running", "state", "free", "is_full"),
+    [
+        ("aaa", {}, 1, False),
+        ("aaaa", {}, 0, True),
+        ("aaaaa", {}, 0, True),
+        ("aaaa", {"in_reserve": {"a"}}, 1, False),
+        ("aaaa", {"unknown_waits": 2}, 2, False),
+        ("a", {"unknown_waits": 2}, 4, False),
+        ("aaaa", {"spare_places": 3}, 3, True),
+        ("a", {"claiming_places": 3}, 0, False),
+        ("", {"open": False}, 4, True),
+    ],
+)
+def test_spare_and_claimed_places_change_the_room_but_not_what_other_workers_are_told(running, state, free, is_full):
+    slots = slots_of(*"abx", places=4, outside="x", **state)
+    run(slots, running)
+    assert (slots.free_places(), slots.room("b", ALL_LIMITS), slots.is_full("b")) == (free, free, is_full)
+    assert (slots.room("x", ALL_LIMITS), slots.is_full("x")) == (10, not slots.open)
+
+
+def test_a_kind_without_a_slot_of_its_own_is_full():
+    slots = slots_of(KindSettings("a", limit=1))
+    assert not slots.is_full("a")
+    run(slots, "a")
+    assert slots.is_full("a")
+
+
+def test_a_poll_learns_which_kinds_lack_only_a_place_and_the_lowest_priority_in_one():
+    limited = [KindSettings("fleet", limits=Limits(fleet=9)), KindSettings("rate", limits=Limits(rate=Rate(9)))]
+    urgent = cpu_bound_kind("urgent", cpus=2, urgent=50)
+    slots = slots_of(KindSettings("a", limit=1), "b", "x", urgent, *limited, places=3, outside=["x"], cpus=2)
+    slots.held.add_running([job("x", -9), job("urgent", 7), job("b", 4)])
+    assert slots.short_of_places() == []
+    run(slots, "b", 5)
+    assert slots.short_of_places() == [FullKind("a", 1, 4), FullKind("b", 3, 4)]
+
+
+def test_places_that_only_a_claim_has_taken_cannot_be_yielded():
+    assert slots_of("a", places=2, claiming_places=2).short_of_places() == []
 
 
 # Jobs that start late

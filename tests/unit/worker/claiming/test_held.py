@@ -13,7 +13,7 @@ from rota.worker.claiming.budget import Budget
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.held import COUNTS_AGAINST, HeldJobs, Limit, Reason, Wait
 from rota.worker.claiming.planner import Planner
-from tests.unit.worker.claiming.held_jobs import job
+from tests.unit.worker.claiming.held_jobs import job, jobs_of
 
 
 def full_worker(*, places=None, **options):
@@ -178,3 +178,31 @@ def test_other_workers_are_told_of_the_place_that_a_handler_lends(is_known):
     assert not planner.slots.is_full("b")
     planner.handle(events.WaitEnded(wait) if is_known else events.UnknownWaitsChanged(0), 0)
     assert planner.slots.is_full("b")
+
+
+def test_a_wait_that_outlives_its_job_gives_up_nothing_and_ends_without_a_slot():
+    planner, (first, _) = full_worker()
+    held, wait = planner.slots.held, Wait(first, "idle_thread")
+    assert held.begin_wait(wait) == held.needed_by(wait) == set(get_args(Limit))
+    assert held.remove([first]) == {}
+    held.add_running([job("a")])
+    assert held.begin_wait(wait) == set()
+    assert not held.counts_against(first.lease, "task")
+    assert planner.handle(events.SlotWanted(wait), 0) == [events.Continue(wait)]
+    assert (held.resuming, held.counts["task"]["a"]) == ({}, 2)
+
+
+def test_ended_jobs_free_one_slot_each_even_if_they_were_waiting():
+    held = HeldJobs()
+    jobs = held.add_running(jobs_of("aaaab"))
+    for one in jobs[:2]:
+        held.begin_wait(Wait(one, "awaits_job"))
+    assert held.remove(jobs) == {"a": 4, "b": 1}
+
+
+def test_the_kind_whose_prefetched_job_started_last_comes_last():
+    held = HeldJobs()
+    for kind in "ab":
+        held.add_prefetched(kind, jobs_of(kind * 2), sent_at=1, now=2)
+    (started,) = held.start_prefetched("a", 1)
+    assert (started.sent_at, started.received_at, list(held.prefetched)) == (1, 2, ["b", "a"])

@@ -3,12 +3,16 @@
 import pytest
 
 from rota.queue.declarations.kind_settings import KindSettings
+from rota.queue.job import ClaimRequest
+from rota.queue.limits import Limits
 from rota.queue.prospects import Prospects
 from rota.worker.claiming import events
 from rota.worker.claiming.capacity import Slots
 from rota.worker.claiming.held import Wait
+from rota.worker.claiming.look_ahead import LookAhead
 from rota.worker.claiming.planner import Planner
 from tests.unit.worker.claiming.held_jobs import job
+from tests.unit.worker.claiming.parts import run, slots_of
 
 
 def worker_with(waiting, *, only_once=()):
@@ -57,3 +61,67 @@ def test_a_backlog_behind_a_busy_runner_leaves_room_for_samples(waiting, is_abse
     assert look_ahead.choose("a", Prospects(["x", "y"], {"x", "y"}, set(backlog), absent)) == []
     claim = look_ahead.claim()
     assert list(claim.chosen if claim else ()) == list(chosen)
+
+
+def lending(*, waiting, running=0, limit=4, has_default_limit=True, **options):
+    """Returns the slots of a worker and its waits for runners."""
+    kind = KindSettings("a", limit, 7.0, max_tries=4, limits=Limits(fleet=99), has_default_limit=has_default_limit)
+    slots = slots_of(kind, "b", **options)
+    run(slots, "a" * running)
+    waits = [Wait(one, "awaits_runner", may_requeue=True) for one in run(slots, "a" * waiting)]
+    for wait in waits:
+        slots.held.begin_wait(wait)
+    return slots, waits
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"waiting": 3, "running": 1}, 3),
+        ({"waiting": 0, "running": 4}, 0),
+        ({"waiting": 3}, 0),
+        ({"waiting": 4, "open": False}, 0),
+        ({"waiting": 4, "has_default_limit": False}, 0),
+        ({"waiting": 4, "places": 99}, 0),
+    ],
+)
+def test_waiting_jobs_lend_their_slots_only_in_a_full_task_without_a_stated_limit(options, expected):
+    slots, _ = lending(**options)
+    assert LookAhead(slots).wanted("a") == expected
+
+
+def test_a_job_that_has_got_its_runner_neither_lends_its_slot_nor_is_requeued():
+    slots, waits = lending(waiting=8)
+    slots.held.want_slot(waits[7])
+    look_ahead = LookAhead(slots)
+    assert look_ahead.wanted("a") == 3
+    found = Prospects("vwxyz", "vwxyz", (), {wait.job.id for wait in waits})
+    assert look_ahead.choose("a", found) == [wait.job for wait in waits[6:3:-1]]
+
+
+def test_a_tenant_is_passed_over_if_its_job_waits_for_the_only_runners_that_it_may_use():
+    slots, _ = lending(waiting=0)
+    for kind, tenant, runner_only in [("a", "z", True), ("a", "y", True), ("a", "any", False), ("a", None, True)]:
+        slots.held.begin_wait(Wait(*run(slots, kind, tenant=tenant), "awaits_runner", runner_only=runner_only))
+    (other,), (idle,) = run(slots, "b", tenant="other"), run(slots, "a", tenant="idle")
+    for one in (other, idle):
+        slots.held.begin_wait(Wait(one, "awaits_runner", runner_only=True))
+    slots.held.begin_wait(Wait(idle, "idle_coroutine"))
+    assert LookAhead(slots).runner_only_tenants("a") == ["y", "z"]
+
+
+@pytest.mark.parametrize(("waiting", "running", "ids", "free"), [(4, 0, "xy", 2), (1, 3, "xy", 1), (5, 0, "vwxyz", 3)])
+def test_chosen_jobs_are_claimed_once_within_the_lent_slots_and_twice_the_limit(waiting, running, ids, free):
+    slots, _ = lending(waiting=waiting, running=running)
+    look_ahead = LookAhead(slots)
+    for kind in "ab":
+        look_ahead.choose(kind, Prospects(ids, (), (), ()))
+    request = ClaimRequest("a", free, 7.0, 4, limits=Limits(fleet=99))
+    assert [look_ahead.claim(), look_ahead.claim()] == [events.Claim([request], chosen=list(ids)), None]
+
+
+def test_a_backlog_gets_the_lent_slots_that_other_jobs_leave_up_to_half_the_limit():
+    slots, _ = lending(waiting=7, limit=7)
+    look_ahead = LookAhead(slots)
+    look_ahead.choose("a", Prospects("stuvwxyz", (), "tuvwxyz", ()))
+    assert look_ahead.claim().chosen == list("stuv")

@@ -7,9 +7,14 @@ import pytest
 
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.declarations.kind_settings import KindSettings
+from rota.queue.job import ClaimRequest
+from rota.queue.limits import Limits
+from rota.queue.pause import Paused
 from rota.worker.claiming.budget import NO_BUDGET, Budget
 from rota.worker.claiming.capacity import Slots
+from rota.worker.claiming.events import Claim
 from rota.worker.claiming.overtaking import ExecShare, claim, full_shares
+from tests.unit.worker.claiming.parts import request, run
 
 
 def holding(priorities, *, limit=100, places=None, waiting=""):
@@ -58,3 +63,62 @@ def test_other_kinds_compete_only_under_a_budget():
     assert claims(held, of="mail") == [(0, None)]
     assert claims(held, film=5, mail=5) == [(1, 1)]
     assert claims(held, film=5, mail=6) == []
+
+
+def test_a_share_allows_the_kinds_own_jobs_and_the_room_beside_all_jobs():
+    def room(held):
+        return 9 - sum(held.values())
+
+    assert ExecShare("film", {"film": 2, "sound": 3}, room, set)() == 6
+    assert ExecShare("film", {"sound": 3}, room, set)() == 6
+
+
+def test_only_a_kind_that_lacks_nothing_but_room_in_its_share_may_overtake():
+    slots = holding([0, 0, 0])
+    share = slots.allowances["film"]
+    slots.allowances = {"mail": lambda: 0, "elsewhere": share, "film": share}
+    assert full_shares(slots) == [share]
+    slots.paused = Paused(kinds=frozenset({"film"}))
+    assert full_shares(slots) == full_shares(holding([0, 0, 0], limit=3)) == []
+
+
+def test_no_job_overtakes_without_an_exec_server():
+    slots = holding([0])
+    slots.allowances["film"] = ExecShare("film", slots.running, lambda held: 0, set)
+    assert full_shares(slots) == []
+
+
+def test_overtaking_ends_at_four_shares_and_needs_a_due_job():
+    assert claims(holding([0] * 11)) == [(3, 1)]
+    slots = holding([0, 0, 0])
+    assert claim(slots.allowances["film"], slots=slots, due={}) is None
+
+
+def test_the_claim_has_the_settings_of_its_kind_and_under_a_budget_competes_for_the_lent_places():
+    kind = KindSettings("film", lease_s=7.0, max_tries=4, limits=Limits(fleet=9), exec=("ffmpeg",))
+    for places, expected in (
+        (None, Claim([ClaimRequest("film", 3, 7.0, 4, 1, kind.limits)])),
+        (3, Claim([ClaimRequest("film", 2, 7.0, 4, 1, kind.limits), request("mail", 0)], 2)),
+    ):
+        slots = holding([0, 0, 0], places=places, waiting="1 2")
+        slots.put_kind(kind)
+        assert claim(slots.allowances["film"], slots=slots, due={"film": inf}) == expected
+
+
+def test_a_job_that_has_got_its_exec_slot_lends_its_place_no_more():
+    slots, waiting = holding([0, 0], places=2), {"1"}
+    slots.allowances["film"] = ExecShare("film", slots.running, slots.allowances["film"].room, lambda: waiting)
+    assert claims(slots) == [(1, 1)]
+    waiting.clear()
+    assert claims(slots) == []
+
+
+def test_jobs_that_need_no_exec_slot_are_not_overtaken():
+    slots = holding([5, 5])
+    run(slots, ["mail"], 0)
+    assert claims(slots) == [(2, 6)]
+
+
+def test_a_rival_of_unknown_priority_is_left_to_the_claim():
+    held = holding([0, 0], places=2, waiting="1")
+    assert claims(held, film=5) == claims(held, film=5, mail=inf) == [(1, 1)]

@@ -2,6 +2,7 @@
 
 from math import inf
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -12,9 +13,11 @@ from rota.queue.pause import Paused
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import CLAIM_BYTES, CLAIM_MAX, Slots
 from rota.worker.claiming.due import DueJobs
-from rota.worker.claiming.plain import PlainClaims
+from rota.worker.claiming.events import Claim
+from rota.worker.claiming.plain import PlainClaims, divide
 from rota.worker.claiming.prefetch import Prefetcher
-from tests.unit.worker.claiming.held_jobs import job
+from tests.unit.worker.claiming.held_jobs import by_kind, job, jobs_of
+from tests.unit.worker.claiming.parts import TARGET, measure, request, run, slots_of
 
 
 def kinds(**limits):
@@ -107,3 +110,49 @@ def test_every_kind_with_free_slots_gets_a_fair_share(limits: list[int]) -> None
 
 def test_each_kind_gets_one_job_if_there_are_more_kinds_than_a_claim_holds() -> None:
     assert set(free(Slots(kinds(**{f"k{number}": 5 for number in range(1500)}))).values()) == {1}
+
+
+@pytest.mark.parametrize(("running", "expected"), [("bb", True), ("bbb", False)])
+def test_half_of_the_budget_is_a_batch(running, expected):
+    slots = slots_of("a", "b", places=4)
+    run(slots, running)
+    assert plain(slots).has_batch("a", now=0) is expected
+
+
+def test_a_reserved_cpu_slot_counts_towards_a_batch_and_a_kind_that_is_off_has_none():
+    slots = slots_of(KindSettings("a", limit=2, cpu_bound=True, urgent_priority=5), KindSettings("b", limit=0), cpus=2)
+    run(slots, "a")
+    assert (plain(slots).has_batch("b", now=0), plain(slots).has_batch("ba", now=0)) == (False, True)
+
+
+def test_a_full_kind_is_claimed_for_jobs_to_prefetch():
+    slots = slots_of(KindSettings("a", limit=2))
+    claims = PlainClaims(slots, DueJobs("a"), prefetcher := Prefetcher(slots))
+    run(slots, "aa")
+    measure(prefetcher, "a")
+    assert claims.has_batch("a", now=0)
+    assert claims.claim("a", now=0) == Claim([request("a", 0, prefetch=TARGET)])
+
+
+def test_a_short_urgent_claim_leaves_only_less_urgent_jobs():
+    slots, due = slots_of("a"), DueJobs("a")
+    assert plain(slots, due).record(Claim([request("a", 2, lowest=50)]), [], {}, now=0) == set()
+    assert due.highest == {"a": 49}
+
+
+def test_a_kind_has_had_its_turn_if_it_had_a_free_slot_or_got_a_job():
+    slots, jobs = slots_of(*"abc"), jobs_of("b")
+    claim = Claim([request("a", 1), request("b", 0, prefetch=5), request("c", 0, prefetch=5)])
+    plain(slots).record(claim, jobs, by_kind(jobs), now=7)
+    assert slots.line == {"a": 7, "b": 7, "c": -inf}
+
+
+def test_the_kinds_of_the_budget_share_its_free_places():
+    requests = [request("c", 4), request("b", 3), request("a", 2), request("x", 9)]
+    divided = divide(requests, slots_of(*"abcx", places=4, outside="x"))
+    assert divided == [request("a", 2), request("b", 2), request("x", 9)]
+
+
+@pytest.mark.parametrize(("size", "expected"), [(CLAIM_BYTES // 7, 3), (2 * CLAIM_BYTES, 1)])
+def test_each_kind_gets_an_equal_share_of_a_claims_bytes_and_at_least_one_job(size, expected):
+    assert free(Slots(kinds(a=100, b=100), payload_bytes={"a": size})) == {"a": expected, "b": 100}

@@ -41,6 +41,7 @@ class Worker:
         sent = []
         while statement := self.planner.next(now):
             sent.append(statement)
+            assert len(sent) < 100, "the planner does not come to rest"
             result = None
             if isinstance(statement, Claim) and statement.places is None:
                 result = self.store.claim(statement.requests, holder="here")

@@ -32,3 +32,7 @@ def test_a_due_schedule_or_admission_is_waited_for():
 def test_only_jobs_that_never_start_are_given_up():
     assert ends(READY, READY, apart_s=STALL_S) == [False, True]
     assert ends(Backlog(due=2, ready=2), READY, RUNNING, RUNNING, apart_s=STALL_S) == [False] * 4
+
+
+def test_housekeeping_that_never_ends_is_given_up_too():
+    assert ends(HELD, HELD, HELD, has_housekeeping=True, apart_s=STALL_S / 2) == [False, False, True]
