@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from rota.model.ids import JobId
-from rota.model.lease import Lease, LeaseTable, Loss, Renewal
+from rota.model.lease import KEEP_EVERY_S, START_REPORT_S, HeldLease, Lease, LeaseTable, Loss, Renewal
 
 LEASE_S = 300.0
 HEARTBEAT_S = 30.0
@@ -692,3 +692,129 @@ def test_a_run_in_a_thread_sets_the_kill_deadline() -> None:
     assert table.kill_by(now=120.0) == math.inf
     table.exit_by = 130.0
     assert table.kill_by(now=120.0) == 130.0
+
+
+# Starts and ends of runs
+
+
+def one_lease(*, lease_s: float = 60.0, heartbeat_s: float = 10.0) -> tuple[LeaseTable, HeldLease]:
+    table = LeaseTable()
+    return table, table.grant(lease(), table.terms(lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0.0))
+
+
+@pytest.mark.parametrize(("started_at", "renewed_at"), [(1.0, 1.0 + START_REPORT_S), (9.95, 10.0)])
+def test_the_start_of_a_prefetched_job_is_reported_soon_and_delays_no_heartbeat(started_at, renewed_at):
+    table, held = one_lease()
+    held.report_start(now=started_at)
+    assert (renew(table, now=renewed_at - 0.001), renew(table, now=renewed_at)) == ([], [lease()])
+
+
+@pytest.mark.parametrize(("guarded", "now", "ended_at"), [(False, 70, 70), (True, 70, 60), (True, 50, 50)])
+def test_a_guarded_run_has_done_no_work_after_its_deadline(guarded, now, ended_at):
+    table, held = one_lease()
+    held.guarded = guarded
+    assert table.ended_at(lease()) is None
+    assert held.mark_ended(now=now) == table.ended_at(lease()) == ended_at
+    assert table.ended_at(lease(epoch=2)) is table.ended_at(lease(2)) is None
+    assert table.next_check() == math.inf
+
+
+def test_a_guarded_run_whose_lease_was_taken_may_have_worked_until_its_last_deadline():
+    table, held = one_lease()
+    held.guarded = True
+    table.progressed(lease())
+    table.renewed(table.due(now=10), kept=[], now=11)
+    assert held.mark_ended(now=70) == 60
+
+
+def test_the_reply_for_an_old_lease_neither_affects_the_new_one_nor_hides_the_rest_of_its_batch():
+    for fails in (False, True):
+        table = granted(lease(1, epoch=2), lease(2))
+        for each in table:
+            table.progressed(each)
+        _, second = table.due(now=30)
+        batch = [Renewal(lease(1), LEASE_S, None), second]
+        if fails:
+            table.unanswered(batch, now=31)
+            assert table.due(now=32) == [second]
+        else:
+            assert table.renewed(batch, kept=[], now=31) == [lease(2)]
+
+
+# Quiet periods
+
+
+def renewal_times(table: LeaseTable, times: range) -> list[int]:
+    renewed = []
+    for now in times:
+        table.keep_alive(now=now)
+        renewed += [now] * len(renew(table, now=now))
+    return renewed
+
+
+def test_a_quiet_run_is_renewed_for_its_quiet_time_after_the_start_and_after_each_progress():
+    table, held = one_lease()
+    held.quiet_s = 30
+    assert renewal_times(table, range(10, 60, 10)) == [10, 20, 30]
+    table.progressed(lease())
+    assert renewal_times(table, range(60, 120, 10)) == [60, 70, 80]
+
+
+def test_the_end_of_the_quiet_time_does_not_erase_unwritten_progress():
+    table, held = one_lease()
+    held.quiet_s = 3
+    assert renewal_times(table, range(1, 30)) == [10]
+
+
+@pytest.mark.parametrize(("quiet_s", "unstarted"), [(0, False), (30, True)])
+def test_only_a_running_job_with_a_quiet_time_is_kept_alive(quiet_s, unstarted):
+    table, held = one_lease()
+    held.quiet_s, held.unstarted = quiet_s, unstarted
+    assert renewal_times(table, range(10, 60, 10)) == []
+
+
+# Threads that cannot be stopped
+
+
+@pytest.mark.parametrize(("lease_s", "every_s"), [(60.0, KEEP_EVERY_S), (2.0, 0.5)])
+def test_the_lease_of_a_stalled_thread_is_renewed_without_progress_until_the_thread_ends(lease_s, every_s):
+    table, held = one_lease(lease_s=lease_s, heartbeat_s=1.0)
+    held.in_thread, now = True, lease_s - 1
+    assert table.kept_due(now=now) == []
+    table.keep(table.overdue(now=now), now=now)
+    due = table.kept_due(now=now)
+    assert (due, table.kept_due(now=now)) == ([Renewal(lease(), lease_s, None)], [])
+    table.renewed(due, kept=[lease().job_id], now=now)
+    table.progressed(lease())
+    assert table.deadline(lease()) == now + lease_s
+    assert table.kept_due(now=now + every_s - 0.001) == table.due(now=now + every_s) == []
+    assert table.kept_due(now=now + lease_s) == [], "it has expired"
+    table.unanswered(table.kept_due(now=now + every_s), now=now + every_s)
+    assert table.kept_due(now=now + every_s) == []
+    held.mark_ended(now=now + every_s)
+    assert table.kept_due(now=now + 2 * every_s) == table.stuck(now=math.inf) == []
+
+
+@pytest.mark.parametrize(
+    ("in_thread", "loss", "now"), [(False, Loss.STALLED, 50), (True, Loss.UNWRITTEN, 55), (True, Loss.STALLED, 60)]
+)
+def test_a_lease_is_not_kept_for_a_coroutine_without_a_database_or_after_it_has_expired(in_thread, loss, now):
+    table, held = one_lease()
+    held.in_thread = in_thread
+    table.keep([(lease(), loss)], now=now)
+    held.in_thread = True
+    assert table.stuck(now=99) == []
+
+
+def test_a_cancelled_thread_gets_its_lease_back_and_is_stuck_at_the_end_of_its_grace_period():
+    table, held = one_lease()
+    held.in_thread = True
+    table.cancelled(lease().job_id, ends_at=20)
+    table.keep(table.overdue(now=19), now=19)
+    table.cancelled(lease().job_id, ends_at=30)
+    table.keep([(lease(), Loss.STALLED)], now=19.2)
+    assert table.deadline(lease()) == 60
+    assert (table.stuck(now=19.49), table.stuck(now=19.5)) == ([], [lease()])
+    table.renewed(table.kept_due(now=19.5), kept=[lease().job_id], now=19.6)
+    assert table.deadline(lease()) == 79.5
+    assert table.renewed(table.kept_due(now=21), kept=[], now=21) == [lease()]

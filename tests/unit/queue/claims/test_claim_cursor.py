@@ -9,15 +9,21 @@ from hypothesis import strategies as st
 
 from rota.model.ids import Holder, JobId
 from rota.queue.claims.claim_cursor import (
+    CHEAP_FACTOR,
+    CHEAP_SCANS_MAX,
     FULL_SCAN_COST_FACTOR,
     FULL_SCAN_INTERVAL_S_MAX,
     LEVELS_MAX,
+    SLOW_SCANS,
     ClaimCursor,
     ClaimCursors,
     FullScans,
+    QueueCursor,
 )
 from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Release
+from rota.queue.limits import Limits
 from tests.reference.store import ReferenceStore
+from tests.unit.worker.claiming.held_jobs import job
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 HOLDER = Holder("here:1:aa")
@@ -193,3 +199,74 @@ def test_full_scans_stay_preferred_only_if_they_are_cheap_beside_a_usual_claim(s
             scans.prefer(with_cursors_s=0.001)
             now += 0.001
     assert low <= count <= high
+
+
+def test_a_preference_lasts_for_a_number_of_scans():
+    scans = FullScans()
+    scans.prefer(with_cursors_s=1.0)
+    for _ in range(CHEAP_SCANS_MAX):
+        assert scans.due(0.0)
+        scans.record(sent_at=0.0, took_s=CHEAP_FACTOR)
+    assert not scans.due(0.0)
+    scans.record(sent_at=0.0, took_s=1.0)
+    assert (scans.due(0.0), scans.took_s) == (False, 1.0)
+
+
+def test_a_preference_ends_after_several_slow_scans_in_a_row():
+    scans, slow_s = FullScans(), CHEAP_FACTOR + 0.1
+    scans.prefer(with_cursors_s=1.0)
+    for took_s in [slow_s, 1.0] + [slow_s] * SLOW_SCANS:
+        assert scans.due(0.0)
+        scans.record(sent_at=0.0, took_s=took_s)
+    assert not scans.due(0.0)
+
+
+@pytest.mark.parametrize(("age_s", "by_s", "expected"), [(None, 0.5, 0.5), (0.25, 0.5, 0.5), (3.0, 0.5, 3.0)])
+def test_a_rewound_cursor_and_its_turns_only_ever_see_more_jobs(age_s, by_s, expected):
+    cursor = ClaimCursor(KIND, 1, START, age_s=age_s, turns=(QueueCursor("mail", False, age_s=age_s or 0.0),))
+    turns = (QueueCursor("mail", False, age_s=expected),)
+    assert cursor.rewound(by_s) == ClaimCursor(KIND, 1, START, age_s=expected, turns=turns)
+
+
+def after_claims(*replies, free=9, always=(), **fields):
+    """Returns the cursors after claims that were sent at the times 1, 2, and so on."""
+    cursors, request = ClaimCursors(always), ClaimRequest(KIND, free, 300.0, 3, **fields)
+    for number, jobs in enumerate(replies, start=1):
+        cursors.claimed([request], jobs, marks=[], sent_at=float(number), took_s=0.25)
+    return cursors
+
+
+def ages(cursors):
+    return {one.priority: one.age_s for one in cursors.all(["unknown", KIND], now=10.0)}
+
+
+def test_a_short_claim_exhausts_the_given_priorities_down_to_its_lowest():
+    assert ages(after_claims([], always=(0, 5, 6), lowest=5)) == {5: 9.0, 6: 9.0}
+
+
+def test_a_claim_under_a_fleet_wide_limit_exhausts_only_the_priorities_above_its_last_job():
+    assert ages(after_claims([job(KIND, 5), job(KIND, 3)], [], always=(0,), limits=Limits(fleet=2))) == {
+        5: 9.0,
+        3: None,
+    }
+
+
+def test_a_kind_that_was_not_read_does_not_hide_the_next_one():
+    cursors = ClaimCursors(always=(0,))
+    requests = [ClaimRequest("full", 0, 300.0, 3), ClaimRequest(KIND, 1, 300.0, 3)]
+    cursors.claimed(requests, [], marks=[], sent_at=1.0, took_s=0.25)
+    assert ages(cursors) == {0: 9.0}
+
+
+def test_the_first_and_the_last_priority_of_a_claim_are_dropped_last():
+    many = [job(KIND, priority) for priority in range(LEVELS_MAX, 0, -1)]
+    assert {LEVELS_MAX + 9, 0} < set(ages(after_claims(many, [job(KIND, LEVELS_MAX + 9), job(KIND, 0)], free=99)))
+    newer = [[job(KIND, -number)] for number in range(LEVELS_MAX - 2)]
+    assert {2, 3} < set(ages(after_claims(many, [job(KIND, 3), job(KIND, 2)], *newer, free=99)))
+
+
+def test_each_kind_has_its_own_schedule_of_full_scans():
+    cursors = after_claims([])
+    cursors.forget(["unknown"])
+    assert cursors.full_scans(KIND).next_at == 1 + FULL_SCAN_COST_FACTOR * 0.25
+    assert cursors.full_scans("unknown").due(0.0)
