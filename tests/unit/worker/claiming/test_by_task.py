@@ -151,6 +151,7 @@ def test_an_empty_refill_leads_to_a_survey_if_its_kinds_may_have_less_urgent_job
         (4, 3, [job("a", 5), job("a", 4), *jobs_of("bb", 3)], {}, {"a": 4, "b": 3}),
         (4, 3, [job("a", 5), *jobs_of("bb", 3)], {}, {"a": 2, "b": 3}),
         (4, 3, jobs_of("aab", 5), {}, {"a": 5, "b": 2}),
+        (3, 3, jobs_of("aa", 5), {}, {"a": 5, "b": 2}),
         (3, 3, jobs_of("aab", 5), {}, {"a": 5, "b": 5}),
         (2, 3, jobs_of("aa", 5), {}, {"a": 5, "b": 6}),
         (4, 3, [], {"c": 5, "d": 4}, {"a": 4, "b": 4, "c": 5, "d": 4}),

@@ -46,6 +46,7 @@ def claims(slots, *, of="film", **due):
         ([0, 0], {"places": 2}, []),
         ([0, 0], {"places": 2, "waiting": "1"}, [(1, 1)]),
         ([0, 0, 50], {"places": 2, "waiting": "1 2"}, [(1, 51)]),
+        ([0, 1], {"places": 2, "waiting": "1"}, [(1, 2)]),
     ],
 )
 def test_only_more_urgent_jobs_are_claimed(priorities, options, expected):

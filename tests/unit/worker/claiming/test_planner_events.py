@@ -168,6 +168,14 @@ def test_a_claim_that_leaves_places_empty_is_followed_by_another_at_once():
     assert not planner.completes_soon("a")
 
 
+@pytest.mark.parametrize(("limit", "places", "lowest"), [(1, 2, 1), (2, 2, 0), (1, 3, 0)])
+def test_a_kind_that_was_full_during_a_series_of_full_claims_may_have_more_urgent_jobs(limit, places, lowest):
+    planner, jobs = planner_of("a", KindSettings("b", limit=limit), places=places), jobs_of("ab")
+    claim(planner, SharedClaim(jobs, {"a": 1, "b": 1}, {"a": 0, "b": 0}))
+    refill, *_ = drain(planner, Ended(jobs[1:]), TimerFired())
+    assert {one.kind: one.lowest for one in refill.requests} == {"a": 0, "b": lowest}
+
+
 def test_completions_wait_for_the_next_claim_only_while_the_budgets_kinds_have_a_backlog():
     assert not planner_of("a", "b", places=4).completes_soon("a")
     planner, _ = backlogged()
@@ -331,6 +339,14 @@ def test_the_row_shows_a_job_that_has_run_for_a_while_and_then_its_end():
     assert drain(planner, TimerFired(), now=3 + LOAD_AFTER_S) == [row("a")]
 
 
+def test_the_timer_for_a_review_is_never_set_closer_than_the_duration_of_a_claim():
+    planner = Planner(slots_of("a"))
+    drain(planner)
+    drain(planner, Polled(NOTHING_PAUSED), now=1)
+    assert planner.wake_at == 1 + LOAD_AFTER_S
+    assert wake_at(planner, 1.049) == 1.049 + COALESCE_S
+
+
 def test_a_kind_whose_plain_claims_stay_full_leaves_the_row_until_it_runs_out():
     planner, first, second = planner_of(KindSettings("a", limit=1), listens=True), job("a"), job("a")
     claim(planner, [first])
@@ -432,7 +448,14 @@ def prefetching():
 def test_a_prefetched_job_starts_when_a_slot_is_free():
     planner, jobs = prefetching()
     assert planner.handle(Ended(jobs[:1]), 0.01) == [Start(jobs[2:3], -0.01, prefetched=True)]
-    assert planner.slots.in_reserve == set()
+    assert (planner.slots.in_reserve, planner.prefetcher.jobs()) == (set(), jobs[3:])
+
+
+def test_the_start_of_a_prefetched_job_keeps_the_reserve_closed():
+    planner = idle("a", "b", places=2, reserve=2)
+    planner.slots.held.add_prefetched("a", jobs := jobs_of("aa"), sent_at=5, now=5)
+    assert planner.handle(BecameDue("b"), 5) == [Start(jobs, 5, prefetched=True)]
+    assert wake_at(planner, 5.2) == 5 + RESERVE_AFTER_S
 
 
 def test_prefetched_jobs_without_a_slot_go_back_and_their_kind_waits_until_they_are_stored():

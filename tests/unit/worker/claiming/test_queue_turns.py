@@ -225,6 +225,25 @@ def test_the_queues_before_that_of_the_last_job_have_run_out(jobs, expected):
     assert listed(turns, request("a", 9)) == expected.split()
 
 
+def test_a_claim_that_empties_all_its_queues_is_followed_by_one_for_the_next_names():
+    turns = after_lookups(heads("mnopqrstuvwx"))
+    claim(turns, [job("a", queue="unlisted")])
+    turns.looked_up(heads("q"), sent_at=1, took_s=0)
+    assert listed(turns) == list("rstuv")
+
+
+def test_queues_that_have_run_out_take_up_no_turn():
+    turns = after_lookups(heads("mnopqr"))
+    claim(turns, [job("a", queue="o")])
+    assert [(turn.number, turn.queue) for turn in cursors(turns)["a"].turns] == list(enumerate("pqro"))
+
+
+def test_without_an_order_the_listed_queues_take_turns_by_name():
+    turns = QueueTurns(DEFAULT_QUEUES, ["m", "A", "Z"])
+    turns.looked_up(heads("AZm"), sent_at=0, took_s=0)
+    assert listed(turns) == ["A", "Z", "m"]
+
+
 def test_more_urgent_jobs_take_no_turn():
     turns = after_lookups(heads("mno"))
     claim(turns, [job("a", queue="m")])
@@ -306,7 +325,7 @@ def common(turns, kinds="ab", *, now=0):
 
 
 def numbered(cursors):
-    return {kind: [(turn.number, turn.queue) for turn in cursor.turns] for kind, cursor in cursors.items()}
+    return {one.kind: [(turn.number, turn.queue) for turn in one.turns] for one in cursors.values()}
 
 
 def test_all_kinds_get_the_same_turns_and_each_reads_the_first_queue():
