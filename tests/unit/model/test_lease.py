@@ -578,6 +578,13 @@ def test_a_cancelled_job_must_stop_at_the_end_of_its_grace_period() -> None:
     table.cancelled(JobId(UUID(int=2)), ends_at=20)
 
 
+def test_a_cancelled_lease_is_not_renewed() -> None:
+    table = granted()
+    table.progressed(lease())
+    table.cancelled(lease().job_id, ends_at=100)
+    assert table.due(now=HEARTBEAT_S) == []
+
+
 def test_a_cancel_never_makes_a_lease_longer() -> None:
     table = LeaseTable()
     lease = Lease(JobId(UUID(int=1)), 1)

@@ -28,3 +28,11 @@ def test_progress_is_detected_after_an_exited_process_lowers_the_total() -> None
     assert detector.idle_s(2.0) == 1.0
     detector.observe(bytes_count=0, cpu_s=CPU_STEP_S, now=3.0)
     assert detector.idle_s(3.0) == 0.0
+
+
+def test_each_sample_with_progress_is_counted():
+    detector, moves = StallDetector(0.0), []
+    for bytes_count in (0, 1, 1, 5):
+        detector.observe(bytes_count=bytes_count, cpu_s=0.0, now=1.0)
+        moves.append(detector.moves)
+    assert moves == [0, 1, 1, 2]

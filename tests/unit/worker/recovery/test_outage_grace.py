@@ -4,7 +4,7 @@ from random import Random
 
 from rota.io.backoff import Backoff
 from rota.io.postgres.database import CONNECT_TIMEOUT_S
-from rota.worker.recovery.outage_grace import GRACE_S_MAX, OutageGrace
+from rota.worker.recovery.outage_grace import GRACE_S_MAX, GRACE_S_MIN, OutageGrace
 
 BACKOFF_S = Backoff(Random()).cap_s
 
@@ -21,3 +21,8 @@ def test_the_grace_period_covers_a_reconnect_and_then_ends():
     assert grace.replied(failures=4, now=601) == GRACE_S_MAX - 1
     assert grace.replied(failures=4, now=600 + GRACE_S_MAX) == 0
     assert BACKOFF_S < grace.replied(failures=5, now=601 + GRACE_S_MAX) < GRACE_S_MAX
+
+
+def test_a_short_outage_adds_its_own_length_from_the_first_failure():
+    grace = OutageGrace(now=100)
+    assert grace.replied(failures=1, now=103) == GRACE_S_MIN + 3
