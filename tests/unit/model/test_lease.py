@@ -796,7 +796,8 @@ def test_the_lease_of_a_stalled_thread_is_renewed_without_progress_until_the_thr
     assert table.deadline(lease()) == now + lease_s
     assert table.kept_due(now=now + every_s - 0.001) == table.due(now=now + every_s) == []
     assert table.kept_due(now=now + lease_s) == [], "it has expired"
-    table.unanswered(table.kept_due(now=now + every_s), now=now + every_s)
+    assert table.kept_due(now=now + every_s) == due
+    table.unanswered(due, now=now + every_s)
     assert table.kept_due(now=now + every_s) == []
     held.mark_ended(now=now + every_s)
     assert table.kept_due(now=now + 2 * every_s) == table.stuck(now=math.inf) == []

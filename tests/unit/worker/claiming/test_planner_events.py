@@ -144,6 +144,14 @@ def test_a_plain_claim_reserves_the_places_that_it_may_fill_until_it_ends():
     assert planner.slots.free_places() == 5
 
 
+def test_a_refill_reserves_its_places_although_it_has_no_requests():
+    slots = slots_of("a", "b", places=2)
+    planner = Planner(slots, policy=ByQueue(slots, frozenset("ab"), uses_refills=True), listens=False)
+    drain(planner)
+    planner.handle(BecameDue("a"), 0)
+    assert (planner.next(0).requests, slots.free_places()) == ([], 0)
+
+
 def test_the_only_kind_of_a_budget_needs_no_competition():
     assert drain(planner_of("a", places=3)) == [Claim([request("a", 3)])]
 

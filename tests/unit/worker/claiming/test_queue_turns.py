@@ -142,6 +142,13 @@ def test_a_backlog_ends_with_a_claim_that_leaves_a_place_of_the_kind_empty(got, 
     assert needs_lookup(turns, 0) is has_backlog
 
 
+def test_a_kind_that_won_no_place_gets_no_backlog():
+    turns = after_lookups()
+    for shares in ({}, {"b": 2}):
+        turns.claimed([REQUEST], {}, SharedClaim([], shares, {}))
+    assert not needs_lookup(turns, 0)
+
+
 @pytest.mark.parametrize("has_more", [True, False])
 def test_unfinished_lookups_stay_ahead_of_the_turns(has_more):
     names = [f"q{number:02}" for number in range(TURNS_PER_LOOKUP + 2)]
