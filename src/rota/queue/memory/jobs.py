@@ -121,8 +121,6 @@ class MemoryJobs:
         unchanged.
         """
         at = self._rows.time(now)
-        if delay_s is not None:
-            run_after = after(at, delay_s)
         states = {}
         due_kinds = []
         for job_id in sorted(ids):
@@ -131,7 +129,8 @@ class MemoryJobs:
                 continue
             states[job_id] = row.state
             if row.state is State.QUEUED:
-                moved = self._move(row, priority, run_after, queue)
+                due_at = run_after if delay_s is None else after(at, delay_s)
+                moved = self._move(row, priority, due_at, queue)
                 if moved.run_after <= at:
                     due_kinds.append(moved.kind)
         self._rows.wake(due_kinds, at)

@@ -455,7 +455,7 @@ class _Reader:
         entries = {}
         for key, (name, item) in zip(keys, stored.items(), strict=True):
             if got is not None and key in got:
-                validated = got[key]
+                validated = got.get(key, INVALID)  # A subclass's `__getitem__` may convert the value.
             elif got is None or restores_dropped_keys:
                 validated = INVALID
             else:

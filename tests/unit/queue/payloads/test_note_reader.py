@@ -140,3 +140,19 @@ def test_a_record_that_has_become_invalid_is_built_unless_it_was_edited():
     assert from_notes('{"seat": "B2"}', note, Ticket) is INVALID
     with pytest.raises(PayloadError, match=r"\$\.seat"):
         restore('{"seat": "B2"}', note, decoder(Ticket), Ticket)
+
+
+class Scaled(dict):
+    def __getitem__(self, key):
+        return super().__getitem__(key) * 2
+
+
+class Stock(BaseModel):
+    counts: Annotated[dict[str, int], AfterValidator(Scaled)]
+
+
+def test_a_mapping_that_converts_its_values_on_access_keeps_the_stored_ones():
+    stock = Stock(counts={"bb": 1, "a": 2})
+    text = encode(stock)
+    restored = restore(text, note_on(stock, text, Use.PAYLOAD), decoder(Stock), Stock)
+    assert list(restored.counts.items()) == [("bb", 1), ("a", 2)]
