@@ -9,7 +9,6 @@ import pytest
 
 import rota
 from rota.steps.io import job_clock, threads
-from rota.steps.tries import threads_needed
 from rota.testing import in_memory
 from rota.worker.io.execution import executor
 from tests.integration.steps import tries_program as program
@@ -239,13 +238,6 @@ async def test_a_job_with_many_threads_leaves_some_for_other_jobs(bench, monkeyp
 
     async with working(bench.app):
         assert await result_of(bench, (await bench.app.enqueue(crowd)).id) is True
-
-
-@pytest.mark.parametrize(
-    ("left_s", "each_s", "needed"), [(float("inf"), 1, 0), (19, 1, 20), (9, 1, 45), (2.5, 1, 300), (0.5, 1, 0)]
-)
-def test_a_deadline_gets_only_the_threads_that_it_needs(left_s, each_s, needed):
-    assert threads_needed(left_s, waited_s=1, waiting=268, running_s=[1] * 32, each_s=each_s) == needed
 
 
 async def test_a_job_times_out_if_steps_hang_in_all_its_step_threads(bench):

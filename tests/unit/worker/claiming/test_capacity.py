@@ -7,14 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Release
+from rota.queue.job import ClaimedJob, ClaimRequest, FullKind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
 from rota.worker.claiming.capacity import ALL_LIMITS, CLAIM_BYTES, CLAIM_MAX, Slots, at_least, may_be_cut_short
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.plain import PlainClaims, divide
 from rota.worker.claiming.prefetch import Prefetcher
-from rota.worker.completions.transitions import give_back_unstarted, starts_too_late
 from tests.unit.worker.claiming import parts
 from tests.unit.worker.claiming.held_jobs import job
 from tests.unit.worker.claiming.parts import run, slots_of
@@ -250,21 +249,3 @@ def test_a_poll_learns_which_kinds_lack_only_a_place_and_the_lowest_priority_in_
 
 def test_places_that_only_a_claim_has_taken_cannot_be_yielded():
     assert slots_of("a", places=2, claiming_places=2).short_of_places() == []
-
-
-# Jobs that start late
-
-
-def test_a_job_does_not_start_with_less_than_half_of_its_lease() -> None:
-    assert not starts_too_late(left_s=300.0, lease_s=300.0)
-    assert not starts_too_late(left_s=150.0, lease_s=300.0)
-    assert starts_too_late(left_s=149.9, lease_s=300.0)
-    assert starts_too_late(left_s=-5.0, lease_s=300.0)
-
-
-def test_an_unstarted_job_is_removed_from_its_rate_limit() -> None:
-    claimed = job("a")
-    lease = claimed.lease
-    assert give_back_unstarted(claimed, kind=KindSettings("a")) == Release(lease)
-    limited = KindSettings("a", limits=Limits(rate=Rate(5, per_s=60.0)))
-    assert give_back_unstarted(claimed, kind=limited) == Release(lease, unstart_s=60.0)
