@@ -172,9 +172,10 @@ def django_facts():
     """Lists Rota's management commands, and the Django settings that it reads, with their constant defaults."""
     package = Path(importlib.import_module("rota.contrib.django").__file__).parent
     facts = {f"django command {file.stem}" for file in package.glob("management/commands/rota*.py")}
-    for node in (node for file in package.rglob("*.py") for node in ast.walk(ast.parse(file.read_bytes()))):
+    files = (*package.rglob("*.py"), *package.parents[1].glob("settings/*.py"))  # Rota's own settings read `ROTA`.
+    for node in (node for file in files for node in ast.walk(ast.parse(file.read_bytes()))):
         match node:
-            case ast.Call(ast.Name("getattr"), [_, ast.Constant(name), default]) if name.startswith("ROTA_"):
+            case ast.Call(ast.Name("getattr"), [_, ast.Constant(name), default]) if name.split("_")[0] == "ROTA":
                 facts.add(f"django setting {name}")
                 if isinstance(default, ast.Constant | ast.Tuple):
                     facts.add(f"django setting {name} = {ast.unparse(default)}")

@@ -22,6 +22,7 @@ from tests.compat import (
     club_scenario,
     depot_scenario,
     guide_examples,
+    inn_scenario,
     interface,
     mill_scenario,
     scenario,
@@ -49,6 +50,7 @@ def record(target):
                 more |= depot_scenario.play(site)
                 more |= club_scenario.play(site)
                 more |= mill_scenario.play(site)
+                more |= inn_scenario.play(site)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
             examples = guide_examples.describe(target.name, server)

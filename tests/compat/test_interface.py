@@ -12,6 +12,7 @@ from tests.compat import (
     bank_scenario,
     club_scenario,
     depot_scenario,
+    inn_scenario,
     interface,
     mill_scenario,
     scenario,
@@ -73,6 +74,7 @@ def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
         current |= depot_scenario.play(site)
         current |= club_scenario.play(site)
         current |= mill_scenario.play(site)
+        current |= inn_scenario.play(site)
     for version, facts in RECORDED.items():
         assert interface.broken_promises(facts - recorded(version, "python", "command", "django"), current) == []
 

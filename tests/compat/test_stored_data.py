@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from rota.io.net.loopback import free_port
-from tests.compat import bank_scenario, club_scenario, depot_scenario, mill_scenario
+from tests.compat import bank_scenario, club_scenario, depot_scenario, inn_scenario, mill_scenario
 from tests.compat.deployment import VERSIONS, restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS
@@ -79,7 +79,7 @@ def assert_finishes_work_with_the_stored_keys_credentials_and_objects(site):
     site.start("worker", "worker", "shop:app")
 
     later = " OR ".join(
-        [KINDS, *(each.KINDS for each in (bank_scenario, depot_scenario, club_scenario, mill_scenario))]
+        [KINDS, *(each.KINDS for each in (bank_scenario, depot_scenario, club_scenario, mill_scenario, inn_scenario))]
     )
     others = f"(kind IN ('cleanup', 'report') OR tenant IS NOT DISTINCT FROM 'studio' OR {later})"
     site.wait_until(f"count(*) = 1 FROM rota.jobs WHERE finished_at IS NULL AND NOT {others}")
