@@ -58,7 +58,7 @@ def short(value):
         ("type", " rotation.done\n", "rotation.done"),
         ("data", None, "{}"),
         ("data", [], "[]"),
-        ("data", Raw(b'{"price": 1.10}'), '{"price": 1.10}'),
+        pytest.param("data", Raw(b'{"price": 1.10}'), '{"price": 1.10}', id="raw data"),
         ("id", f" {str(ID).upper()}\n", ID),
         ("id", SimpleNamespace(id=ID), ID),
         ("state", None, [DeliveryState.FAILED]),
