@@ -1,11 +1,11 @@
 """The `rota jobs` commands on jobs that have steps or wait for other jobs."""
 
 import json
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import pytest
 
-from rota.queue.job import Outcome
+from rota.queue.job import Outcome, State
 from rota.queue.steps import Sleep
 from tests.integration.programs import run_rota
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
@@ -93,6 +93,14 @@ async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
     assert f"cancelled again: It was to run after job {first.id}" in rota("jobs", "retry", both, status=1)
     assert str((await jobs.claim("order")).id) == tolerant
     assert "was cancelled: It was to run after job" in rota("jobs", "add", "order", "{}", "--after", first.id)
+
+
+async def test_a_job_that_is_cancelled_as_it_is_added_is_reported_as_json(jobs, rota):
+    first = await jobs.start()
+    await first.end(Outcome.FAILED)
+    (added,) = json.loads(rota("jobs", "add", "order", "{}", "--after", first.id, "--json"))
+    assert added["created"]
+    assert (await jobs.row(UUID(added["id"]))).state is State.CANCELLED
 
 
 async def test_show_warns_if_the_role_cannot_read_steps(jobs, rota, psql):

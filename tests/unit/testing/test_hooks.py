@@ -444,6 +444,30 @@ def test_a_job_that_the_middleware_leaves_alone_is_unchanged(app):
     assert rows() == before
 
 
+@pytest.mark.parametrize(("chosen", "shared"), [("acme", None), ("globex", "globex")])
+def test_a_tenant_that_the_middleware_changes_no_longer_counts_as_inherited(app, chosen, shared):
+    """A job loses only an inherited tenant when it stands in for another tenant's duplicate."""
+
+    @app.job
+    def rebuild(ctx): ...
+
+    @app.job
+    def start(ctx):
+        ctx.enqueue(rebuild, dedupe=rota.queued_key("index"), delay_s=60)
+
+    @app.enqueue_middleware
+    def choose_tenant(job):
+        if job.kind == "rebuild" and job.tenant == "acme":
+            job.tenant = chosen
+        yield
+
+    with in_memory(app) as queue:
+        app.sync.enqueue(start, tenant="acme")
+        queue.sync.drain()
+        app.sync.enqueue(rebuild, dedupe=rota.queued_key("index"), tenant="initech")
+        assert [job.tenant for job in queue.assert_enqueued(rebuild)] == [shared]
+
+
 def test_enqueue_middleware_that_does_not_yield_raises(app):
     app.enqueue_middleware(lambda job: (yield from ()))
     with in_memory(app), pytest.raises(rota.EnqueueError, match=r"test_hooks.py:\d+\) returned without yielding"):

@@ -104,6 +104,15 @@ def test_a_new_hook_applies_and_sees_the_same_id(make, route, as_dict):
         assert (order.plan, order.id, order.label) == ("business", first.id, f"business/{first.id}")
 
 
+@libraries
+@routes
+def test_a_new_hook_of_a_record_in_a_dict_applies_and_sees_the_same_id(make, route):
+    old, new = make(plan=(str, "free")), make(rename_plan, plan=(str, "free"), label=(str, ""))
+    first, text = route(dict[str, old], {"a": {"plan": "gold"}})
+    order = read(dict[str, new], text)[0]["a"]
+    assert (order.plan, order.id, order.label) == ("business", first["a"].id, f"business/{first['a'].id}")
+
+
 @routes
 @forms
 def test_a_new_validator_of_an_inner_model_converts_no_other_field_again(route, as_dict):
