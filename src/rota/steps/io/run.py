@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 from msgspec import structs
 
@@ -235,7 +235,10 @@ class StepRun:
 
         step = await self._call(name, STEP, advance, blocking=blocking)
         if step.state is FAILED:
-            self._raise_failure(step, options, error, blocking=blocking)
+            # An error group's fingerprint includes the text of these two statements, and their function's name.
+            if (raised := self._receive_failure(step, options, blocking=blocking)) is not None:
+                raise raised.with_traceback(None if error is None else error.__traceback__)
+            raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
         if step.notes is None:
@@ -243,18 +246,16 @@ class StepRun:
         result = decode_result(name, _value_of(step), signature.decode)
         return with_notes(name, result, step.result or "null", step.notes)
 
-    def _raise_failure(self, step: Step, options: StepCall, error: BaseException | None, *, blocking: bool) -> NoReturn:
-        """Gives the handler the failure of a step. `error` is its last exception, if this run has seen that."""
+    def _receive_failure(self, step: Step, options: StepCall, *, blocking: bool) -> Exception | None:
+        """Records that the handler gets a step's failure. Returns the stored exception, if `raises` covers it."""
         name = options.name
         task = None if blocking else asyncio.current_task()
         turn = self.branches.scheduler.turns.received
         self._bystanders.step_failed(task, turn, self.services.created_tasks(()))
-        if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
-            self.aftermath.received(name, turn)
-            raise raised.with_traceback(None if error is None else error.__traceback__)
-        failure = step_failed(step)
+        raised = None if step.result is None else restore_raised(name, step.result, options.raises)
+        failure = step_failed(step) if raised is None else None
         self.aftermath.received(name, turn, failure)
-        raise failure from error
+        return raised
 
     async def _begin_after_failure(self, options: StepCall, call: Call) -> None:
         """Stores the first step after a failure before it runs, unless its effect and its record are atomic."""

@@ -67,7 +67,7 @@ def handler_frames(error: BaseException) -> TracebackType | None:
     """Returns the traceback of an exception from the handler's frame on."""
     # The class may override the attribute.
     entry: TracebackType | None = vars(BaseException)["__traceback__"].__get__(error)
-    while entry is not None and str(entry.tb_frame.f_globals.get("__package__")).startswith(_CALLERS):
+    while entry is not None and _is_caller(entry.tb_frame):
         entry = entry.tb_next
     return entry
 
@@ -80,7 +80,7 @@ def application_frames(error: BaseException) -> TracebackType | None:
         entry = entry.tb_next
     kept = None
     for entry in reversed(entries):
-        if kept is not None or not str(entry.tb_frame.f_globals.get("__package__")).startswith(_CALLERS):
+        if kept is not None or not _is_caller(entry.tb_frame):
             kept = TracebackType(kept, entry.tb_frame, entry.tb_lasti, entry.tb_lineno)
     return kept
 
@@ -91,6 +91,12 @@ def place_of(error: BaseException) -> str | None:
     own = [(frame, line) for frame, line in frames if _is_application(frame)]
     frames = own or list(traceback.walk_tb(application_frames(error))) or frames
     return f"{PurePath(frames[-1][0].f_code.co_filename).name}:{frames[-1][1]}" if frames else None
+
+
+def _is_caller(frame: FrameType) -> bool:
+    """Returns whether a frame is one of those through which Rota calls a handler."""
+    is_driver = frame.f_globals.get("__name__") == "rota.io.without_loop"
+    return is_driver or str(frame.f_globals.get("__package__")).startswith(_CALLERS)
 
 
 def _is_application(frame: FrameType) -> bool:
