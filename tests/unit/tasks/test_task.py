@@ -240,6 +240,15 @@ def test_an_error_inside_an_argument_has_its_path(app):
         nested.new([], count=0)
 
 
+def test_the_error_for_a_wrong_key_names_the_dictionary(app):
+    @app.task
+    def index(rows: dict[int, Size]): ...
+
+    with pytest.raises(rota.PayloadError, match=r"'index': rows: Expected `int`, got `str` as a key\.$") as caught:
+        index.new({"a": Size(1)})
+    assert caught.value.path == "$.rows"
+
+
 def test_a_parameter_without_annotation_takes_only_json_values(app):
     @app.task
     def loose(value=None, *rest):

@@ -455,10 +455,12 @@ def _with_digits(token: str) -> float | msgspec.Raw:
 def does_not_fit(reason: str, *, below: str) -> PayloadError:
     """Returns the error for JSON that cannot be decoded. `below` continues the path that the reason ends with."""
     path = "$" + below
-    match = re.search(r" - at `(.+)`$", reason)
+    match = re.search(r" - at (?P<in_key>`key` in )?`(?P<path>.+)`$", reason)
     if match:
-        path = match.group(1) + below
+        path = match["path"] + below
         reason = reason[: match.start()]
+        if match["in_key"]:
+            reason += " as a key"
     return PayloadError(f"The payload does not fit the task's type: {short_path(path)}: {reason}.", path=path)
 
 
