@@ -157,6 +157,17 @@ async def test_drain_grants_no_slots_and_stop_hands_back_unfinished_commands() -
         await asyncio.gather(draining, stopping)
 
 
+async def test_stop_withdraws_an_open_offer_before_it_closes_the_connection() -> None:
+    async with exec_server() as (server, _), client_of(server) as client:
+        await client.want("a")
+        await client.expect(Offer)
+        stopping = asyncio.create_task(server.stop())
+        error = await client.expect(Error)
+        assert (error.code, error.job_id) == ("offer_expired", "a")
+        assert await client.closed() == 1001
+        await stopping
+
+
 async def test_an_invalid_frame_gets_an_error_code_and_affects_no_other_client() -> None:
     async with exec_server(processes=2) as (server, _), client_of(server) as bad, client_of(server) as good:
         await bad.want("a")

@@ -33,6 +33,7 @@ from rota.slots.server.events import (
     Kill,
     MessageReceived,
     Send,
+    Stop,
     Tick,
 )
 from rota.slots.server.ledger import Ledger
@@ -84,6 +85,7 @@ class Broker:
                 CommandProgressed: self._progressed,
                 Tick: self._tick,
                 Drain: self._drain,
+                Stop: self._stop,
                 ConfigReloaded: self._config_reloaded,
             }
         )
@@ -287,13 +289,11 @@ class Broker:
         while self._offers and self._offers[0][0] <= now:
             _, call = self._offers.popleft()
             if call.state == "offered":
-                self._end_offer(call)
-                del call.client.calls[call.job_id]
                 reason = (
                     f"The offer was not answered within {self.rules.offer_timeout_s:g} s: the slot was released. "
                     "Send WANT again if it is still wanted."
                 )
-                self._refuse(call.client, ErrorCode.OFFER_EXPIRED, call.job_id, reason)
+                self._expire_offer(call, reason)
                 self._grant(call.group, now)
 
     def _drain(self, _event: Drain, now: float) -> None:
@@ -302,6 +302,12 @@ class Broker:
         self.draining = True
         self._hello_at = now
         self._tick(Tick(), now)
+
+    def _stop(self, _event: Stop, _now: float) -> None:
+        """Withdraws the open offers. A client whose JOB crosses the close could not tell that nothing has started."""
+        for _, call in self._offers:
+            if call.state == "offered":
+                self._expire_offer(call, "The exec server is stopping: nothing was started. Use another server.")
 
     # Client messages
 
@@ -422,6 +428,11 @@ class Broker:
         offers = self._offers
         while offers and offers[0][1].state != "offered":
             offers.popleft()
+
+    def _expire_offer(self, call: Call, reason: str) -> None:
+        self._end_offer(call)
+        del call.client.calls[call.job_id]
+        self._refuse(call.client, ErrorCode.OFFER_EXPIRED, call.job_id, reason)
 
     def _end_offer(self, call: Call) -> None:
         call.state = "over"  # The caller removes the call from its client.

@@ -66,6 +66,10 @@ class Drain(Struct, frozen=True):
     """Event: stop granting slots, but let running commands finish."""
 
 
+class Stop(Struct, frozen=True):
+    """Event: the drain is over, and all connections are about to close."""
+
+
 class ConfigReloaded(Struct, frozen=True):
     """Event: the configuration changed. Running commands continue even if their slot was removed."""
 
@@ -73,7 +77,16 @@ class ConfigReloaded(Struct, frozen=True):
 
 
 Event = (
-    Connected | MessageReceived | Garbled | Dropped | CommandEnded | CommandProgressed | Tick | Drain | ConfigReloaded
+    Connected
+    | MessageReceived
+    | Garbled
+    | Dropped
+    | CommandEnded
+    | CommandProgressed
+    | Tick
+    | Drain
+    | Stop
+    | ConfigReloaded
 )
 
 

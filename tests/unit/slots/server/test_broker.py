@@ -38,6 +38,7 @@ from rota.slots.server.events import (
     Kill,
     MessageReceived,
     Send,
+    Stop,
     Tick,
 )
 from rota.slots.server.policy import Rules
@@ -393,6 +394,19 @@ def test_a_draining_broker_grants_nothing_and_accepts_no_wants() -> None:
     assert harness.started == ["a", "b"], "an offer that was made is kept"
     harness.wants(2, "d")
     assert harness.last(2).code == "draining"
+
+
+def test_a_stop_withdraws_only_the_open_offers() -> None:
+    harness = Harness(3)
+    harness.wants(1, "open")
+    harness.run(1, "running")
+    harness.wants(2, "other", "waiting")
+    harness.apply(Drain())
+    harness.apply(Stop())
+    harness.apply(Stop())
+    errors = [(client, error.job_id, error.code) for client, error in harness.all(Error)]
+    assert errors == [(1, "open", "offer_expired"), (2, "other", "offer_expired")]
+    assert harness.broker.in_use == 1
 
 
 def test_a_query_reports_position_and_estimate() -> None:

@@ -29,6 +29,7 @@ from rota.slots.server.events import (
     Kill,
     MessageReceived,
     Send,
+    Stop,
     Tick,
 )
 from rota.slots.server.io.metrics import ExecServerMetrics
@@ -113,7 +114,8 @@ class BrokerDriver(Driver[Event]):
         self.post(ConfigReloaded(rules))
 
     def stop(self) -> None:
-        """Stops the timer and closes all connections. Idempotent."""
+        """Withdraws the open offers, stops the timer and closes all connections. Idempotent."""
+        self.post(Stop())
         self._stop_timer()
         for connection in list(self._connections.values()):
             connection.close(1001, "the exec server ends")
