@@ -51,10 +51,10 @@ async def test_a_silent_ffmpeg_and_a_full_session_live_on_but_a_stuck_ffmpeg_is_
             working = asyncio.create_task(worker.run())
             try:
                 # The only frame of this output takes 16 s.
-                tiles = ["-re", "-i", "in.mp4", "-vf", "scale=32:18,tile=20x20", "-frames:v", "1", "tiles.jpg"]
+                tiles = ["-re", "-i", "in.mp4", "-vf", "scale=32:18,tile=16x10", "-frames:v", "1", "tiles.jpg"]
                 silent = await app.enqueue("run", [tiles])
                 stuck = await app.enqueue("run", [["-re", "-i", "in.mp4", "-t", "100", "-c", "copy", "stuck.mkv"]])
-                raw = ["-t", "3.5", "-an", "-c:v", "rawvideo"]  # 7.2 MiB
+                raw = ["-t", "8.8", "-an", "-c:v", "rawvideo"]  # 7.2 MiB
                 two, one = ["-i", "in.mp4", *raw, "1.nut", *raw, "2.nut"], ["-i", "in.mp4", *raw, "3.nut"]
                 full = await app.enqueue("run", [two, one])
                 await _until(lambda: ffmpeg_writing("stuck.mkv", runner))
