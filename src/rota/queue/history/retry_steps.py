@@ -64,10 +64,12 @@ def cleared(changes: StepChanges, steps: Sequence[Step], first: int) -> StepChan
     turns = [step.turn for step in steps if (step.number or 0) >= first and step.turn is not None]
     earlier = [step for step in steps if (step.number or 0) < first]
     restored, deleted = _abandoned_since(min(turns), earlier) if turns else ([], set())
+    # Only clearing gives a step a new idempotency key, so a later step must not be deleted before that.
+    later = {step.name for step in steps if step.number is not None and step.number >= first}
     return structs.replace(
         changes,
         restored=sorted({*changes.restored, *restored}),
-        deleted=sorted({*changes.deleted, *deleted}),
+        deleted=sorted({*changes.deleted, *deleted} - later),
         clears_from=first,
     )
 

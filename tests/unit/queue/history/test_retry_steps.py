@@ -142,3 +142,10 @@ def test_clearing_the_winner_of_a_race_adds_its_losers_to_the_changes():
 def test_the_first_cleared_step_is_not_among_the_losers():
     steps = [step("loser", 1, abandoned=True, turn=2), step("winner", 2, turn=1, after_turn=0)]
     assert cleared(StepChanges(), steps, 1) == StepChanges(clears_from=1)
+
+
+def test_an_interrupted_step_is_left_to_the_clearing_which_gives_it_a_new_key():
+    steps = [HOTEL, INTERRUPTED]
+    changes = continued(steps, None, ())
+    assert changes.deleted == ["cancel"]
+    assert cleared(changes, steps, INTERRUPTED.number) == StepChanges(["hotel"], clears_from=INTERRUPTED.number)
