@@ -1,6 +1,6 @@
 """Assigns each test to a level. docs/HACKING.md explains what belongs where.
 
-test   every feature once: `./dev test`. This is the default.
+test   nearly every feature once: `./dev test`. This is the default.
 ci     what needs other programs or versions, and slow tests of rare cases: `.ci/run` adds these.
 soak   full sizes, new seeds, the code of earlier releases and the benchmarks: `./dev soak`.
 
