@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: python:3.11-bookworm # Debian 12, with git and a compiler
+      image: python:3.15-bookworm # Debian 12, with git and a compiler
       # The tests create namespaces and run Podman, whose storage cannot be on the container's overlay file system.
       options: --privileged --init --shm-size 2g
       volumes:
@@ -50,7 +50,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           environment-name: rota
-          create-args: --channel conda-forge python=3.12 pip
+          create-args: --channel conda-forge python=3.15 pip
           init-shell: bash
       - shell: bash -el {0}
         run: |

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: python:3.11-bookworm # Debian 12, with git and a compiler
+      image: python:3.15-bookworm # Debian 12, with git and a compiler
       # The tests create namespaces and run Podman, whose storage cannot be on the container's overlay file system.
       options: --privileged --init --shm-size 2g
       volumes:

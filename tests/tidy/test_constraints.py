@@ -15,11 +15,9 @@ pytestmark = pytest.mark.ci
 LINES = (ROOT / "constraints.txt").read_text().splitlines()
 
 
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
-def test_each_requirement_has_a_pin_that_satisfies_it(python: str) -> None:
+def test_each_requirement_has_a_pin_that_satisfies_it() -> None:
     def applying(texts: list[str]) -> list[Requirement]:
-        machine = {"python_version": python, "python_full_version": f"{python}.0"}
-        return [need for need in map(Requirement, texts) if not need.marker or need.marker.evaluate(machine)]
+        return [need for need in map(Requirement, texts) if not need.marker or need.marker.evaluate()]
 
     config = tomllib.loads((ROOT / "pyproject.toml").read_text())
     extras = config["project"]["optional-dependencies"].values()

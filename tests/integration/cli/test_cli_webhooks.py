@@ -150,7 +150,7 @@ def test_bad_input_is_refused_with_its_cause(cli, receiver):
         ("change", unknown): "Nothing to change",
         ("emit", "a", "{name: 1}"): "not valid JSON",
         ("emit", "a", '"\\u0000"'): "U+0000",
-        ("emit", "a", "[" * 50_000): "nested too deeply",
+        ("emit", "a", "[" * 1_000_000): "nested too deeply",
         ("emit", "a", "--file", "broken.json"): "line 4",
         ("emit", "a", "--file", "huge.json"): "limit of 4 MiB",
         ("emit", "a", "1", "--file", "broken.json"): "not both",

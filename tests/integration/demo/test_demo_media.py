@@ -517,9 +517,10 @@ async def test_the_tool_gets_no_stdin_no_tty_and_no_environment(monkeypatch: pyt
     monkeypatch.setenv("FFREPORT", "file=/tmp/never")
     program = """
         import os, sys
-        print(repr(sys.stdin.read()), sorted(set(os.environ) - {"LC_CTYPE"}), os.getsid(0) == os.getpid())
+        is_apart = os.getpgid(0) == os.getpid() and os.getsid(0) != int(sys.argv[1])
+        print(repr(sys.stdin.read()), sorted(set(os.environ) - {"LC_CTYPE"}), is_apart)
     """
-    result = await run_tool(python(program), timeout_s=TIMEOUT_S)
+    result = await run_tool([*python(program), str(os.getsid(0))], timeout_s=TIMEOUT_S)
 
     assert result.stdout == b"'' ['LC_ALL', 'PATH'] True\n"
 

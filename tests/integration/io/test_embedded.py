@@ -104,8 +104,8 @@ Run = Callable[..., Program]
 
 def plain_user_python() -> str | None:
     """Finds a Python that an ordinary user can run. The one that runs these tests may be in root's home folder."""
-    for python in (sys.executable, "/usr/bin/python3"):
-        command = ["sh", "-c", 'exec "$0" -I -S -c "import sys; sys.exit(sys.version_info < (3, 11))"', python]
+    for python in (sys.executable, os.path.realpath(sys.executable), "/usr/bin/python3"):
+        command = ["sh", "-c", 'exec "$0" -I -S -c "import sys; sys.exit(sys.version_info < (3, 15))"', python]
         if subprocess.run([*as_plain_user(), *command], capture_output=True, check=False).returncode == 0:
             return python
     return None
@@ -210,7 +210,7 @@ def mode(request: pytest.FixtureRequest) -> str:
     if mode in ("plain", "refused") and os.geteuid() != 0:
         pytest.skip("only root can become another user; as an ordinary user, `same` is that test")
     if mode == "plain" and (plain_user_python() is None or plain_user_binaries() is None):
-        unavailable("plain-user", "an ordinary user can run no Python 3.11 or no PostgreSQL here")
+        unavailable("plain-user", "an ordinary user can run no Python 3.15 or no PostgreSQL here")
     if mode == "refused" and plain_user_binaries() != find_binaries():
         pytest.skip("the user nobody cannot run this PostgreSQL")
     return mode
@@ -662,7 +662,7 @@ def test_a_path_that_cannot_be_a_folder_is_rejected(root: Path) -> None:
 def test_an_unwritable_folder_is_reported(root: Path, run: Run) -> None:
     root.chmod(0o511)
     if os.geteuid() == 0 and (plain_user_python() is None or plain_user_binaries() is None):
-        unavailable("plain-user", "an ordinary user can run no Python 3.11 or no PostgreSQL here")
+        unavailable("plain-user", "an ordinary user can run no Python 3.15 or no PostgreSQL here")
     program = run(root / "pg", "plain" if os.geteuid() == 0 else "same").wait_for_start()
     assert program.error == f"{root / 'pg'} cannot hold a PostgreSQL: Permission denied.\n"
 
