@@ -4,6 +4,7 @@ Statements, COPY, the in-memory store, schedules, fixtures, inputs and displays 
 compare it with the public signatures and with the rules that are written in SQL. See docs/HACKING.md.
 """
 
+import builtins
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast
 
@@ -21,7 +22,7 @@ _StructT = TypeVar("_StructT", bound=type[msgspec.Struct])
 class Check(NamedTuple):
     """The valid values: whole numbers (`int`) or seconds (`float`) in this range, or strings of such a length."""
 
-    type: type
+    type: builtins.type
     lowest: float
     highest: float
     advice: str

@@ -1,5 +1,6 @@
 """`app.jobs`, which lists, counts, retries and cancels jobs by a filter."""
 
+import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import cache, wraps
@@ -69,7 +70,7 @@ class Jobs:
 
     async def list(
         self, *, limit: int = 50, after: UUID | str | None = None, conn: Any = None, **conditions: Unpack[JobConditions]
-    ) -> list[ListedJob]:
+    ) -> builtins.list[ListedJob]:
         """Returns a page of matching jobs, newest first. A page with fewer than `limit` jobs is the last.
 
         Args:

@@ -1,5 +1,6 @@
 """`app.schedules`, which manages the schedules that are stored in the database."""
 
+import builtins
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Protocol, TypedDict, Unpack
@@ -134,7 +135,7 @@ class Schedules:
         """Deletes a schedule and cancels its queued run. Returns whether the schedule existed."""
         return bool(await self._apply(DeleteSchedule(*_identity(tenant, name)), conn))
 
-    async def _apply(self, request: ScheduleRequest, conn: Any) -> list[Schedule]:
+    async def _apply(self, request: ScheduleRequest, conn: Any) -> builtins.list[Schedule]:
         return [describe(row) for row in await self._app._backend.schedules(request, conn=conn)]
 
     async def list(
@@ -145,7 +146,7 @@ class Schedules:
         after: Schedule | None = None,
         limit: int | None = None,
         conn: Any = None,
-    ) -> list[Schedule]:
+    ) -> builtins.list[Schedule]:
         """Returns schedules, ordered by tenant and name.
 
         Args:
@@ -203,7 +204,7 @@ class SyncSchedules:
         """Deletes a schedule. See `Schedules.delete`."""
         return bool(self._apply(DeleteSchedule(*_identity(tenant, name)), conn))
 
-    def _apply(self, request: ScheduleRequest, conn: Any) -> list[Schedule]:
+    def _apply(self, request: ScheduleRequest, conn: Any) -> builtins.list[Schedule]:
         return [describe(row) for row in self._app._backend.schedules_sync(request, conn=conn)]
 
     def list(
@@ -214,7 +215,7 @@ class SyncSchedules:
         after: Schedule | None = None,
         limit: int | None = None,
         conn: Any = None,
-    ) -> list[Schedule]:
+    ) -> builtins.list[Schedule]:
         """Returns schedules, ordered by tenant and name. See `Schedules.list`."""
         return self._apply(_listing(tenant, prefix, after, limit), conn)
 

@@ -1,5 +1,6 @@
 """Adds, lists, changes and removes accounts."""
 
+import builtins
 import contextlib
 import dataclasses
 from collections.abc import AsyncIterator
@@ -158,7 +159,7 @@ class Accounts:
     def _manages(self, account: Account) -> bool:
         return self._tenant in (None, account.tenant)
 
-    async def _lock(self, name: str, conn: Connection) -> tuple[Account, list[Account]]:
+    async def _lock(self, name: str, conn: Connection) -> tuple[Account, builtins.list[Account]]:
         """Locks and returns an account, and the admins of the acting user's tenant or of the deployment."""
         wanted = credentials.lookup_name(name)
         names = [row["name"] for row in await self._sql.fetch("lock_accounts.sql", wanted, self._tenant, conn=conn)]
@@ -178,7 +179,7 @@ class Accounts:
                     "Another account has this subject.", status=HTTPStatus.CONFLICT, field="sso_subject"
                 ) from None
 
-    async def list(self, *, search: str = "", after: str = "", limit: int | None = None) -> list[Account]:
+    async def list(self, *, search: str = "", after: str = "", limit: int | None = None) -> builtins.list[Account]:
         """Returns the accounts whose names contain `search` and come after `after`, in the order of their names."""
         search, after = credentials.normal_name(search), credentials.normal_name(after)
         if not (search + after).isprintable():

@@ -1,5 +1,6 @@
 """Creates, lists and revokes API tokens."""
 
+import builtins
 import secrets
 from http import HTTPStatus
 from typing import Final
@@ -85,7 +86,7 @@ class Tokens:
             raise AccountError(f"There is no token with the ID {token_id}.", status=HTTPStatus.NOT_FOUND, field="id")
         return token_of(rows[0])
 
-    async def list(self, account_name: str | None = None) -> list[Token]:
+    async def list(self, account_name: str | None = None) -> builtins.list[Token]:
         """Returns the tokens of an account, or of all accounts, newest first."""
         account = None if account_name is None else await Accounts(self._sql.database).get(account_name)
         rows = await self._sql.fetch("tokens.sql", account and account.id, self._by and self._by.tenant)
