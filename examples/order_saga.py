@@ -44,7 +44,7 @@ async def fulfil(order: int) -> str:
 
         await ctx.sleep("cooling-off", COOLING_OFF)
         await ctx.step("ship", call, "ship", order)
-    except (rota.StepFailed, rota.JobCancelled, rota.Cancelled):
+    except rota.StepFailed, rota.JobCancelled, rota.Cancelled:
         for undo in reversed(undos):
             await undo()
         raise

@@ -101,7 +101,7 @@ def _ratio(text: str | None) -> float:
     """Parses `16:9` or `30000/1001`. An unknown value gives 0."""
     try:
         return float(Fraction((text or "0").replace(":", "/")))
-    except (ValueError, ZeroDivisionError):
+    except ValueError, ZeroDivisionError:
         return 0
 
 

@@ -37,7 +37,7 @@ def _guides_of(version, folder):
         return GUIDES
     try:
         archive = subprocess.check_output(["git", "archive", f"{RELEASES[version]}:docs/guide"], cwd=ROOT)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         unavailable("history", f"the guides of {version} need git and a clone with the whole history")
     (folder / version).mkdir()
     subprocess.run(["tar", "-x", "-C", folder / version], input=archive, check=True)

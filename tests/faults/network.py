@@ -74,7 +74,7 @@ class Network:
             try:
                 connection.request("GET", path)
                 return connection.getresponse().status
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return None
             finally:
                 connection.close()

@@ -210,7 +210,7 @@ class Workers:
                 return True
             # A forked process may not expose its environment, but it still writes to its worker's log.
             return Path(os.readlink(f"/proc/{process.pid}/fd/2")) in {worker.log for worker in self.started}
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             return False
 
     def tails(self) -> str:

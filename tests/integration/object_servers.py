@@ -75,7 +75,7 @@ async def raw_server(handler: RawHandler) -> AsyncIterator[str]:
         try:
             await handler(await reader.readuntil(b"\r\n\r\n"), reader, writer)
             await writer.drain()
-        except (OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
+        except OSError, asyncio.IncompleteReadError, asyncio.CancelledError:
             pass  # the client disconnected, or the test is over
         finally:
             writer.close()

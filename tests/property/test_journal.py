@@ -119,7 +119,7 @@ async def test_journal_and_workspace_agree_after_a_failed_request_at_any_step(tm
             for change in changes_of(seed, 7):
                 try:
                     files = await apply(rig, ws, files, change)
-                except (rota.ObjectError, rota.GatewayAway):
+                except rota.ObjectError, rota.GatewayAway:
                     await ws.status()
                     assert rig.files() in (files, after(files, change))
                     files = rig.files()

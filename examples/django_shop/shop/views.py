@@ -34,7 +34,7 @@ def invoice(_request: HttpRequest, result_id: str) -> JsonResponse:
     """Returns the status of an invoice's task, and the invoice once it is ready."""
     try:
         result = make_invoice.get_result(result_id)
-    except (TaskResultDoesNotExist, TaskResultMismatch):
+    except TaskResultDoesNotExist, TaskResultMismatch:
         raise Http404 from None
     ready = result.status == "SUCCESSFUL"
     return JsonResponse({"status": result.status, "invoice": result.return_value if ready else None})

@@ -645,7 +645,7 @@ def _payload_type(function: Callable[..., Any], kind: str, given: Any) -> Payloa
     try:
         declared = payload_type_of(function, kind=kind, given=given)
         return declared if isinstance(declared, PayloadType) else PayloadType(declared, kind=kind)
-    except (SettingsError, TypeError, ValueError, NameError):
+    except SettingsError, TypeError, ValueError, NameError:
         # The worker reports this when it starts. A process that only enqueues need not fail.
         return None
 

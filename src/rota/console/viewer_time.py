@@ -55,5 +55,5 @@ def label(at: datetime) -> str:
 def _named(name: str) -> tzinfo:
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         return UTC

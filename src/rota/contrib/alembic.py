@@ -61,7 +61,7 @@ def _leave_transaction(stack: contextlib.ExitStack) -> bool:
     """Switches to autocommit, unless the transaction was begun outside Alembic, which then refuses to commit it."""
     try:
         stack.enter_context(op.get_context().autocommit_block())
-    except (AssertionError, AttributeError):  # the latter under python -O
+    except AssertionError, AttributeError:  # the latter under python -O
         _log.warning("Rota migrates inside your transaction, which blocks the job tables until it commits.")
         return False
     return True

@@ -11,6 +11,6 @@ def current_actor() -> str:
 
     try:
         user = psutil.Process().username()
-    except (psutil.Error, OSError):  # /proc is not mounted.
+    except psutil.Error, OSError:  # /proc is not mounted.
         user = native.programs.user_id()
     return f"{user}@{socket.gethostname()}"

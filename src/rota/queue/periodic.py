@@ -171,7 +171,7 @@ def check(schedule: Schedule, *, name: str) -> None:
         return
     try:
         _zone(schedule.tz)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise SettingsError(
             f"The schedule {name!r} has tz={schedule.tz!r}, which is not a known time zone: use one such as "
             "'Europe/Berlin'."

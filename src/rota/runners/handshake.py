@@ -147,7 +147,7 @@ def verify_device(auth: DeviceAuth, *, public_key: bytes, host: str, next_key: s
     text = signed_text(device_id=auth.device_id, ts=auth.ts, nonce=auth.nonce, host=host, next_key=next_key)
     try:
         Ed25519PublicKey.from_public_bytes(public_key).verify(_decoded(auth.sig) or b"", text)
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 
@@ -211,5 +211,5 @@ def _decoded(text: str) -> bytes | None:
     bare = text.rstrip("=")
     try:
         return base64.urlsafe_b64decode(bare + "=" * (-len(bare) % 4))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None

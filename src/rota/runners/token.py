@@ -76,7 +76,7 @@ class TokenKeys:
             try:
                 # Expiry is checked in `_claims`, because the library would read the system clock.
                 content = jwt.decode(token, key, algorithms=[_ALGORITHM], options=_OPTIONS)
-            except (jwt.InvalidTokenError, ValueError, TypeError, RecursionError):
+            except jwt.InvalidTokenError, ValueError, TypeError, RecursionError:
                 continue
             return _claims(content, wall)
         return None

@@ -310,7 +310,7 @@ def from_client(frame: str | bytes) -> ClientMessage | None:
     """
     try:
         return _any_from_client.decode(frame)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return _decode(frame, _FROM_CLIENT)  # The slow path distinguishes an unknown type from an invalid frame.
 
 
@@ -322,7 +322,7 @@ def from_server(frame: str | bytes) -> ServerMessage | None:
     """
     try:
         return _any_from_server.decode(frame)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return _decode(frame, _FROM_SERVER)
 
 
@@ -361,6 +361,6 @@ def _decode(frame: str | bytes, decoders: Mapping[str, msgspec.json.Decoder[M]])
 def _job_id(frame: str | bytes) -> str | None:
     try:
         job_id = _with_job_id.decode(frame).job_id
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return None
     return None if job_id is None else job_id[:100]

@@ -75,7 +75,7 @@ def with_notes(name: str, got: Any, text: str, notes: str) -> Any:
             for cls in [cls for cls in descendants(type(part)) if _name(cls) == note][-1:]:
                 try:
                     return class_decoder(cls)(encode(stored))
-                except (PayloadError, TypeError, NameError):
+                except PayloadError, TypeError, NameError:
                     return part
         return part
 

@@ -240,5 +240,5 @@ def try_position(cursor: object) -> tuple[datetime, UUID]:
     microseconds, _, delivery_id = str(cursor).partition("_")
     try:
         return _EPOCH + int(microseconds) * _MICROSECOND, UUID(delivery_id.strip())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise _invalid("cursor", cursor, "use the `next` of the previous page") from None

@@ -68,6 +68,6 @@ def retry_after_s(header: str, *, now: float) -> float:
         else:
             at = parsedate_to_datetime(header)
             wait_s = at.replace(tzinfo=at.tzinfo or UTC).timestamp() - now
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
     return min(max(0.0, wait_s), RETRY_AFTER_S_MAX)

@@ -157,7 +157,7 @@ class Tasks:
         run = Run(rota.current(), stage.world, stage.time_of, stage.minute, self._child, version, pages)
         try:
             return [await part.run(run) for part in stage.program.parts]
-        except (rota.StepFailed, rota.JobFailed):
+        except rota.StepFailed, rota.JobFailed:
             match stage.program.on_failure:
                 case OnFailure.UNDO_STEPS:
                     for booking in reversed(run.bookings):

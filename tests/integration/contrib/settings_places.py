@@ -48,7 +48,7 @@ def sample(name):
             with override_settings(ROTA={name: written, **needs(name)}):
                 if getattr(load(), name) != getattr(Settings(), name):
                     return written
-        except (ValueError, SettingsError):
+        except ValueError, SettingsError:
             continue
     raise AssertionError(f"Add a candidate for {name}.")
 

@@ -181,7 +181,7 @@ async def test_short_jobs_receive_every_accepted_message_once_and_in_order(bench
                     await conn.execute(POST, str(values[0]))
                     await asyncio.sleep(values[0] % 5 * 0.004)
                 values = values[1:]
-            except (asyncpg.SerializationError, asyncpg.InvalidParameterValueError):
+            except asyncpg.SerializationError, asyncpg.InvalidParameterValueError:
                 continue
 
     sent = [range(start, start + 40) for start in (1000, 2000, 3000)]

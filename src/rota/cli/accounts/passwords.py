@@ -19,7 +19,7 @@ def read_password(name: str) -> str:
         password = getpass.getpass(f"Password for {name}: ")
         check_new_password(password, name=name)
         again = getpass.getpass("Again: ")
-    except (EOFError, UnicodeError):
+    except EOFError, UnicodeError:
         raise SettingsError("No valid password was entered. Nothing was changed.") from None
     if normal_password(again) != normal_password(password):
         raise SettingsError("The two passwords differ. Nothing was changed.")

@@ -63,6 +63,6 @@ def fields_of(kind: str, arguments: Mapping[str, Any]) -> JobFields:
     if arguments["metadata"] is not None:
         try:
             fields["metadata"] = msgspec.json.decode(arguments["metadata"], type=dict)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise SettingsError("Invalid --metadata: use a JSON object, such as '{\"request\": 7}'.") from None
     return JobFields(kind, **fields)

@@ -43,7 +43,7 @@ def _is_one_document(first_line: str, text: str) -> bool:
         return True
     try:
         msgspec.json.decode(text, type=msgspec.Raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 
@@ -71,7 +71,7 @@ def checked(text: str) -> str:
             json.loads(text)
         except json.JSONDecodeError as error:
             raise InvalidJson(_explain(error), lines_before=error.lineno - 1) from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
         raise
 

@@ -32,7 +32,7 @@ async def count_by_service(settings: Settings) -> Unclaimed | None:
     try:
         async with _database(settings) as database:
             return None if database is None else await read_unclaimed(database)
-    except (RotaError, OSError):
+    except RotaError, OSError:
         return None
 
 
@@ -68,7 +68,7 @@ async def _count_higher_priority(settings: Settings, call: Call) -> int:
             store = Store(database)
             kinds = kinds_using_service(call.service, [row.facts for row in await store.servers() if row.live])
             return await store.unclaimed_above(call.priority, kinds=kinds)
-    except (RotaError, OSError, TimeoutError):
+    except RotaError, OSError, TimeoutError:
         # A position based on the exec servers' queues alone is better than none.
         return 0
 

@@ -104,7 +104,7 @@ class Visit:
                     body += chunk
                     if len(body) > BODY_BYTES_MAX:
                         raise too_large
-        except (TimeoutError, ClientDisconnect):
+        except TimeoutError, ClientDisconnect:
             raise Problem(408, "The body did not arrive completely.", field="body") from None
         return bytes(body)
 

@@ -21,6 +21,6 @@ def log_row(line: JobLogLine) -> LogRow:
     try:
         members = msgspec.json.decode(line.fields, type=dict[str, msgspec.Raw])
         traceback = msgspec.json.decode(members.pop("traceback", b"null"), type=str | None)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return LogRow(line, bytes(line.fields).decode(), None)
     return LogRow(line, "  ".join(f"{name}={bytes(value).decode()}" for name, value in members.items()), traceback)

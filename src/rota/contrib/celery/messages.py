@@ -241,7 +241,7 @@ def _without_workflow(body: bytes) -> bytes:
         return body
     try:
         return b"[%b]" % b",".join(_split_list(body)[:2])
-    except (DecodeError, RecursionError):
+    except DecodeError, RecursionError:
         return body
 
 

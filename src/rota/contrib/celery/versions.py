@@ -39,5 +39,5 @@ def check(names: Mapping[str, str] = OF_ALL) -> None:
         for name in attributes.split():
             try:
                 getattr(resolve_name(owner), name)
-            except (ImportError, AttributeError):
+            except ImportError, AttributeError:
                 raise SettingsError(f"With Celery {celery.__version__}, {owner} lacks {name}. {SUPPORTED}") from None

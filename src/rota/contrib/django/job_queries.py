@@ -102,7 +102,7 @@ def _naming_results(method: Callable[..., Any]) -> Callable[..., Any]:
 def _default_name(expression: Any) -> str:
     try:
         return str(expression.default_alias)
-    except (AttributeError, TypeError):  # Django reports that it needs a name.
+    except AttributeError, TypeError:  # Django reports that it needs a name.
         return ""
 
 

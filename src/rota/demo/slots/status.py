@@ -113,7 +113,7 @@ async def _fetch_overview(session: aiohttp.ClientSession, port: int) -> Overview
             f"http://127.0.0.1:{port}/overview", timeout=aiohttp.ClientTimeout(REQUEST_TIMEOUT_S)
         ) as response:
             return _decoder.decode(await response.read())
-    except (OSError, aiohttp.ClientError, TimeoutError, msgspec.DecodeError):
+    except OSError, aiohttp.ClientError, TimeoutError, msgspec.DecodeError:
         return None
 
 

@@ -72,7 +72,7 @@ def resolve(text: str, *, pooled: bool = False) -> dict[str, str]:
     if "user" not in parameters:
         try:
             parameters["user"] = getpass.getuser()
-        except (KeyError, OSError):
+        except KeyError, OSError:
             raise DsnError("it names no user, and the user of this process has no name; set PGUSER") from None
     parameters.setdefault("dbname", parameters["user"])
     for key, advice in dsn.unsupported(parameters).items():

@@ -144,7 +144,7 @@ class FolderStore:
         with _as_object_error():
             try:
                 return await open_in_thread(self._path(key), "rb")
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 raise ObjectNotFound(f"There is no object {key!r}.") from None
 
     async def write(
@@ -262,7 +262,7 @@ def _remove_abandoned(folder: Path, now: float) -> None:
 def _head(path: Path) -> Head | None:
     try:
         return _head_of(path.stat(), _content_type_of(path))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
 
 

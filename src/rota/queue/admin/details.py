@@ -32,7 +32,7 @@ class StoredJson:
             return self.text
         try:
             text = msgspec.json.format(self.text, indent=2)
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             return self.text
         return text if len(text) <= 4 * TEXT_CHARS_MAX else self.text
 
@@ -93,7 +93,7 @@ def progress_of(job: JobRow) -> tuple[float | None, str | None]:
     """Returns the fraction and the text that a job last reported."""
     try:
         stored = msgspec.json.decode(job.progress or "{}", type=dict[str, object])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None, None
     fraction, text = stored.get("fraction"), stored.get("text")
     return (

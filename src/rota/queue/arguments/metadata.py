@@ -32,7 +32,7 @@ def metadata_of(trace: str | None) -> dict[str, Any]:
     text = (trace or "").partition("\n")[2]
     try:
         return _read(text) if text else {}
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return {}
 
 

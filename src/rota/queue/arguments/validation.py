@@ -50,5 +50,5 @@ def as_uuid(value: Any) -> UUID | None:
         return value
     try:
         return UUID(value)
-    except (TypeError, ValueError, AttributeError):
+    except TypeError, ValueError, AttributeError:
         return None

@@ -23,7 +23,7 @@ def schedule_in_words(stored: str) -> str:
         if isinstance(schedule, Every):
             return f"Every {_interval_in_words(schedule.interval_s)}"
         return f"{CronSim(schedule.line, _ANY_TIME).explain()} ({schedule.tz})"
-    except (ValueError, CronSimError):
+    except ValueError, CronSimError:
         return stored
 
 

@@ -68,7 +68,7 @@ class PayloadMatch:
             value, is_quoted = _parse_value(rest)
             for part in (*path, value):
                 check_text("it", part)
-        except (ValueError, PayloadError):
+        except ValueError, PayloadError:
             raise SettingsError(f"Invalid {what} filter {text!r}: write FIELD=VALUE, such as order.id=42.") from None
         return cls(path, value, string=is_quoted)
 

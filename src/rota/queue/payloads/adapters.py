@@ -45,7 +45,7 @@ class Adapter:
             return False
         try:
             self.check()
-        except (TypeError, ImportError):
+        except TypeError, ImportError:
             return False
         return True
 

@@ -153,7 +153,7 @@ def of_fields(cls: Any) -> Mapping[str, Any]:
         return {name: field.annotation for name, field in cls.model_fields.items()}
     try:
         return typing.get_type_hints(cls)
-    except (NameError, TypeError):
+    except NameError, TypeError:
         return {}
 
 

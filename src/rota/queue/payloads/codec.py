@@ -306,7 +306,7 @@ def needs_adapter(payload_type: Any) -> bool:
     """Returns whether msgspec does not support a type at all."""
     try:
         _usual_decoder(payload_type, None)
-    except (TypeError, NameError):
+    except TypeError, NameError:
         return True
     return False
 
@@ -369,7 +369,7 @@ def decode_as(annotation: Any, stored: Any) -> Any:
 def _part_decoder(annotation: Any) -> Callable[[str], Any]:
     try:
         return decoder(annotation, catches_all=True, adapter=Adapter(annotation, takes="all"))
-    except (TypeError, NameError):
+    except TypeError, NameError:
         return lambda _: INVALID
 
 
@@ -438,7 +438,7 @@ def readable(text: str, *, exact: bool = False) -> Any:
     parse_float = _with_digits if exact else None
     try:
         value = json.loads(text, parse_float=parse_float)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     if _is_deeper(value, DEPTH_MAX + 1):
         return text

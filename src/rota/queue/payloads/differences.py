@@ -142,7 +142,7 @@ def _validates_itself(cls: type) -> bool:
 def _is_readable(record: Any) -> bool:
     try:
         decode = class_decoder(record.__class__)
-    except (TypeError, NameError):
+    except TypeError, NameError:
         return True  # Its reader declares another type.
     text = encode(record, as_input=True)
     try:
@@ -260,7 +260,7 @@ def _keys_collide(mapping: Mapping[Any, Any]) -> bool:
 def _json_of(value: Any) -> Any:
     try:
         return msgspec.json.decode(encode(value))
-    except (PayloadError, msgspec.DecodeError):
+    except PayloadError, msgspec.DecodeError:
         return _NO_JSON
 
 
@@ -434,7 +434,7 @@ def _compare_collections(pair: _Pair) -> _Steps:
 def _same_items(sent: Any, got: Any) -> bool:
     try:
         return set(sent) == got or {encode(item) for item in sent} == {encode(item) for item in got}
-    except (TypeError, PayloadError):
+    except TypeError, PayloadError:
         return False
 
 

@@ -46,7 +46,7 @@ def note_on(value: Any, text: str, use: Use, *, again: Any = INVALID, valid_as: 
     """
     try:
         stored = msgspec.json.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return NO_NOTE
     writer = _Writer(use)
     # If the annotation runs code, text that it accepts today may fail its validation later.

@@ -159,7 +159,7 @@ def runs_code(annotation: Any) -> bool:
         return any(map(runs_code, annotation.annotations()))
     try:
         return any(map(_runs_own_code, parts_of(annotation)))
-    except (NameError, TypeError):
+    except NameError, TypeError:
         return True
 
 

@@ -257,7 +257,7 @@ class PayloadType:
             if self._trusts_eq and got == value:
                 decoded[text] = value
                 return None
-        except (TypeError, ValueError, ArithmeticError, AttributeError, RecursionError):
+        except TypeError, ValueError, ArithmeticError, AttributeError, RecursionError:
             pass
         decoded[text] = got
         if self.annotation is Any:
@@ -368,7 +368,7 @@ def _may_repeat_keys(text: str) -> bool:
     """Returns whether decoding drops a string from JSON text. This is ten times faster than searching the value."""
     try:
         rewritten = msgspec.json.encode(msgspec.json.decode(text))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return True
     return rewritten.count(b'"') != text.count('"')
 

@@ -19,7 +19,7 @@ def content_of(path: str, reply: ops.ReadResult | ops.ReadFileResult, *, bytes_m
         content = (
             base64.b64decode(reply.content, validate=True) if reply.encoding == "base64" else reply.content.encode()
         )
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         content = None
     truncated = isinstance(reply, ops.ReadFileResult) and reply.truncated
     if content is None or truncated or len(content) != reply.bytes or len(content) > bytes_max:

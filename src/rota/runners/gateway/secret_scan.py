@@ -300,7 +300,7 @@ def _decoded(content: str) -> str:
     try:
         # Credentials are ASCII, and pure ASCII is lower-cased ten times faster.
         return base64.b64decode(content).decode("ascii", "ignore")
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return ""
 
 

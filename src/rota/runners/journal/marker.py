@@ -38,7 +38,7 @@ def read_marker(data: bytes) -> Marker | None:
     """Parses a marker. Returns `None` if it is malformed."""
     try:
         return msgspec.json.decode(data, type=Marker)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

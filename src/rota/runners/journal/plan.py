@@ -102,5 +102,5 @@ def text_of(path: bytes) -> str | None:
     try:
         text = path.decode()
         return text if unicodedata.is_normalized("NFC", text) and workspace_path(text) == text else None
-    except (UnicodeDecodeError, OpFailure):
+    except UnicodeDecodeError, OpFailure:
         return None

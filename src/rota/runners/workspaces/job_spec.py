@@ -71,7 +71,7 @@ def offered_templates(listing: bytes) -> tuple[str, ...]:
 def _version_in(package_json: bytes) -> str | None:
     try:
         return msgspec.json.decode(package_json, type=_Package).version
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None
 
 

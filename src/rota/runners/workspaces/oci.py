@@ -70,7 +70,7 @@ def engine_of(name: EngineName, info: str, host: Host) -> Engine:
     try:
         facts = json.loads(info)
         return _podman(facts, host) if name == "podman" else _docker(facts, host)
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         raise Unusable(f"The output of `{name} info` is not understood.") from None
 
 

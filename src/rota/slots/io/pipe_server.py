@@ -315,7 +315,7 @@ class Pipes:
             else:
                 await self._respond(request, connection)
             await connection.finish(LINGER_S)
-        except (OSError, PipeClosed, BadMessage, _SourceFailed):
+        except OSError, PipeClosed, BadMessage, _SourceFailed:
             # Reset the connection, so that the peer cannot mistake the partial stream for a complete one.
             pass
         finally:

@@ -61,7 +61,7 @@ def _blocks(code: CodeType) -> list[tuple[range, ast.Try | ast.TryStar | ast.Wit
     try:
         lines, first = inspect.getsourcelines(code)
         tree = ast.parse(("if 1:\n" if lines[0][0] in " \t" else "\n") + "".join(lines))
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return []
     ast.increment_lineno(tree, max(first, 1) - 2)
     blocks = [node for node in ast.walk(tree) if isinstance(node, ast.Try | ast.TryStar | ast.With)]

@@ -90,7 +90,7 @@ class MachineWatch:
             began = time.thread_time()
             try:
                 only_waits = self._only_waits()
-            except (AttributeError, KeyError, RuntimeError):
+            except AttributeError, KeyError, RuntimeError:
                 # A task of another thread has moved on while it was inspected.
                 only_waits = False
             self._set_paused(only_waits)

@@ -90,7 +90,7 @@ class TryLog:
                 if targets := await self._sql.fetch("record_tries.sql", *zip(*rows, strict=True)):
                     await self._update_standings(sorted(target for (target,) in targets), entries)
                 return
-            except (DatabaseAway, OSError):
+            except DatabaseAway, OSError:
                 # The worker's loops log the outage.
                 await asyncio.sleep(backoff.next_s())
 

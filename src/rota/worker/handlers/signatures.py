@@ -19,7 +19,7 @@ def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
     """Returns a warning if a handler's parameters will not receive what they seem to expect, or else None."""
     try:
         parameters = list(signature_of(function).parameters.values())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     if sum(p.default is p.empty for p in positional) > 2:

@@ -29,5 +29,5 @@ def resident_bytes(process: psutil.Process | int) -> int:
     """Returns the resident memory of a process, or 0 if it cannot be measured."""
     try:
         return int((psutil.Process(process) if isinstance(process, int) else process).memory_info().rss)
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return 0

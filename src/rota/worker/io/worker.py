@@ -795,7 +795,7 @@ class Worker:
             return 0
         try:
             return sum((await self._store.unclaimed(JobId(UUID(call.name)), kinds=kinds)).values())
-        except (RotaError, OSError):
+        except RotaError, OSError:
             # The position in the exec server's queue alone is better than no position.
             return 0
 

@@ -43,7 +43,7 @@ class Shop:
                 await self.step("charge")
                 await work(ctx)
                 await self.step("ship")
-            except* (rota.JobCancelled, rota.StepFailed):
+            except* rota.JobCancelled, rota.StepFailed:
                 await ctx.sleep("settle", 60)
                 await self.step("refund")
                 raise

@@ -40,7 +40,7 @@ class Hasher:
             return False
         try:
             return await asyncio.wrap_future(self._threads.submit(_ARGON2.verify, stored, _encoded(password)))
-        except (argon2.exceptions.VerificationError, argon2.exceptions.InvalidHashError):
+        except argon2.exceptions.VerificationError, argon2.exceptions.InvalidHashError:
             return False
 
     @contextlib.asynccontextmanager

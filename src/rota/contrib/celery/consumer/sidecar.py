@@ -185,7 +185,7 @@ class Sidecar:
                     grace_s=OUTAGE_S, takes=list(handle.slots.kinds), outage_grace_s=GRACE_S_MAX
                 )
                 break
-            except (RotaError, OSError):
+            except RotaError, OSError:
                 await asyncio.sleep(1)
         worker.stop()
 

@@ -130,7 +130,7 @@ class Bindings:
         is_temporary = binding.queue in self.auto_deleted
         try:
             self._store([binding], TEMPORARY_S if is_temporary else None)
-        except (DatabaseAway, SchemaError):
+        except DatabaseAway, SchemaError:
             raise
         except DatabaseError as error:  # The grants of an earlier release still allow everything that it could do.
             log.warning("other programs cannot reach a queue by its exchange", queue=binding.queue, error=str(error))

@@ -31,7 +31,7 @@ class Destination:
             raise CannotMove("Its queue has a fanout exchange, for which Redis stores no messages.")
         try:
             self._publish(queue, entry)
-        except (DatabaseAway, SchemaError, SettingsError):
+        except DatabaseAway, SchemaError, SettingsError:
             raise
         except Exception as error:
             self._check_available()

@@ -126,7 +126,7 @@ def _connection(celery: Any, url: str) -> Any:
         _ = connection.transport
     except (ImportError, KeyError) as error:
         raise SettingsError(f"kombu cannot use a {scheme}:// URL: {error}") from None
-    except (TypeError, ValueError):  # The message could quote the password.
+    except TypeError, ValueError:  # The message could quote the password.
         raise SettingsError(f"Invalid {scheme}:// URL. Percent-encode characters such as / in its password.") from None
     return connection
 

@@ -105,7 +105,7 @@ class Revocations:
         try:
             for start in range(0, len(ids), COMMAND_IDS):
                 self._mailbox(self._target).abcast("revoke", {"task_id": ids[start : start + COMMAND_IDS]})
-        except (DatabaseAway, SchemaError):
+        except DatabaseAway, SchemaError:
             raise
         except Exception as error:  # On Rota, the command also writes to the result backend.
             self._warn(REFUSED.format(type(error).__name__))

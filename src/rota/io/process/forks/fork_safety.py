@@ -93,7 +93,7 @@ def _native_threads() -> set[str]:
 def _thread_name(thread: int) -> str | None:
     try:
         return Path(f"/proc/self/task/{thread}/comm").read_text(encoding="utf-8", errors="replace").strip()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
 
 

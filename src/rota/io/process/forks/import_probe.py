@@ -51,7 +51,7 @@ def start(first: str, *, trusted: Sequence[str]) -> Callable[[], str | None]:
         with process:
             try:
                 return str(json.loads(process.communicate(timeout=WAIT_S)[0])) or None
-            except (subprocess.TimeoutExpired, ValueError):
+            except subprocess.TimeoutExpired, ValueError:
                 process.kill()
                 return UNOBSERVED
 

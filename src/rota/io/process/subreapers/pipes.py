@@ -40,7 +40,7 @@ class Drain:
         """Reads once and returns whether there was data."""
         try:
             data = os.read(self._descriptor, READ_BYTES)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return False
         except OSError:
             data = b""

@@ -200,7 +200,7 @@ class _CommandLoop:
                 if isinstance(message, RunCommand):
                     self._send(self._run(message))
                     self._prepare_next()
-        except (_OwnerGone, OSError):
+        except _OwnerGone, OSError:
             self._kill_all()
             kill_and_reap_descendants()
 
@@ -350,7 +350,7 @@ def _data_limit(data_bytes_max: int) -> Iterator[Callable[[int], None]]:
     lowest = min(limit for limit in (data_bytes_max, soft, hard) if limit != resource.RLIM_INFINITY)
     try:
         resource.setrlimit(resource.RLIMIT_DATA, (lowest, hard))
-    except (OSError, ValueError):  # macOS refuses it. The owner still samples the command's memory.
+    except OSError, ValueError:  # macOS refuses it. The owner still samples the command's memory.
         yield lambda _pid: None
         return
     try:

@@ -22,5 +22,5 @@ def log_missing_features() -> None:
         log.warning("this system lacks a feature", feature="prctl", effect=_WITHOUT_PRCTL)
     try:
         psutil.Process()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         log.warning("this system lacks a feature", feature="/proc", effect=_WITHOUT_PROCESS_TABLE)

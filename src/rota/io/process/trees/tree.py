@@ -34,7 +34,7 @@ def child_processes(pid: int | None = None) -> list[psutil.Process]:
     """Returns the children of a process, by default this one. There are none if the process table is hidden."""
     try:
         return psutil.Process(pid).children()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return []
 
 
@@ -61,7 +61,7 @@ def kill_tree(pid: int) -> None:
     """Kills a process, all its descendants and its process group."""
     try:
         os.kill(pid, 0)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         return
     # Stop every process first, so that none can fork between the scan and the kill.
     stopped: dict[int, None] = {}  # An ordered set: parents come before their children.

@@ -145,7 +145,7 @@ def _read(path: Path, kind: type[Stored]) -> Stored | None:
     try:
         stored = msgspec.json.decode(decode(content), type=kind)
         _parse_key(stored.private_key)
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         raise SettingsError(
             f"{path} is not a valid pairing file. Pair this device again with `rota runner pair CODE`."
         ) from None

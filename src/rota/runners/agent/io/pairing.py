@@ -109,7 +109,7 @@ async def pair(
         raise RunnerError(f"The gateway {gateway.shown} did not pair this device: {_rejection_reason(status, body)}")
     try:
         paired = msgspec.json.decode(body, type=Paired)
-    except (msgspec.DecodeError, UnicodeError):
+    except msgspec.DecodeError, UnicodeError:
         raise RunnerError(
             f"{gateway.shown} did not return a valid pairing response. Check the gateway's address."
         ) from None
@@ -195,7 +195,7 @@ async def _post(
 def _rejection_reason(status: int, body: bytes) -> str:
     try:
         parsed = msgspec.json.decode(body, type=_ErrorBody)
-    except (msgspec.DecodeError, UnicodeError):
+    except msgspec.DecodeError, UnicodeError:
         parsed = _ErrorBody()
     text = parsed.message or (parsed.error if isinstance(parsed.error, str) else parsed.error.message)
     if text:

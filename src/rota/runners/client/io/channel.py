@@ -189,7 +189,7 @@ class SessionChannel:
         """Returns the error for a lost session, refined with the outcome of its job if that can be read."""
         try:
             job = await self.with_keepalive(self.client.job(self.job_id, wait_s=OUTCOME_WAIT_S))
-        except (SessionError, JobNotFound):
+        except SessionError, JobNotFound:
             return lost
         return explained(lost, job, self.request)
 

@@ -87,7 +87,7 @@ class Selector:
         try:
             async with timeouts.timeout(HINT_TIMEOUT_S):
                 listing = await self._client.runners(org=request.tenant if request.target == DESKTOP else None)
-        except (SessionError, TimeoutError, ValueError):
+        except SessionError, TimeoutError, ValueError:
             return None
         return why_no_runner(listing, request, image=self._image)
 
@@ -96,6 +96,6 @@ class Selector:
             with keepalive(request.moved):
                 async with timeouts.timeout(HINT_TIMEOUT_S):
                     listing = await self._client.runners(org=request.tenant, caps=request.job_type)
-        except (GatewayAway, GatewayRefused, TimeoutError, ValueError):
+        except GatewayAway, GatewayRefused, TimeoutError, ValueError:
             return True  # unknown, so the own runners get their full time
         return targets.has_own_runner(listing, request, image=self._image)

@@ -79,7 +79,7 @@ class JobCreation(GatewayTables):
                 priced = await self._less_charged(job, conn)
                 if limit is not None and priced.price:
                     await self._check_credits(priced, limit, conn)
-            except (ExecutionHeld, NotEnoughCredits):
+            except ExecutionHeld, NotEnoughCredits:
                 # Last, so that the job of an earlier request with the same key is never taken for an obstacle.
                 if (await self._fetch("is_new_job.sql", job.idempotency_key, job.org_id, conn=conn))[0]["is_new"]:
                     raise

@@ -95,7 +95,7 @@ def raw_key(text: str) -> bytes:
     """Decodes a base64url public key. Raises `Refused` if it is invalid."""
     try:
         raw = base64.b64decode(text.replace("-", "+").replace("_", "/") + "=" * (-len(text) % 4), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raw = b""
     if len(raw) != KEY_BYTES:
         raise Refused(400, "invalid_key", "publicKey must be the 32 bytes of an Ed25519 key in base64url.")

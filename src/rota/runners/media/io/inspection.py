@@ -253,7 +253,7 @@ async def _run(
 def _parse(output: bytes) -> Mapping[str, Any]:
     try:
         parsed = json.loads(output)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return parsed if isinstance(parsed, dict) else {}
 

@@ -98,7 +98,7 @@ def _limit_memory(limit_bytes: int) -> bool:
     """Limits the address space, and returns whether the system allows that. macOS refuses any realistic value."""
     try:
         _set_limit("RLIMIT_AS", limit_bytes)
-    except (AttributeError, OSError, ValueError):
+    except AttributeError, OSError, ValueError:
         return False
     return True
 
@@ -107,7 +107,7 @@ def _forbid_new_privileges() -> bool:
     """Sets no_new_privs, and returns whether the system has it."""
     try:
         _call(_libc.prctl, _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return False
     return True
 

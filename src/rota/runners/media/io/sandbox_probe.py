@@ -88,7 +88,7 @@ def _lacks() -> tuple[str, ...]:
             check=True,
         ).stdout
         return tuple(json.loads(output))
-    except (OSError, ValueError, subprocess.SubprocessError):
+    except OSError, ValueError, subprocess.SubprocessError:
         return ()  # A launcher that fails runs no command either.
 
 

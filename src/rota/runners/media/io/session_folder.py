@@ -26,7 +26,7 @@ class SessionFolder:
         real = self._folder / path
         try:
             status = dir_fd.status(real, None)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         if stat.S_ISLNK(status.st_mode):
             return Entry(kind="link", target=dir_fd.link_target(real))

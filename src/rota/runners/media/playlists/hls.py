@@ -32,7 +32,7 @@ def read(text: str) -> Playlist:
     for line in lines:
         try:
             (reader.tag if line.startswith("#") else reader.uri)(line)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             raise InvalidPlaylist(f"has the invalid line {line[:60]!r}") from None
         if reader.count > SEGMENTS_MAX:
             raise InvalidPlaylist(f"has more than {SEGMENTS_MAX:,} segments")

@@ -90,7 +90,7 @@ def is_runtime_image(config: bytes) -> bool:
     """Whether Rota built the image with this configuration."""
     try:
         return bool(json.loads(config)["config"]["Labels"][TITLE_LABEL] == TITLE)
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return False
 
 

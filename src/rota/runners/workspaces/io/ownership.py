@@ -24,7 +24,7 @@ def is_abandoned(name: str) -> bool:
         return False
     try:
         started = _start_time(creator.pid)
-    except (OSError, psutil.Error):
+    except OSError, psutil.Error:
         return False  # The process exists, but is hidden from this user.
     return has_died(creator, own_identity(), pid_started=started)
 

@@ -133,7 +133,7 @@ class Supervisor:
                 self._handle(kind, await stdout.readexactly(size))
         except ValueError:
             self._fail("its supervisor sent an invalid frame")
-        except (asyncio.IncompleteReadError, OSError):
+        except asyncio.IncompleteReadError, OSError:
             await timeouts.wait_any([self._stderr_reader], ANSWER_TIMEOUT_S)
             self._fail(" ".join(self._stderr_tail.decode(errors="replace").split()).rstrip(".") or "it was killed")
         # The runtime's process cannot exit while it waits to write.

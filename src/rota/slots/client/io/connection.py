@@ -197,7 +197,7 @@ async def _ping(socket: ClientConnection) -> bool:
     except TimeoutError:
         socket.transport.abort()
         return True
-    except (OSError, WebSocketException):
+    except OSError, WebSocketException:
         return False
 
 

@@ -112,7 +112,7 @@ def _acquire(path: Path) -> int:
             files.lock(descriptor, wait=False)
             if os.path.samestat(os.fstat(descriptor), path.lstat()):
                 return descriptor
-        except (BlockingIOError, FileNotFoundError):
+        except BlockingIOError, FileNotFoundError:
             pass
         except OSError:
             return descriptor  # The file system has no locks.

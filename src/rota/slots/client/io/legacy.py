@@ -169,7 +169,7 @@ class LegacyConnection:
                 if response.status != HTTPStatus.OK:
                     return response.status, None
                 return response.status, str((await response.json())["token"])
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, KeyError):
+        except aiohttp.ClientError, OSError, TimeoutError, ValueError, KeyError:
             return 0, None
 
     async def _run(self, job: Job, token: str) -> None:

@@ -84,7 +84,7 @@ def file_id(source: Any) -> FileId | None:
     """Identifies the file behind a path or an open file. Returns None for any other input."""
     try:
         status = source.stat() if isinstance(source, Path) else os.fstat(source.fileno())
-    except (AttributeError, OSError, TypeError, ValueError):
+    except AttributeError, OSError, TypeError, ValueError:
         return None
     return status.st_dev, status.st_ino
 

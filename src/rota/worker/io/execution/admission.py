@@ -153,5 +153,5 @@ def _can_move(handler: Handler) -> bool:
             module != "__main__"
             and find_handler(sys.modules[module], function.__qualname__, kind=kind.name) is function
         )
-    except (AttributeError, KeyError, RotaError):
+    except AttributeError, KeyError, RotaError:
         return False

@@ -155,7 +155,7 @@ def _nodes(code: CodeType) -> list[ast.AST]:
     try:
         source = inspect.getsource(code)
         return list(ast.walk(ast.parse(f"if 1:\n{source}" if source[0].isspace() else source)))
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return []
 
 

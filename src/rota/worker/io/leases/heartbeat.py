@@ -337,7 +337,7 @@ class HeartbeatThread:
                 poll = await store.poll([], holder=self._holder, none_expired_s=0.0)
                 for job_id in poll.cancels:
                     self._cancelled(job_id)
-        except (RotaError, OSError):
+        except RotaError, OSError:
             # The event loop logs the outage if it can, and the deadlines are enforced either way.
             pass
         except Exception:

@@ -84,7 +84,7 @@ class Family:
             if watchdog_process.__file__ in process.cmdline():
                 return False
             session = os.getsid(pid)
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             return False
         certain = session == self.worker or _mark_of(process) == str(self.worker)
         if certain and self.kills:
@@ -113,5 +113,5 @@ def _started_s(process: psutil.Process) -> float:
 def _mark_of(process: psutil.Process) -> str | None:
     try:
         return process.environ().get(MARK)
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return None

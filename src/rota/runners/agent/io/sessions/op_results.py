@@ -58,6 +58,6 @@ class OpResults:
             if data is None:
                 return None
             stored = msgspec.msgpack.decode(data, type=_StoredResult)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return None
         return Answer(stored.result, stored.error)

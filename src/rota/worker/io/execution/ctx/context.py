@@ -380,7 +380,7 @@ class Context(StepCalls):
                     progress["fraction"] = min(1.0, max(0.0, fraction))
                 if text is not None:
                     progress["text"] = cut_text(text, bytes_max=2000)
-            except (AttributeError, TypeError, ValueError):
+            except AttributeError, TypeError, ValueError:
                 raise TypeError(PROGRESS_USAGE) from None
             if fraction is not None and not -FRACTION_ROUNDING <= fraction <= 1 + FRACTION_ROUNDING:
                 self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
