@@ -56,9 +56,7 @@ def test_a_long_step_shows_its_progress(monkeypatch, terminal):
     assert "25 s" in screen.getvalue() if terminal else screen.getvalue() == "    10 s\n    20 s\n"
 
 
-@pytest.mark.parametrize(
-    ("installed", "advice"), [((), "apt install bubblewrap"), (("bwrap",), "apt install nodejs npm")]
-)
+@pytest.mark.parametrize(("installed", "advice"), [((), "apt install bubblewrap"), (("bwrap",), "Install Node.js 26")])
 def test_a_machine_without_a_sandbox_or_node_is_told_what_to_install(tmp_path, installed, advice):
     for name in installed:
         (tmp_path / name).touch(0o755)

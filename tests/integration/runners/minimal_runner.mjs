@@ -1,5 +1,5 @@
 // A runner written only from the pages in docs/protocol/. It pairs, connects, takes one job and answers its ops.
-// Usage: node --experimental-websocket minimal_runner.mjs HTTP_URL CODE [IMAGE_DIGEST]
+// Usage: node minimal_runner.mjs HTTP_URL CODE [IMAGE_DIGEST]
 //
 // With a digest it claims to have Podman and that image, because a gateway assigns workspaces to no other runner. It has
 // no container, so it keeps a workspace's files in memory and never runs them: exec and render fail.

@@ -11,8 +11,7 @@ from pathlib import Path
 from tests.postgres_servers import unavailable
 
 SCRIPT = Path(__file__).with_name("minimal_runner.mjs")
-NODE_MIN = 20
-"""The first version with a WebSocket client, behind a flag that later versions also accept."""
+NODE_MIN = 26
 
 
 def node() -> str:
@@ -34,8 +33,6 @@ async def minimal_runner(
     """
     process = await asyncio.create_subprocess_exec(
         node(),
-        "--no-warnings",
-        "--experimental-websocket",
         SCRIPT,
         base,
         code,

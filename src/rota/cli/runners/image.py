@@ -39,7 +39,7 @@ def build_image(
         str | None,
         typer.Option(
             "--base",
-            help="Build with Podman or Docker on this image, such as node:22-bookworm-slim.",
+            help="Build with Podman or Docker on this image, such as node:26-bookworm-slim.",
             metavar="IMAGE",
         ),
     ] = None,

@@ -139,7 +139,7 @@ def _node_for_assembly() -> Node:
     if not sys.platform.startswith("linux"):
         raise RunnerError(
             "Only a Linux machine can assemble the image from its own programs. Build it with Podman or Docker: "
-            "`rota runner build-image --base node:22-bookworm-slim`."
+            "`rota runner build-image --base node:26-bookworm-slim`."
         )
     return find_node()
 

@@ -12,7 +12,8 @@ from rota.runners.workspaces.image import layout
 from rota.runners.workspaces.image.io.commands import QUICK_S, output_of
 
 NODE_MAJOR_MIN: Final = 18
-INSTALL_NODE: Final = f"Install Node.js {NODE_MAJOR_MIN} or later with npm, such as with `apt install nodejs npm`."
+"""Older than the tested version, so that an upgrade of Rota stops no runner that builds its image at start-up."""
+INSTALL_NODE: Final = "Install Node.js 26 with npm, such as from nodejs.org."
 SYSTEM_PATH: Final = "/usr/bin:/bin"
 # Distributions move parts of Node.js and of npm into these folders, and compile the paths into the program.
 _SHARED_NODE_FOLDERS: Final = (
