@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -50,16 +49,13 @@ async def run_program(venv: Path, program: Path, *args: str, name: str, timeout_
     return json.loads(out.splitlines()[-1])
 
 
-def install(
-    venv: Path, requirements_file: Path, name: str, *, python: Callable[[], str] = lambda: sys.executable
-) -> None:
+def install(venv: Path, requirements_file: Path, name: str) -> None:
     """Creates a virtual environment from a requirements file, or rebuilds it if the file has changed.
 
     Args:
         venv: The directory of the virtual environment.
         requirements_file: The pip requirements file.
         name: The names of the peers, for error messages.
-        python: Returns the interpreter for a new environment.
 
     Raises:
         NotInstalled: The installation failed.
@@ -69,7 +65,7 @@ def install(
     if stamp.exists() and stamp.read_text() == requirements:
         return
     try:
-        subprocess.run([python(), "-m", "venv", "--clear", venv], check=True)
+        subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
         pip = [venv / "bin" / "python", "-m", "pip", "install", "-q", "-r", requirements_file]
         subprocess.run(pip, check=True, stdout=sys.stderr)
     except (OSError, subprocess.CalledProcessError) as error:

@@ -136,7 +136,7 @@ def table(lines: Iterable[Line], samples: Sequence[Sample]) -> str:
     rows = [list(HEADINGS)]
     rows += [_row(line, median_by_key, samples) for line in lines if line.key in median_by_key]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    formatted = ["| " + " | ".join(map(str.ljust, row, widths)) + " |" for row in rows]
+    formatted = ["| " + " | ".join(map(str.ljust, row, widths, strict=False)) + " |" for row in rows]
     formatted.insert(1, "|" + "|".join("-" * (width + 2) for width in widths) + "|")
     return "\n".join(formatted)
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from bench import environments
 from bench.everyday.job import SLOTS
-from bench.queue.peers import cache, find_python
+from bench.queue.peers import cache
 
 PEER_ENVIRONMENT: Final = cache() / "everyday"
 
@@ -105,4 +105,4 @@ SYSTEMS: Final = {
 
 def install_peers() -> None:
     """Creates or updates the peers' environment, or raises `NotInstalled`."""
-    environments.install(PEER_ENVIRONMENT, Path(__file__).with_name("peers.txt"), "The peers", python=find_python)
+    environments.install(PEER_ENVIRONMENT, Path(__file__).with_name("peers.txt"), "The peers")

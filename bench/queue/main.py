@@ -352,7 +352,7 @@ def peer_table(samples: Sequence[Sample], peers: Sequence[str]) -> str:
         if any(value is not None for value in values):
             rows.append([name, *map(_cell, values)])
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return "\n".join("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows)
 
 
 def _cell(value: float | None) -> str:

@@ -1,8 +1,7 @@
 """Installs the peers (other queues to compare with) and builds the commands that start their processes.
 
 Peers are installed once, in separate environments in the user's cache directory, so that neither Rota's environment nor
-the system is changed. The Python peers need Python 3.12 or later. The Node peers are installed together with their own
-Node binary.
+the system is changed. The Node peers are installed together with their own Node binary.
 """
 
 import json
@@ -46,7 +45,7 @@ def install(adapters: list[str]) -> None:
     """Creates or updates the environments that the given adapters need.
 
     Raises:
-        NotInstalled: The installation failed, or npm or a suitable Python is missing.
+        NotInstalled: The installation failed, or npm is missing.
     """
     try:
         if any(adapter in PYTHON_PEERS for adapter in adapters):
@@ -62,20 +61,9 @@ def _install_python(folder: Path) -> None:
     stamp = folder / "peers.txt"
     if stamp.exists() and stamp.read_text() == requirements:
         return
-    subprocess.run([find_python(), "-m", "venv", "--clear", folder], check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--clear", folder], check=True)
     subprocess.run([folder / "bin" / "python", "-m", "pip", "install", "-q", "-r", HERE / "peers.txt"], check=True)
     stamp.write_text(requirements)
-
-
-def find_python() -> str:
-    """Finds Python 3.12 or later: the one in `BENCH_PYTHON` if that is set, otherwise the newest on the PATH."""
-    test = "import sys; sys.exit(sys.version_info < (3, 12))"
-    configured = os.environ.get("BENCH_PYTHON")
-    for name in [configured] if configured else ["python3.14", "python3.13", "python3.12", "python3"]:
-        executable = shutil.which(name)
-        if executable and subprocess.run([executable, "-c", test], check=False, capture_output=True).returncode == 0:
-            return executable
-    raise NotInstalled("Some peers need Python 3.12 or later. Set BENCH_PYTHON to such an interpreter.")
 
 
 def _install_node(folder: Path) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from bench import environments
-from bench.queue.peers import cache, find_python
+from bench.queue.peers import cache
 
 PEER_ENVIRONMENT: Final = cache() / "steps"
 
@@ -83,4 +83,4 @@ class Setup:
 
 def install_peers() -> None:
     """Creates or updates the peers' environment, or raises `NotInstalled`."""
-    environments.install(PEER_ENVIRONMENT, Path(__file__).with_name("peers.txt"), "The peers", python=find_python)
+    environments.install(PEER_ENVIRONMENT, Path(__file__).with_name("peers.txt"), "The peers")
