@@ -13,8 +13,6 @@ from tests.budgets.workloads import WORKLOADS, Workload
 
 SETTINGS = {"ROTA_POLL_S": "60"}
 """Each workload ends before the second poll."""
-INLINED = {"<listcomp>", "<setcomp>", "<dictcomp>"}
-"""These are calls only in Python 3.11."""
 WARM_STATEMENTS = 10
 """Files count only after so many statements, when the imports of the first use are over."""
 RACING = {"rota.worker.io.leases.heartbeat", "rota.worker.io.leases.watchdog"}
@@ -35,7 +33,7 @@ def counting(clock: VirtualTime) -> Iterator[None]:
         nonlocal calls
         if clock.statements > statements + WARM_STATEMENTS:
             modules.add(frame.f_globals.get("__name__", ""))
-        calls += frame.f_code.co_name not in INLINED and (in_rota(frame) or in_rota(frame.f_back))
+        calls += in_rota(frame) or in_rota(frame.f_back)
 
     clock.skips = True
     sys.settrace(count)

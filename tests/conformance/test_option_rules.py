@@ -58,7 +58,7 @@ async def test_a_duplicate_changes_a_job_as_declared(queue, key):
             assert (first != job_id) == is_separate, option.name
             rule = "newer" if is_separate else rule
             assert old != new, option.name
-            assert await stored(queue, option, job_id) == list(map(RULES[rule], old, new)), option.name
+            assert await stored(queue, option, job_id) == list(map(RULES[rule], old, new, strict=True)), option.name
 
 
 async def test_a_retry_keeps_or_resets_an_option_as_declared(queue):

@@ -306,7 +306,7 @@ async def test_runners_of_a_killed_replica_continue_at_the_other(fabric: Fabric)
 @CASES.case(turn=3)
 async def test_a_rolling_restart_of_the_replicas_loses_no_lease(fabric: Fabric) -> None:
     gates = [fabric.folder / f"next-{gateway.port}" for gateway in fabric.gateways]
-    spares = await asyncio.gather(*map(Gateway.spare, fabric.gateways, gates))
+    spares = await asyncio.gather(*map(Gateway.spare, fabric.gateways, gates, strict=False))
     work = await BusyRunners.begin(fabric)
     for gateway, gate, spare in zip(fabric.gateways, gates, spares, strict=True):
         # As in a real deployment, stop a replica only when both load balancers route to the other.

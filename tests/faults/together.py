@@ -9,7 +9,7 @@ import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 import pytest
 
@@ -21,7 +21,7 @@ Case = Callable[[S], Awaitable[None]]
 
 
 @dataclass(slots=True)
-class Cases(Generic[S]):
+class Cases[S]:
     """The cases of one module. The module must define a fixture named `outcomes` that calls `run`."""
 
     turns: dict[str, int] = field(default_factory=dict)

@@ -51,7 +51,7 @@ def _certificate(
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
     )
     if authority:
-        # Python 3.13 and later require this extension.
+        # Python requires this extension.
         usage = x509.KeyUsage(
             digital_signature=False,
             content_commitment=False,

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -20,8 +20,6 @@ from tests.integration.programs import (
     run_rota,
     running,
 )
-
-T = TypeVar("T")
 
 SHOP = """
 import os
@@ -90,7 +88,7 @@ def rota(folder: Path, migrated_dsn: str) -> Rota:
     return Rota(folder, migrated_dsn)
 
 
-def at(dsn: str, work: Callable[[Store], Awaitable[T]]) -> T:
+def at[T](dsn: str, work: Callable[[Store], Awaitable[T]]) -> T:
     """Runs a coroutine function with a `Store` on this database, in this process."""
 
     async def run() -> T:

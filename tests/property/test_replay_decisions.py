@@ -128,10 +128,8 @@ class Run:
 
     async def caught(self, work):
         result = None
-        try:
+        with contextlib.suppress(rota.StepFailed):
             result = await work
-        except* rota.StepFailed:
-            pass
         return result
 
 

@@ -75,7 +75,7 @@ class Checks:
     def statement(self, name: str, args: tuple[Any, ...], result: Any, before: Rows, after: Rows) -> None:
         """Checks the changes that a statement made."""
         # Most statements change nothing. Rows are immutable, so comparing identities is enough.
-        same = len(before) == len(after) and all(map(is_, before.values(), after.values()))
+        same = len(before) == len(after) and all(map(is_, before.values(), after.values(), strict=True))
         changed = [] if same else self._changes(name, before, after)
         if name in ("finish", "release", "renew"):
             self._fenced(name, args[0], changed, before)

@@ -1,4 +1,4 @@
-"""Python evaluates the annotations in a class after its body, so a member such as `list` hides the type of that name."""
+"""Python evaluates annotations after the class body, so a member such as `list` hides the type of that name."""
 
 import ast
 

@@ -61,8 +61,7 @@ def download_tests(version: str) -> Path:
             subprocess.run([*pip, "--dest", folder, f"celery=={version}"], check=True)  # noqa: S603
             with tarfile.open(Path(folder, f"{name}.tar.gz")) as archive:
                 wanted = [item for item in archive if item.name.startswith((f"{name}/t/", f"{name}/pyproject.toml"))]
-                archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.11.4 and later
-                archive.extractall(folder, wanted)  # noqa: S202 - pip has already run this package's setup.py
+                archive.extractall(folder, wanted, filter="data")
             Path(folder, name).rename(cache / name)
     return cache / name
 

@@ -108,7 +108,7 @@ def _attributes(path: str, owner: Definition, attributes: Mapping[str, Definitio
                 shown = Parameter(name, annotation(node.returns))
         has_anchor = attribute.docstring or isinstance(attribute.node, ast.Assign)
         items.append(_item(str(shown), text) + (f" {_anchor(f'{path}.{name}')}" if has_anchor else ""))
-    return _list("Attributes", [*map(_item, described, described.values()), *items])
+    return _list("Attributes", [*map(_item, described, described.values(), strict=True), *items])
 
 
 def _described_attributes(owner: Definition) -> dict[str, str]:

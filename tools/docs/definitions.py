@@ -96,12 +96,19 @@ def parameters(function: Function) -> list[Parameter]:
 
     arguments = function.args
     positional = [*arguments.posonlyargs, *arguments.args]
-    found = list(map(parameter, positional, [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults))
+    found = list(
+        map(
+            parameter,
+            positional,
+            [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults,
+            strict=True,
+        )
+    )
     if arguments.posonlyargs:
         found.insert(len(arguments.posonlyargs), Parameter("/"))
     if arguments.vararg or arguments.kwonlyargs:
         found.append(parameter(arguments.vararg, stars="*") if arguments.vararg else Parameter("*"))
-    found += map(parameter, arguments.kwonlyargs, arguments.kw_defaults)
+    found += map(parameter, arguments.kwonlyargs, arguments.kw_defaults, strict=True)
     if arguments.kwarg:
         found.append(parameter(arguments.kwarg, stars="**"))
     return found

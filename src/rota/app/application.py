@@ -11,7 +11,7 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Self, TypeVar, Unpack, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
@@ -119,7 +119,6 @@ Then = NewJob | tuple[KindOrHandler, Any]
 """The follow-up job of a batch: the result of `app.new`, or a `(task, payload)` tuple."""
 Lookup = TypeVar("Lookup", bound=Callable[[str], str])
 Policy = TypeVar("Policy", bound="PolicyFunction")
-P = ParamSpec("P")
 T = TypeVar("T")
 
 
@@ -1272,7 +1271,7 @@ def _tenant_job() -> ClaimedJob | None:
     return None if running is None or running.job.tenant is None else running.job
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncApp", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))

@@ -1,7 +1,7 @@
 """An app's clients for exec servers and runners. Their packages are imported on first use."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from rota.interfaces.compute import PolicyFunction
 from rota.io.loop_local import LoopLocal, Stoppable
@@ -11,10 +11,8 @@ if TYPE_CHECKING:
     from rota.interfaces.commands import ExecServers
     from rota.interfaces.sessions import Sessions
 
-Client = TypeVar("Client", bound=Stoppable)
 
-
-class ReplaceableClient(Generic[Client]):
+class ReplaceableClient[Client: Stoppable]:
     """One client for each event loop, unless the program has replaced them all with its own."""
 
     def __init__(self, create: Callable[[], Client]) -> None:

@@ -69,7 +69,7 @@ DECLARERS: Final["WeakValueDictionary[int, TaskDecorators]"] = WeakValueDictiona
 """The apps and blueprints of this process, by `id`, because a program's subclass need not be hashable."""
 
 
-def _with_app_defaults(job: Function) -> Function:
+def _with_app_defaults[Function: Callable[..., Any]](job: Function) -> Function:
     """Wraps `TaskDecorators.job`, whose own parameters cannot tell a default that is written out from an omission."""
     signature = signature_of(job)
 

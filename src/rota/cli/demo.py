@@ -4,7 +4,7 @@ import asyncio
 import sys
 from collections.abc import Coroutine
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperGroup
@@ -29,7 +29,6 @@ DEFAULT_FOLDER = Path("rota-demo")
 MEDIA = "media"
 INTERRUPTED = 130
 
-T = TypeVar("T")
 
 Files = Annotated[
     list[Path] | None,
@@ -138,7 +137,7 @@ def workspace(
     sys.exit(_run_until_signal(running))
 
 
-def _run_until_signal(demo: Coroutine[Any, Any, T]) -> T:
+def _run_until_signal[T](demo: Coroutine[Any, Any, T]) -> T:
     """Returns the result of a demo. A signal cancels it, so that it cleans up, and ends the command."""
     if (result := asyncio.run(cancel_on_signals(demo))) is None:
         sys.exit(INTERRUPTED)

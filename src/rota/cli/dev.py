@@ -155,7 +155,7 @@ async def _run(
             link = await stack.enter_async_context(development_console(app, port=port, login=login))
             out.print(f"console: {link}", soft_wrap=True)
         if (task := asyncio.current_task()) and task.cancelling():
-            return 0  # On Python 3.11, a library's `wait_for` can swallow the cancellation.
+            return 0  # A library can swallow the cancellation.
         for target in targets:
             variable = "ROTA_DSN" if target.name is None else f"ROTA_DSN_{target.name.upper()}"
             line = f"database: {target.shown}" if secrets_in(target.dsn) else f"{variable}='{target.dsn}'"

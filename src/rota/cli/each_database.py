@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from rota.app import App
 from rota.cli import messages
@@ -10,15 +10,13 @@ from rota.errors import RotaError, SettingsError
 from rota.io.terminal import print_json
 from rota.settings import Settings
 
-T = TypeVar("T")
-
 
 def covered(settings: Settings) -> list[str]:
     """Returns the names of all databases if none is selected. Otherwise it is empty, and the settings name just one."""
     return [] if settings.database else list(settings.databases)
 
 
-def run_on_each(
+def run_on_each[T](
     app: App, work: Callable[[App], Coroutine[Any, Any, T]], report: Callable[[App, T], Any], *, as_json: bool
 ) -> None:
     """Awaits `work` for all databases at once, so that none delays another. Failures are reported at the end.

@@ -8,7 +8,7 @@ import stat
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from datetime import UTC, datetime
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import typer
 from rich import progress as bars
@@ -34,7 +34,6 @@ STANDARD_STREAM: Final = "-"
 INPUT_POLL_S: Final = 0.2
 """How long a thread waits for standard input at a time, and so how long it can delay an interrupt."""
 
-T = TypeVar("T")
 Key = Annotated[str, typer.Argument(help="The object's key.", metavar="KEY")]
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Show no progress bar and no summary.")]
 
@@ -176,7 +175,7 @@ def sweep(
     _report_deleted(_run(lambda objects: objects.sweep(older_than_s=older_than_s)), as_json=as_json)
 
 
-def _run(work: Callable[[Objects], Awaitable[T]]) -> T:
+def _run[T](work: Callable[[Objects], Awaitable[T]]) -> T:
     """Runs `work`. A signal cancels it, so that it removes its partial upload or file."""
     settings = read_settings()
 

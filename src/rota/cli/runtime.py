@@ -6,11 +6,9 @@ A command connects them before it announces that it is ready, because the reader
 import asyncio
 import signal
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from rota.io.native import signals
-
-T = TypeVar("T")
 
 
 def on_signals(stop: Callable[[], None]) -> None:
@@ -37,7 +35,7 @@ def interrupt_on_signals() -> None:
         signal.signal(number, signal.default_int_handler)
 
 
-async def cancel_on_signals(work: Coroutine[Any, Any, T]) -> T | None:
+async def cancel_on_signals[T](work: Coroutine[Any, Any, T]) -> T | None:
     """Returns the result of `work`, or None if a stop signal cancelled it. It may take over with `on_signals`."""
     task = asyncio.create_task(work)
 
@@ -50,7 +48,7 @@ async def cancel_on_signals(work: Coroutine[Any, Any, T]) -> T | None:
     return None if task.cancelled() else task.result()
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine, on uvloop if that is installed, and returns its exit status."""
     try:
         import uvloop  # noqa: PLC0415 - not available on every platform

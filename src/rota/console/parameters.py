@@ -76,7 +76,7 @@ def split_fields(data: bytes) -> list[tuple[str, str]]:
         raise Problem(400, f"The request has more than {FIELDS_MAX} parameters.") from None
 
 
-def from_text(params: type[P], fields: Iterable[tuple[str, str]], *, strict: bool = False) -> P:
+def from_text[P: Params](params: type[P], fields: Iterable[tuple[str, str]], *, strict: bool = False) -> P:
     """Converts the fields of a query string or form. An empty field counts as absent, unless `params.selects`.
 
     Args:
@@ -87,7 +87,7 @@ def from_text(params: type[P], fields: Iterable[tuple[str, str]], *, strict: boo
     return _build(params, _text_values(params, fields, strict=strict))
 
 
-def from_json(params: type[P], body: bytes, *, path: Mapping[str, str]) -> P:
+def from_json[P: Params](params: type[P], body: bytes, *, path: Mapping[str, str]) -> P:
     """Converts a JSON object, together with the parameters from the URL's path. An empty body counts as `{}`.
 
     Unknown fields are refused, because ignoring a misspelled filter would widen a bulk action.
@@ -248,7 +248,7 @@ def _refuse_unknown(names: Iterable[str], known: Mapping[str, Any]) -> None:
             raise Problem(400, f"Unknown field {name[:100]!r}. {advice}", field=name[:100])
 
 
-def _build(params: type[P], values: Mapping[str, Any]) -> P:
+def _build[P: Params](params: type[P], values: Mapping[str, Any]) -> P:
     fields = _fields(params)
     for name, field in fields.items():
         if field.required and name not in values:

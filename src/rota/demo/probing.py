@@ -6,7 +6,7 @@ of it.
 
 import contextlib
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -23,8 +23,6 @@ PROBE_TIMEOUT_S = 60.0  # ffprobe reads very little, so only a failed disk takes
 _STATES_LENGTH: Final = frozenset(
     ("aiff", "asf", "au", "avi", "caf", "flac", "flv", "matroska", "mov", "mxf", "ogg", "w64", "wav")
 )
-
-_Answer = TypeVar("_Answer")
 
 
 async def probe(path: Path | str, *, tools: Tools | None = None, progress: OnProgress | None = None) -> ProbeResult:
@@ -121,7 +119,7 @@ async def describe(source: Path, tools: Tools) -> ProbeResult:
     )
 
 
-async def _ask_ffprobe(source: Path, tools: Tools, answer: type[_Answer], *show: str) -> _Answer:
+async def _ask_ffprobe[Answer](source: Path, tools: Tools, answer: type[Answer], *show: str) -> Answer:
     argv = ffprobe_argv(tools, source, *show)
     try:
         result = await run_tool(argv, timeout_s=PROBE_TIMEOUT_S, about=printable_path(source))

@@ -2,18 +2,16 @@
 
 from datetime import timedelta
 from math import ceil
-from typing import TypeAlias, TypeVar, overload
+from typing import overload
 
-Duration: TypeAlias = float | timedelta
+type Duration = float | timedelta
 """A number of seconds, or a `timedelta`."""
-
-_T = TypeVar("_T")
 
 
 @overload
 def to_seconds(value: Duration) -> float: ...
 @overload
-def to_seconds(value: Duration | _T) -> float | _T: ...
+def to_seconds[T](value: Duration | T) -> float | T: ...
 def to_seconds(value: object) -> object:
     """Converts a `timedelta` to seconds. Any other value is returned unchanged, for the caller to validate."""
     return value.total_seconds() if isinstance(value, timedelta) else value
@@ -22,7 +20,7 @@ def to_seconds(value: object) -> object:
 @overload
 def to_whole_seconds(value: int | timedelta) -> int: ...
 @overload
-def to_whole_seconds(value: int | timedelta | _T) -> int | _T: ...
+def to_whole_seconds[T](value: int | timedelta | T) -> int | T: ...
 def to_whole_seconds(value: object) -> object:
     """Like `to_seconds`, for a duration that a protocol carries as an integer. A `timedelta` is rounded up."""
     return ceil(value.total_seconds()) if isinstance(value, timedelta) else value

@@ -4,13 +4,12 @@ A frame is a 4-byte big-endian length followed by a MessagePack body of that len
 """
 
 import struct
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
 HEADER: Final = struct.Struct(">I")
 
-MessageT = TypeVar("MessageT")
 
 _encoder: Final = msgspec.msgpack.Encoder()
 
@@ -21,7 +20,7 @@ def encode_frame(message: msgspec.Struct) -> bytes:
     return HEADER.pack(len(body)) + body
 
 
-class FrameDecoder(Generic[MessageT]):
+class FrameDecoder[MessageT]:
     """Splits a byte stream into messages, and buffers an incomplete frame until the rest arrives.
 
     Args:

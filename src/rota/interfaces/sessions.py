@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final, Literal, Protocol, TypedDict, TypeVar
+from typing import Any, Final, Literal, Protocol, TypedDict
 from uuid import uuid4
 
 from rota.errors import SettingsError
@@ -208,12 +208,11 @@ class OpResult:
         return getattr(self, "_from_runner", True)
 
 
-R = TypeVar("R", bound=OpResult)
 _ORIGINS: Final[set[bool]] = set()
 """The values of `from_runner` that this process has set."""
 
 
-def marked(result: R, from_runner: bool) -> R:
+def marked[R: OpResult](result: R, from_runner: bool) -> R:
     """Sets the origin of a new result, and returns the result."""
     object.__setattr__(result, "_from_runner", from_runner)
     _ORIGINS.add(from_runner)

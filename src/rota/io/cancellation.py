@@ -2,12 +2,10 @@
 
 import asyncio
 from collections.abc import Collection, Coroutine
-from typing import Final, TypeVar
+from typing import Final
 
 CANCEL_AGAIN_S: Final = 1.0
 """How long a task may take to finish before it is cancelled again."""
-
-Result = TypeVar("Result")
 
 
 async def cancel_and_wait(tasks: Collection[asyncio.Task[None]]) -> None:
@@ -23,7 +21,7 @@ async def cancel_and_wait(tasks: Collection[asyncio.Task[None]]) -> None:
         _, pending = await asyncio.wait(pending, timeout=CANCEL_AGAIN_S)
 
 
-async def run_shielded(work: Coroutine[None, None, Result]) -> tuple[Result, bool]:
+async def run_shielded[Result](work: Coroutine[None, None, Result]) -> tuple[Result, bool]:
     """Runs `work` to completion even if the calling task is cancelled meanwhile.
 
     Returns:

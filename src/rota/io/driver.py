@@ -5,14 +5,11 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from math import inf
-from typing import Generic, TypeVar
 
 from rota.io import timeouts
 
-EventT = TypeVar("EventT")
 
-
-class Driver(ABC, Generic[EventT]):
+class Driver[EventT](ABC):
     """Feeds events to a state machine one at a time, and wakes it at its next deadline.
 
     Executing a command can cause another event at once, for example when a send fails. That event is queued until

@@ -97,7 +97,7 @@ class LoopThread:
             serve(self.loop)
 
 
-def wait_for(work: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> T:
+def wait_for[T](work: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> T:
     """Runs a coroutine on the loop of another thread and returns its result, while other greenlets continue.
 
     A `gevent.Timeout` or a kill of the caller cancels the coroutine.

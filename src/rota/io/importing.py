@@ -9,12 +9,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import RotaError, SettingsError
 from rota.io.logs.redaction import redact_whole
-
-T = TypeVar("T")
 
 DEFAULT_ATTRIBUTE: Final = "app"
 _RELATIVE_IMPORT: Final = re.compile(rb"^\s*from\s+\.", re.MULTILINE)
@@ -29,7 +27,7 @@ class ProgramImportError(SettingsError):
         self.traceback = traceback
 
 
-def import_app(name: str, app_type: type[T]) -> T:
+def import_app[T](name: str, app_type: type[T]) -> T:
     """Imports a program and returns its app.
 
     Args:

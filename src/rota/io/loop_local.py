@@ -10,7 +10,7 @@ import contextlib
 import ctypes
 from asyncio import AbstractEventLoop
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 from weakref import WeakSet
 
 from rota.io.at_fork import after_fork_in_child
@@ -24,9 +24,6 @@ class Stoppable(Protocol):
         ...
 
 
-T = TypeVar("T", bound=Stoppable)
-
-
 def in_event_loop() -> bool:
     """Returns whether an event loop is running in this thread."""
     try:
@@ -36,7 +33,7 @@ def in_event_loop() -> bool:
     return True
 
 
-class LoopLocal(Generic[T]):
+class LoopLocal[T: Stoppable]:
     """Holds one instance for each event loop of this process. It may be used from any thread.
 
     Args:
@@ -45,7 +42,7 @@ class LoopLocal(Generic[T]):
 
     def __init__(self, make: Callable[[], T]) -> None:
         self._make = make
-        self._entries: dict[AbstractEventLoop, tuple[T, AsyncGenerator[None, None]]] = {}
+        self._entries: dict[AbstractEventLoop, tuple[T, AsyncGenerator[None]]] = {}
         _ALL.add(self)
 
     def get(self) -> T:
@@ -80,7 +77,7 @@ class LoopLocal(Generic[T]):
         if (entry := self._entries.get(asyncio.get_running_loop())) is not None:
             await entry[1].aclose()
 
-    async def _stop_at_end(self, loop: AbstractEventLoop, instance: T) -> AsyncGenerator[None, None]:
+    async def _stop_at_end(self, loop: AbstractEventLoop, instance: T) -> AsyncGenerator[None]:
         try:
             yield
         finally:

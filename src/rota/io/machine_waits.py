@@ -11,9 +11,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Any, Final, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final, Protocol
 
 FIRST_CHECK_S: Final = 0.01
 """When a wait is first checked. A free exec server offers its slot sooner, so its calls need no check."""
@@ -84,7 +82,7 @@ def awaiting_thread() -> AbstractContextManager[None]:
     return reported(listeners, Role.AWAITS_THREAD) if listeners else _UNREPORTED
 
 
-def for_thread(function: Callable[[], T]) -> Callable[[], T]:
+def for_thread[T](function: Callable[[], T]) -> Callable[[], T]:
     """Returns a function for another thread, whose work counts as the caller's."""
     listeners = LISTENERS.get()
     if not listeners:

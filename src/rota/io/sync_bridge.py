@@ -11,7 +11,7 @@ import os
 import threading
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, wait
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.io import at_exit, eventlet_support, gevent_support
 from rota.io.at_fork import after_fork_in_child, is_uwsgi_master
@@ -26,8 +26,6 @@ EXIT_S: Final = 2.0
 BLOCKED_S: Final = 0.5
 WHILE_BLOCKED: Final[list[Callable[[], None]]] = []
 """Called every `BLOCKED_S` in a thread that waits for a coroutine, to free what the coroutine may be waiting for."""
-
-T = TypeVar("T")
 
 
 class _LoopThread(threading.Thread):
@@ -122,7 +120,7 @@ def running_loop(*, keep_open: bool = False) -> Iterator[asyncio.AbstractEventLo
             serving.exit()
 
 
-def wait_for(work: Coroutine[Any, Any, T]) -> T:
+def wait_for[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine with the caller's context variables, and returns its result.
 
     An exception that interrupts the caller, such as `KeyboardInterrupt`, cancels the coroutine.
@@ -133,7 +131,7 @@ def wait_for(work: Coroutine[Any, Any, T]) -> T:
         return result_of(asyncio.run_coroutine_threadsafe(work, loop))
 
 
-def result_of(future: Future[T]) -> T:
+def result_of[T](future: Future[T]) -> T:
     """Waits for the result of a coroutine in another thread, and cancels it if the wait is interrupted."""
     try:
         while WHILE_BLOCKED and not wait([future], BLOCKED_S).done and not future.cancelled():

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import accumulate
-from typing import Any, Final, Generic, Literal, TypeVar
+from typing import Any, Final, Literal
 
 from msgspec import Struct, field
 
@@ -63,11 +63,9 @@ Value = float | Histogram
 Reading = Value | Mapping[str, Value] | Mapping[tuple[str, str], Value] | Mapping[tuple[str, str, str], Value]
 """The current state of a metric: a single value if it has no labels, otherwise a value for each label or label pair."""
 
-Source = TypeVar("Source")
-
 
 @dataclass(frozen=True, slots=True)
-class Metric(Generic[Source]):
+class Metric[Source]:
     """The declaration of a metric. The metrics reference in the manual is generated from these.
 
     Attributes:
@@ -93,7 +91,7 @@ class Family:
     series: Mapping[tuple[str, ...], Value]
 
 
-def collect(metrics: Iterable[Metric[Source]], source: Source) -> list[Family]:
+def collect[Source](metrics: Iterable[Metric[Source]], source: Source) -> list[Family]:
     """Reads the current values of each metric from `source`."""
     return [Family(metric, _series(metric.read(source))) for metric in metrics]
 

@@ -104,7 +104,7 @@ class ObjectStore(Protocol):
     def keys(self, prefix: str) -> AsyncIterator[str]:
         """Yields the keys that start with `prefix`, in sorted order."""
 
-    def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo, None]:
+    def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """Yields the objects whose keys start with `prefix`, in the store's own order."""
 
     async def copy(self, source: str, target: str) -> None:
@@ -116,7 +116,7 @@ class ObjectStore(Protocol):
     async def delete(self, key: str) -> None:
         """Deletes an object. A missing object is not an error."""
 
-    def read(self, key: str) -> AsyncGenerator[bytes, None]:
+    def read(self, key: str) -> AsyncGenerator[bytes]:
         """Yields the object's content in chunks. Raises `ObjectNotFound` if it is missing."""
 
     async def write(

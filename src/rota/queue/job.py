@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, Generic
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 from uuid import UUID
 
 from msgspec import Struct, structs
@@ -248,15 +248,7 @@ class NewJob(Struct, frozen=True, gc=False):
     _payload_notes: str | None = None
 
 
-if TYPE_CHECKING:
-    # Type checkers include this module. A default needs Python 3.13 otherwise.
-    from typing_extensions import TypeVar
-
-    ResultT_co = TypeVar("ResultT_co", covariant=True, default=Any)
-else:
-    from typing import TypeVar
-
-    ResultT_co = TypeVar("ResultT_co", covariant=True)
+ResultT_co = TypeVar("ResultT_co", covariant=True, default=Any)
 
 
 _INSTEAD_OF: Final = {

@@ -65,7 +65,7 @@ STEP: Final = StepType.STEP
 WAITING: Final = StepState.WAITING
 FAILED: Final = StepState.FAILED
 CANCELLED: Final = StepState.CANCELLED
-"""For the code that runs for every step. On Python 3.11, looking up an enum member costs as much as a call."""
+"""For the code that runs for every step. A global is quicker to look up than an enum member."""
 
 
 class Step(Struct, frozen=True, gc=False):

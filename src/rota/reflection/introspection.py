@@ -1,30 +1,23 @@
 """Inspects the program's functions and its call stack.
 
-Since Python 3.14, reading an annotation evaluates it, which fails if only a type checker imports one of its names. The
-functions here return such an annotation as a `ForwardRef`, which callers treat like a quoted one.
+Reading an annotation evaluates it, which fails if only a type checker imports one of its names. The functions here
+return such an annotation as a `ForwardRef`, which callers treat like a quoted one.
 """
 
 import inspect
-import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from typing import Any, ForwardRef
-
-if sys.version_info >= (3, 14):
-    from annotationlib import Format, get_annotations
 
 
 def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
     """Like `inspect.signature`, but an annotation need not be resolvable."""
-    if sys.version_info >= (3, 14):
-        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
-    return inspect.signature(function, follow_wrapped=follow_wrapped)
+    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
 
 
 def annotations_of(function: Callable[..., Any]) -> dict[str, Any]:
     """Like `inspect.get_annotations`, but an annotation need not be resolvable."""
-    if sys.version_info >= (3, 14):
-        return get_annotations(function, format=Format.FORWARDREF)
-    return inspect.get_annotations(function)
+    return get_annotations(function, format=Format.FORWARDREF)
 
 
 def as_quoted(annotation: Any) -> Any:

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 _UTC_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt](?!24)(\d\d:\d\d:\d\d)(\.\d+)?(?:[Zz]|\+00:00)", re.ASCII)
-"""Excludes hour 24, which Python accepts since 3.14 but RFC 3339 does not."""
+"""Excludes hour 24, which Python accepts but RFC 3339 does not."""
 
 
 def stamp(wall: float) -> str:

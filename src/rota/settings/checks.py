@@ -7,18 +7,16 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from rota.formats.hosts import proxy_url
 from rota.formats.units import DAY_S, MIB, parse_duration, parse_size
 
 DECIMAL_PLACES_MAX: Final = 6
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
-class Check(Generic[T]):
+class Check[T]:
     """Validates one value, and describes the values that it accepts.
 
     Attributes:

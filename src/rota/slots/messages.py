@@ -11,7 +11,7 @@ default values are not sent. See docs/protocol/slots.md.
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from types import MappingProxyType
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta, Struct
@@ -286,10 +286,7 @@ class _WithJobId(Struct, frozen=True):
     job_id: str | None = None
 
 
-M = TypeVar("M")
-
-
-def _decoders(types: Sequence[type[M]]) -> Mapping[str, msgspec.json.Decoder[M]]:
+def _decoders[M](types: Sequence[type[M]]) -> Mapping[str, msgspec.json.Decoder[M]]:
     return MappingProxyType({str(kind.__struct_config__.tag): msgspec.json.Decoder(kind) for kind in types})  # type: ignore[attr-defined]
 
 
@@ -343,7 +340,7 @@ def encode(message: Message, *, frame_bytes_max: int = FRAME_BYTES_MAX) -> bytes
     return frame
 
 
-def _decode(frame: str | bytes, decoders: Mapping[str, msgspec.json.Decoder[M]]) -> M | None:
+def _decode[M](frame: str | bytes, decoders: Mapping[str, msgspec.json.Decoder[M]]) -> M | None:
     kind = ""
     try:
         kind = _envelope.decode(frame).type

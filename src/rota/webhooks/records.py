@@ -162,7 +162,7 @@ class DeliveryTry:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[T]):
+class Page(Generic[T]):  # noqa: UP046 - its variance is declared
     """One page of a list. Iterating over it yields its items.
 
     Attributes:

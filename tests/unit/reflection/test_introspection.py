@@ -18,7 +18,7 @@ app = rota.App()
 """
 # An undefined name, a submodule that is not imported, and a class that is generic only in its stubs.
 UNRESOLVABLE = ["Missing", "list[Missing] | None", "json.missing.Type", "decimal.Decimal[int]"]
-FLAGS = {"quoted": __future__.annotations.compiler_flag} | ({"deferred": 0} if sys.version_info >= (3, 14) else {})
+FLAGS = {"quoted": __future__.annotations.compiler_flag, "deferred": 0}
 
 
 @pytest.fixture(params=FLAGS)

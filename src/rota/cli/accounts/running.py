@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
 from http import HTTPStatus
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 import typer
@@ -25,8 +25,6 @@ from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.settings import Settings
-
-T = TypeVar("T")
 
 Name = Annotated[str, typer.Argument(help="The account's name.", metavar="NAME")]
 
@@ -47,7 +45,7 @@ class Command:
         self.recorded = True
 
 
-def run(work: Callable[[Command], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
+def run[T](work: Callable[[Command], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
     """Runs a command's coroutine. Invalid input becomes a `SettingsError`, which has the exit status 2."""
 
     async def main() -> T:

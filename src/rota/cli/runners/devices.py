@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import typer
 
@@ -13,8 +13,6 @@ from rota.io import terminal
 from rota.runners import pairing
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.containers import ContainerSupport, short_digest, stored_support
-
-T = TypeVar("T")
 
 Org = Annotated[str, typer.Option("--org", help="The organisation.", metavar="ORG")]
 OptionalOrg = Annotated[str | None, filter_option("--org", help="Show only this organisation.", metavar="ORG")]
@@ -212,7 +210,7 @@ def _print_result(text: str, as_json: bool, fields: dict[str, object]) -> None:
         terminal.write(f"{terminal.plain(text)}\n")
 
 
-def _run(work: Callable[[Devices], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
+def _run[T](work: Callable[[Devices], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
     async def run() -> T:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             return await work(Devices(await program.database()))

@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 import typer
@@ -16,8 +16,6 @@ from rota.formats import textfiles
 from rota.io import terminal
 from rota.webhooks.arguments import DATA_BYTES_MAX
 from rota.webhooks.io.client import Webhooks
-
-T = TypeVar("T")
 
 SECRET_FILE_BYTES_MAX: Final = 4096
 HEADERS_FILE_BYTES_MAX: Final = 32 * 1024
@@ -38,7 +36,7 @@ After = Annotated[str | None, typer.Option("--after", help="Show the next page, 
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
-def run(work: Callable[[Webhooks], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
+def run[T](work: Callable[[Webhooks], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
     """Calls `app.webhooks`. An invalid argument exits with status 2, like any usage error."""
 
     async def call() -> T:

@@ -76,7 +76,7 @@ class LoopState:
             task.exception()  # Marks it as retrieved, in case every caller has gone.
 
 
-async def _awaited(load: Callable[[], Awaitable[T]]) -> T:
+async def _awaited[T](load: Callable[[], Awaitable[T]]) -> T:
     return await load()
 
 

@@ -212,7 +212,7 @@ def _is_in_task() -> bool:
     return CURRENT.get() is not None or IN_TASK.get()
 
 
-def _through_outage(call: Callable[[], T]) -> T:
+def _through_outage[T](call: Callable[[], T]) -> T:
     """Repeats a call of a task or a schedule while the database is unavailable. Other callers get the error at once."""
     deadline = time.monotonic() + OUTAGE_S
     while True:

@@ -246,7 +246,7 @@ class HeaderLimitProtocol(HttpToolsProtocol):
         self._finish_head()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._head_timer is not None:
             self._head_bytes += len(data)
             if self._head_bytes > HEAD_BYTES_MAX:
@@ -288,7 +288,7 @@ class _IdleLimitProtocol(HeaderLimitProtocol):
         self._end_idle()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         self._end_idle()
         super().data_received(data)
         # Any data cancels uvicorn's timer, and only a response restarts it. An empty line, or the rest of a body that

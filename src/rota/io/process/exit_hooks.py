@@ -51,7 +51,7 @@ def exit_with(status: int, *, ran_jobs: bool = True, frozen: bool = True) -> NoR
 async def outside_task(end: Callable[[], NoReturn]) -> None:
     """Ends the process from a callback of the event loop.
 
-    Python 3.14 allows one current task per thread, so inside a task a hook's `asyncio.run` would hang.
+    Python allows one current task per thread, so inside a task a hook's `asyncio.run` would hang.
     """
     loop = asyncio.get_running_loop()
     failed = loop.create_future()

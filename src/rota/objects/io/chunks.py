@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterable
 from rota.objects.store import CHUNK_BYTES
 
 
-async def chunks_of(content: bytes | AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
+async def chunks_of(content: bytes | AsyncIterable[bytes]) -> AsyncGenerator[bytes]:
     """Yields the content, whether it is in memory or a stream."""
     if isinstance(content, bytes):
         for at in range(0, len(content), CHUNK_BYTES):
@@ -16,7 +16,7 @@ async def chunks_of(content: bytes | AsyncIterable[bytes]) -> AsyncGenerator[byt
             yield chunk
 
 
-async def parts_of(chunks: AsyncIterable[bytes], part_bytes: int) -> AsyncGenerator[bytes, None]:
+async def parts_of(chunks: AsyncIterable[bytes], part_bytes: int) -> AsyncGenerator[bytes]:
     """Yields parts of exactly `part_bytes`, and then the rest if there is any."""
     part = io.BytesIO()  # `getvalue` hands over the buffer without copying it
     async for chunk in chunks:

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequ
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from rota.errors import ObjectError
 from rota.formats.durations import Duration, to_seconds, to_whole_seconds
@@ -21,8 +21,6 @@ from rota.settings import Settings
 
 Progress = Callable[[int, int | None], object]
 """Receives the number of bytes transferred so far, and the total if it is known."""
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +101,7 @@ class Objects:
             content.write(chunk)
         return content.getvalue()
 
-    async def stream(self, key: str) -> AsyncGenerator[bytes, None]:
+    async def stream(self, key: str) -> AsyncGenerator[bytes]:
         """Yields an object's content in chunks. Raises `ObjectNotFound` if there is none.
 
         An incomplete download raises `ObjectError` instead of ending.
@@ -165,7 +163,7 @@ class Objects:
 
         return _Opened(store_of(self._settings(), needs_urls=False))
 
-    async def _read(self, key: str, head: Head) -> AsyncGenerator[bytes, None]:
+    async def _read(self, key: str, head: Head) -> AsyncGenerator[bytes]:
         size = 0
         async with contextlib.aclosing(self._store.read(key)) as chunks:
             async for chunk in chunks:
@@ -185,7 +183,7 @@ def _guess_type(key: str) -> str:
     return content_type if content_type and not compression else CONTENT_TYPE
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Objects, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncObjects", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
@@ -213,7 +211,7 @@ class SyncObjects:
     url = _blocking(Objects.url)
     sweep = _blocking(Objects.sweep)
 
-    def stream(self, key: str) -> Generator[bytes, None, None]:
+    def stream(self, key: str) -> Generator[bytes]:
         """Yields an object's content in chunks. See `Objects.stream`."""
         chunks = self._objects.stream(key)
 

@@ -9,15 +9,15 @@ import stat
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, BinaryIO, Literal, TypeAlias
+from typing import IO, BinaryIO, Literal
 
 from rota.errors import ObjectError
 from rota.io.native import file_access
 from rota.objects.io.chunks import chunks_of
 from rota.objects.store import CHUNK_BYTES
 
-Source: TypeAlias = bytes | str | os.PathLike[str] | IO[bytes] | AsyncIterable[bytes] | Iterable[bytes]
-Destination: TypeAlias = str | os.PathLike[str] | IO[bytes]
+type Source = bytes | str | os.PathLike[str] | IO[bytes] | AsyncIterable[bytes] | Iterable[bytes]
+type Destination = str | os.PathLike[str] | IO[bytes]
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,7 @@ def _write_all(file: IO[bytes], chunk: bytes) -> None:
 def _file_source(file: IO[bytes], name: object) -> OpenSource:
     size = _bytes_left(file)
 
-    async def chunks() -> AsyncGenerator[bytes, None]:
+    async def chunks() -> AsyncGenerator[bytes]:
         count = 0
         with _as_object_error("read", name):
             while chunk := _checked(await asyncio.to_thread(file.read, CHUNK_BYTES)):
@@ -144,7 +144,7 @@ def _bytes_left(file: IO[bytes]) -> int | None:
     return max(0, status.st_size - file.tell()) if stat.S_ISREG(status.st_mode) and status.st_size else None
 
 
-async def _iterate(chunks: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def _iterate(chunks: Iterator[bytes]) -> AsyncGenerator[bytes]:
     while batch := await asyncio.to_thread(_take, chunks):
         yield batch
 

@@ -21,7 +21,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final
 from urllib.parse import quote, unquote
 
 from rota.errors import ObjectError, ObjectExists, ObjectNotFound, SettingsError
@@ -43,7 +43,6 @@ from rota.objects.store import (
 )
 
 SECRET_BYTES: Final = 32
-T = TypeVar("T")
 
 NAME_MAX: Final = 240
 """Most file systems allow 255 bytes per name; this leaves room for suffixes. One encoded character can take 12."""
@@ -104,7 +103,7 @@ class FolderStore:
         async for found in self.scan(prefix):
             yield found.key
 
-    async def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo, None]:
+    async def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """See `ObjectStore`."""
         for found in await _in_thread(lambda: self._list(prefix)):
             yield found
@@ -129,7 +128,7 @@ class FolderStore:
 
         await _in_thread(remove_files)
 
-    async def read(self, key: str) -> AsyncGenerator[bytes, None]:
+    async def read(self, key: str) -> AsyncGenerator[bytes]:
         """See `ObjectStore`."""
         with await self.open(key) as file:
             while chunk := await _in_thread(lambda: file.read(CHUNK_BYTES)):
@@ -236,7 +235,7 @@ def _encode_segment(segment: str) -> list[str]:
     return [*(f"{piece}++" for piece in leading), end]
 
 
-async def _in_thread(work: Callable[[], T]) -> T:
+async def _in_thread[T](work: Callable[[], T]) -> T:
     with _as_object_error():
         return await asyncio.to_thread(work)
 

@@ -68,7 +68,7 @@ class S3ObjectStore:
         for key in sorted([found.key async for found in self.scan(prefix)]):
             yield key
 
-    async def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo, None]:
+    async def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """See `ObjectStore`."""
         folder = self._settings.prefix
         query = {"list-type": "2", "encoding-type": "url", "prefix": folder + prefix}
@@ -104,7 +104,7 @@ class S3ObjectStore:
         with contextlib.suppress(ObjectNotFound):
             await self._client.send(Request("DELETE", check_key(key)))
 
-    async def read(self, key: str) -> AsyncGenerator[bytes, None]:
+    async def read(self, key: str) -> AsyncGenerator[bytes]:
         """See `ObjectStore`. An interrupted download resumes where it stopped, unless the object has changed."""
         response = await self._client.open(Request("GET", check_key(key)))
         try:

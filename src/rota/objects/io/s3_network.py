@@ -6,6 +6,6 @@ import ssl
 def tls_context() -> ssl.SSLContext:
     """Returns a context that verifies names and chains against the system's certificates, or `SSL_CERT_FILE`."""
     context = ssl.create_default_context()
-    # With this flag, the default since Python 3.13, a private authority without a key usage extension is rejected.
+    # With this flag, Python's default, a private authority without a key usage extension is rejected.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

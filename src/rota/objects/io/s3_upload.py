@@ -70,7 +70,7 @@ class Upload:
                 etag = await self._through_file(parts)
         return Content(self._size, self._digest.hexdigest(), etag.strip('"'))
 
-    async def _advance(self, parts: AsyncGenerator[bytes, None]) -> None:
+    async def _advance(self, parts: AsyncGenerator[bytes]) -> None:
         """Reads the next part, which is empty at the end. As an argument, a part would stay in memory until then."""
         part = self._part = await anext(parts, b"")
         if len(part) <= HASH_INLINE_BYTES:
@@ -91,7 +91,7 @@ class Upload:
                 return None
             raise
 
-    async def _through_file(self, parts: AsyncGenerator[bytes, None]) -> str:
+    async def _through_file(self, parts: AsyncGenerator[bytes]) -> str:
         with tempfile.TemporaryFile(buffering=0) as file:
             while self._part:
                 try:
@@ -102,7 +102,7 @@ class Upload:
                 if not self._part:
                     await self._advance(parts)
 
-            async def chunks() -> AsyncGenerator[bytes, None]:
+            async def chunks() -> AsyncGenerator[bytes]:
                 for at in range(0, self._size, CHUNK_BYTES):
                     yield await asyncio.to_thread(files.read_at, file.fileno(), CHUNK_BYTES, at)
 
@@ -111,7 +111,7 @@ class Upload:
             request = Request("PUT", self._key, headers=headers, body=body, on_bytes=self._counter())
             return (await self._client.send(request)).get("ETag", "")
 
-    async def _multipart(self, upload: dict[str, str], parts: AsyncGenerator[bytes, None]) -> str:
+    async def _multipart(self, upload: dict[str, str], parts: AsyncGenerator[bytes]) -> str:
         try:
             return await self._complete(upload, await self._send_parts(upload, parts))
         except BaseException:
@@ -120,7 +120,7 @@ class Upload:
                     await self._client.send(Request("DELETE", self._key, upload))
             raise
 
-    async def _send_parts(self, upload: dict[str, str], parts: AsyncGenerator[bytes, None]) -> list[str]:
+    async def _send_parts(self, upload: dict[str, str], parts: AsyncGenerator[bytes]) -> list[str]:
         """Sends all parts, several at a time, and returns their ETags in order."""
         tasks: list[asyncio.Task[str]] = []
         try:

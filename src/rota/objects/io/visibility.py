@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import ObjectError, ObjectNotFound
 from rota.objects.s3_errors import S3Error
@@ -21,8 +21,6 @@ UNCHANGED_POLLS: Final = 7
 have restored the earlier content.
 """
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
 class Content:
@@ -33,7 +31,7 @@ class Content:
     etag: str
 
 
-async def when_visible(attempt: Callable[[], Awaitable[T]], wait_s: float) -> T:
+async def when_visible[T](attempt: Callable[[], Awaitable[T]], wait_s: float) -> T:
     """Repeats `attempt` while it raises `ObjectNotFound`, with pauses that add up to `wait_s`."""
     pause_s = POLL_FIRST_S
     while True:

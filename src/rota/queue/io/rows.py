@@ -175,7 +175,7 @@ def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
     ids, kinds, tenants, payloads, priorities, epochs, tries, max_tries, due, created, scopes, *rest = columns
     jobs = map(
         ClaimedJob,
-        map(Lease, ids, epochs),
+        map(Lease, ids, epochs, strict=True),
         kinds,
         tenants,
         payloads,
@@ -186,6 +186,7 @@ def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
         created,
         map(_SCOPES.__getitem__, scopes),
         *rest,
+        strict=True,
     )
     return list(map(itemgetter(-1), sorted(zip(map(neg, priorities), due, ids, jobs, strict=True))))
 

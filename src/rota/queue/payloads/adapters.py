@@ -111,7 +111,7 @@ def _with_bytes(got: Any, stored: Any) -> Any:
         texts = {item.encode(): item for item in stored if isinstance(item, str)}
         return type(got)(_with_bytes(item, texts.get(item)) for item in got)
     if type(got) in (list, tuple) and isinstance(stored, list) and len(got) == len(stored):
-        return type(got)(map(_with_bytes, got, stored))
+        return type(got)(map(_with_bytes, got, stored, strict=True))
     if isinstance(stored, dict):
         if type(got) is dict:
             return {key: _with_bytes(item, stored.get(str(key))) for key, item in got.items()}

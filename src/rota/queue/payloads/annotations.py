@@ -7,16 +7,14 @@ import inspect
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
 _WRAPPERS: Final = (Annotated, Final, typing.Required, typing.NotRequired)
 
-T = TypeVar("T")
 
-
-def cached(function: Callable[[Any], T]) -> Callable[[Any], T]:
+def cached[T](function: Callable[[Any], T]) -> Callable[[Any], T]:
     """Caches a function of an annotation, unless that has metadata which cannot be hashed."""
     remembered = functools.lru_cache(maxsize=4096)(function)
 

@@ -3,15 +3,13 @@
 import copy
 from collections import deque
 from collections.abc import Iterator, Mapping, Set
-from typing import Any, TypeVar
+from typing import Any
 
 from rota.queue.payloads import records
 from rota.queue.payloads.codec import fields_of
 
-T = TypeVar("T")
 
-
-def copied(value: T) -> T:
+def copied[T](value: T) -> T:
     """Returns a deep copy that shares what cannot be copied, such as a private lock or client."""
     try:
         return copy.deepcopy(value)

@@ -6,13 +6,13 @@ JSON does not tell the two kinds of array apart, so an enqueue derives rules fro
 import typing
 from collections.abc import Mapping
 from enum import Enum
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
 from rota.queue.payloads import annotations
 
-Rules: TypeAlias = "str | Mapping[str, Rules]"
+type Rules = str | Mapping[str, Rules]
 """Either `REPLACE`, or the rules of those fields that need any."""
 REPLACE: Final = "replace"
 

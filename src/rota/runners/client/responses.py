@@ -5,7 +5,7 @@ missing field is reported. See docs/protocol/runners.md.
 """
 
 from http import HTTPStatus
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import Meta, Struct
@@ -32,7 +32,6 @@ UNAVAILABLE_RETRY_S: Final = 30.0
 """The retry delay for a job whose gateway is unavailable. A gateway is normally restarted or replaced by then."""
 ABSENT_S: Final = 300.0
 """The retry delay for a job that finds no gateway configured, which an operator has to fix."""
-T = TypeVar("T")
 TERMINAL: Final = frozenset({"Succeeded", "Failed", "Cancelled", "Expired"})
 
 
@@ -180,7 +179,7 @@ def _parse_refusal(body: bytes) -> Refusal:
         return Refusal("unknown", text[:500])
 
 
-def _read(body: bytes, kind: type[T]) -> T:
+def _read[T](body: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(body, type=kind)
     except msgspec.DecodeError as error:

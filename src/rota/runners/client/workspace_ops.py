@@ -3,7 +3,7 @@
 import base64
 import shlex
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -23,8 +23,6 @@ BATCH_FILES_MAX: Final = 200
 BATCH_BYTES_MAX: Final = 64 * 1024 * 1024
 """The most content in one `hydrate`. At 1 Mbit/s, the last download starts before its URL expires after 15 minutes."""
 
-P = TypeVar("P", bound=Part)
-
 
 def canonical(path: str) -> str:
     """Returns the form of a path that the journal stores. Raises `OpFailed` (`invalid_path`) as a runner would."""
@@ -36,7 +34,7 @@ def canonical(path: str) -> str:
         raise _refused(OpCode.INVALID_PATH, str(failure)) from None
 
 
-def checked(op: str, args: P) -> P:
+def checked[P: Part](op: str, args: P) -> P:
     """Returns the arguments of an op if they are valid. Raises `OpFailed` (`invalid_args`) as a runner would."""
     try:
         ops.args_of(JobType.REMOTION, op, msgspec.json.decode(msgspec.json.encode(args)))

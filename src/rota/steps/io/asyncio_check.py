@@ -72,14 +72,14 @@ _WAITS: Final[dict[str, tuple[Callable[[Task], Awaitable[Any]], set[str]]]] = {
 }
 """The ways in which a handler waits beside a task that is parked at a step, and what must be found out about each."""
 _NEED_CURRENT_TASK: Final = ("TaskGroup", "wait_for", "timeout")
-"""Under nest_asyncio on Python 3.14 there is no current task. These then fail, so no handler waits in them."""
+"""Under nest_asyncio there is no current task. These then fail, so no handler waits in them."""
 
 
 @cache
 def check_asyncio() -> None:
     """Raises SettingsError if durable steps cannot work on this Python. It takes a few milliseconds, once."""
     outer = asyncio._get_running_loop()
-    # From Python 3.14 on, a thread has one current task for all loops.
+    # A thread has one current task for all loops.
     if caller := outer and asyncio.current_task(outer):
         tasks._leave_task(caller.get_loop(), caller)
     asyncio._set_running_loop(loop := _Loop())

@@ -67,7 +67,7 @@ class ThreadLimit:
         """Waits until one more function may start. Call the result when that function has returned."""
         admitted = asyncio.get_running_loop().create_future()
         release = partial(self._release, admitted)
-        if caller := asyncio.current_task():  # There is none under nest_asyncio on Python 3.14.
+        if caller := asyncio.current_task():  # There is none under nest_asyncio.
             self._callers.add(caller)
         if len(self._running) < self._usual:
             self._running[admitted] = time.monotonic()

@@ -4,7 +4,7 @@ import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import cache, wraps
-from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, Unpack, cast
+from typing import Any, Concatenate, Final, Protocol, TypeVar, Unpack, cast
 from uuid import UUID
 
 from rota.errors import SettingsError
@@ -25,7 +25,6 @@ from rota.queue.payloads.codec import check_text, cut_text
 from rota.queue.payloads.noted import noted
 from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
 
-P = ParamSpec("P")
 T = TypeVar("T")
 
 LIMIT_MAX: Final = 10_000
@@ -209,7 +208,7 @@ async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFil
     return wanted
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Jobs, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncJobs", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))

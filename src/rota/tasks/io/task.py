@@ -57,7 +57,7 @@ class _Queue(Protocol):
     def on(self, name: str, /) -> "_Queue": ...
 
 
-class Task(Generic[P, R_co]):
+class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
     """A function that `@app.task` has registered. Calling it runs the function, and `enqueue` adds a job that does.
 
     Attributes:
@@ -199,7 +199,7 @@ class TaskDecorator(Protocol):
         ...
 
 
-def declare(app: Any, function: Callable[P, T], *, name: object, options: Mapping[str, Any]) -> Task[P, T]:
+def declare[**P, T](app: Any, function: Callable[P, T], *, name: object, options: Mapping[str, Any]) -> Task[P, T]:
     """Creates a task, and registers its handler with `app.job`."""
     if not callable(function) or not isinstance(name, str | None):
         wrong = name if callable(function) else function

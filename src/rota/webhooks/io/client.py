@@ -5,7 +5,7 @@ import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import datetime
 from functools import wraps
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 from uuid import UUID, uuid4
 
 from rota.errors import WebhookError, WebhookNotFound
@@ -42,8 +42,6 @@ UNDELIVERED: Final = (DeliveryState.PENDING, DeliveryState.FAILED, DeliveryState
 
 TargetId = UUID | str | Target
 DeliveryId = UUID | str | Delivery
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class Webhooks:
@@ -414,7 +412,7 @@ class Webhooks:
         raise _no_target(target_id)
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Webhooks, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncWebhooks", P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
@@ -485,7 +483,7 @@ def _delivery(row: Mapping[str, Any]) -> Delivery:
     return Delivery(**{**row, "state": DeliveryState(row["state"])})
 
 
-def _page(found: list[T], limit: int, cursor_of: Callable[[T], str]) -> Page[T]:
+def _page[T](found: list[T], limit: int, cursor_of: Callable[[T], str]) -> Page[T]:
     """Builds a page from a query for `limit + 1` items."""
     return Page(found[:limit], cursor_of(found[limit - 1]) if len(found) > limit else None)
 

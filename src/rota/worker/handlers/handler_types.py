@@ -1,7 +1,7 @@
 """The annotations that make a type checker compare a payload with the handler that it is enqueued for. Pure."""
 
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeAlias, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from rota.queue.job import NewJob
 
@@ -25,7 +25,7 @@ class _AnyTask(Protocol):
     def __call__(self, *args: Any, **kwargs: Any) -> Any: ...
 
 
-class _Unused(Generic[PayloadT]):
+class _Unused(Generic[PayloadT]):  # noqa: UP046 - its variance is declared
     """Has no instances. It makes mypy infer the payload's type from the handler alone.
 
     mypy postpones an argument whose type mentions a generic callable. Without that, it would take a dict literal for a
@@ -33,7 +33,7 @@ class _Unused(Generic[PayloadT]):
     """
 
 
-KindFor: TypeAlias = str | TakesPayload[PayloadT] | Callable[[Any], Any] | Callable[[], Any] | _AnyTask | NewJob
+type KindFor[PayloadT] = str | TakesPayload[PayloadT] | Callable[[Any], Any] | Callable[[], Any] | _AnyTask | NewJob
 """What an enqueue accepts first: a name, a handler, a task, or a job that is already built."""
-PayloadFor: TypeAlias = PayloadT | _Unused[Callable[[PayloadT], None]] | None
+type PayloadFor[PayloadT] = PayloadT | _Unused[Callable[[PayloadT], None]] | None
 """The payload for a `KindFor`."""

@@ -64,5 +64,5 @@ with rota.testing.in_memory(app) as queue:
 
 
 def test_a_step_runs_with_the_tasks_that_nest_asyncio_installs():
-    """From Python 3.14 on, `asyncio.current_task` does not see them."""
+    """`asyncio.current_task` does not see them."""
     assert subprocess.check_output([sys.executable, "-c", PYTHON_TASKS], text=True, timeout=60) == "42\n"

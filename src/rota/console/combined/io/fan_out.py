@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from rota.console.database_names import base_of
 from rota.console.io.call import Call
@@ -11,11 +11,9 @@ from rota.console.problems import Problem
 
 NONE_AVAILABLE: Final = "None of the databases is available. The console recovers as soon as one is back."
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
-class Answers(Generic[T]):
+class Answers[T]:
     """The results of the databases that answered, and the errors of the others, both by name."""
 
     results: dict[str, T]
@@ -32,7 +30,7 @@ def call_on(call: Call, name: str) -> Call:
     return replace(call, state=call.databases.named[name], base=base_of(name), pool=None)
 
 
-async def ask_all(call: Call, query: Callable[[Call], Awaitable[T]]) -> Answers[T]:
+async def ask_all[T](call: Call, query: Callable[[Call], Awaitable[T]]) -> Answers[T]:
     """Calls `query` for each database. It takes no longer than `console_database_timeout_s`."""
 
     async def ask(name: str) -> T | Problem:

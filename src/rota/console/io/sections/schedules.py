@@ -78,7 +78,9 @@ async def list_schedules(call: Call, params: ScheduleFilter) -> StoredScheduleLi
     tenant = _tenant(call, params.tenant) or None
     rows = await store.apply(ListSchedules(tenant, params.prefix or "", *start, PAGE_SIZE + 1))
     page = rows[:PAGE_SIZE]
-    return StoredScheduleList(list(map(stored_schedule, page, await store.last_runs(page))), len(rows) > PAGE_SIZE)
+    return StoredScheduleList(
+        list(map(stored_schedule, page, await store.last_runs(page), strict=True)), len(rows) > PAGE_SIZE
+    )
 
 
 @section.operation("GET", "/schedules/schedule", role=Role.VIEWER)

@@ -92,8 +92,6 @@ class Command:
 
 def with_forks(commands: list[Command], main: Callable[[int], None], *, unsafe: str | None) -> list[Command]:
     """Forks the first child of each command, unless `unsafe` gives a reason not to. See `ForkedChild` for `main`."""
-    if not hasattr(os, "waitid"):  # macOS before Python 3.13.
-        unsafe = unsafe or "this platform lacks waitid"
     if unsafe:
         log.info("each worker process imports the program itself", reason=unsafe)
         return commands

@@ -9,7 +9,7 @@ import contextlib
 import os
 import stat
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -57,9 +57,6 @@ class PendingPairing(msgspec.Struct, frozen=True, rename="camel"):
 
     def __repr__(self) -> str:
         return "PendingPairing(…)"
-
-
-Stored = TypeVar("Stored", Identity, PendingPairing)
 
 
 def new_key() -> tuple[str, str]:
@@ -124,7 +121,7 @@ def read_identity(folder: Path, *, name: str = FILE_NAME) -> Identity | None:
     return _read(folder / name, Identity)
 
 
-def _read(path: Path, kind: type[Stored]) -> Stored | None:
+def _read[Stored: (Identity, PendingPairing)](path: Path, kind: type[Stored]) -> Stored | None:
     try:
         descriptor = dir_fd.open_to_read(path, None)
     except FileNotFoundError:

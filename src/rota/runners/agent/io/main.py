@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import SettingsError
 from rota.formats.hosts import is_loopback_host
@@ -34,7 +34,6 @@ from rota.runners.agent.outbox import Phase
 from rota.runners.media.io.run import MEMORY_SHARE, ToolRunner
 from rota.settings import Settings, path_of
 
-T = TypeVar("T")
 log = get_logger("rota.sandbox")
 
 DEFAULT_STATE_FOLDER: Final = "~/.rota/runner"
@@ -233,7 +232,7 @@ def _unready(agent: Agent) -> str | None:
     return None if agent.phase is Phase.OPEN else NOT_CONNECTED
 
 
-async def _prepare_folder(make: Callable[[], T], setting: str, folder: Path) -> T:
+async def _prepare_folder[T](make: Callable[[], T], setting: str, folder: Path) -> T:
     try:
         return await asyncio.to_thread(make)
     except OSError as error:

@@ -393,7 +393,7 @@ def no_source(source: str) -> OpFailed:
     return error
 
 
-async def retry_transfer(issue: Callable[[], Awaitable[T]]) -> T:
+async def retry_transfer[T](issue: Callable[[], Awaitable[T]]) -> T:
     """Calls `issue`, which sends a transfer op with a fresh URL, again after each retryable failure."""
     tries, outage = 0, Outage()
     while True:

@@ -55,4 +55,4 @@ async def temporary_folder(parent: Path | None = None) -> AsyncIterator[Path]:
     try:
         yield folder
     finally:
-        await asyncio.shield(asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True))
+        await asyncio.shield(asyncio.to_thread(lambda: shutil.rmtree(folder, ignore_errors=True)))

@@ -40,7 +40,7 @@ def _refused(entry: Path, reason: str) -> ValueError:
     return ValueError(f"Cannot copy {entry} into the workspace: {reason}. Remove it, or add it to exclude.")
 
 
-async def read_chunks(file: Path) -> AsyncGenerator[bytes, None]:
+async def read_chunks(file: Path) -> AsyncGenerator[bytes]:
     """Yields the content of a file."""
     with await asyncio.to_thread(file.open, "rb") as opened:
         while chunk := await asyncio.to_thread(opened.read, CHUNK_BYTES):

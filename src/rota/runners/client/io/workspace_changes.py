@@ -158,7 +158,7 @@ class JournalledCommand:
         await writer.flush()
         return writer.stored
 
-    async def _read_archive(self, first: _Part, output: Upload | None) -> AsyncGenerator[bytes, None]:
+    async def _read_archive(self, first: _Part, output: Upload | None) -> AsyncGenerator[bytes]:
         """Yields the whole archive. The runner uploads each further part when the previous one has been read."""
         size, offset = _archive_bytes(first[1]), 0
         while offset < size:

@@ -103,7 +103,7 @@ async def render(channel: SessionChannel, args: ops.RenderArgs, *, timeout_s: in
     return Upload(n, args.output_name, channel.output_bytes_max, Transferred(reply.bytes, reply.sha256.lower()))
 
 
-async def read_upload(channel: SessionChannel, upload: Upload) -> AsyncGenerator[bytes, None]:
+async def read_upload(channel: SessionChannel, upload: Upload) -> AsyncGenerator[bytes]:
     """Yields a staging object. Raises `OpFailed` instead of ending if it is not the file that the runner reported."""
     key, claimed = channel.staging_key(upload.n), upload.claimed
     mismatch = invalid_result(f"The runner's upload of {upload.name!r} is missing or differs from what it reported.")

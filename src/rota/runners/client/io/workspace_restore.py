@@ -77,8 +77,8 @@ class _Restore:
         # The journal's next change replaces this blob.
         await self._apply(self._journal.next_blob_key, (await self._journal.store_blob(archive)).sha256)
 
-    async def _apply_large(self, group: Group, content: AsyncGenerator[bytes, None]) -> None:
-        async def archive() -> AsyncGenerator[bytes, None]:
+    async def _apply_large(self, group: Group, content: AsyncGenerator[bytes]) -> None:
+        async def archive() -> AsyncGenerator[bytes]:
             yield header_of(group)
             async for chunk in content:
                 yield chunk

@@ -7,13 +7,10 @@ again.
 import heapq
 from collections.abc import Hashable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
 
 
 @dataclass(slots=True)
-class Timers(Generic[K]):
+class Timers[K: Hashable]:
     """Holds at most one deadline per key."""
 
     _at: dict[K, float] = field(default_factory=dict)

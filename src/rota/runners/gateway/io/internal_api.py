@@ -9,7 +9,7 @@ import contextlib
 import ssl
 from collections.abc import Collection, Coroutine
 from decimal import Decimal
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote
 from uuid import UUID
 
@@ -54,8 +54,6 @@ FORWARD_MARGIN_S: Final = 30.0
 """How much longer than the op's timeout to wait for the owning replica."""
 
 log = get_logger("rota.gateway")
-
-T = TypeVar("T")
 
 
 class InternalApi:
@@ -365,7 +363,7 @@ async def _openapi(_request: Request) -> Response:
     return Response(_DOCUMENT, media_type="application/json")
 
 
-async def _unless_disconnected(request: Request, work: Coroutine[Any, Any, T]) -> T:
+async def _unless_disconnected[T](request: Request, work: Coroutine[Any, Any, T]) -> T:
     """Awaits `work`, and cancels it if the client disconnects."""
     work_task = asyncio.ensure_future(work)
     disconnect_task = asyncio.ensure_future(_wait_for_disconnect(request))

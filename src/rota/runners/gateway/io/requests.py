@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from decimal import Decimal
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -18,7 +18,6 @@ from rota.runners.gateway.api import Problem
 USER_OBJECT_FIELDS: Final = frozenset({"spec", "args"})
 
 Handler = Callable[[Request], Awaitable[Response]]
-T = TypeVar("T")
 
 
 class Refused(Exception):
@@ -57,7 +56,7 @@ def endpoint(handlers: Mapping[str, Handler], *, before: Callable[[Request], Res
     return answer
 
 
-async def read_body(request: Request, kind: type[T]) -> T:
+async def read_body[T](request: Request, kind: type[T]) -> T:
     """Reads and validates a JSON body. Raises `Refused` if it is too large or invalid."""
     body = bytearray()
     async for chunk in request.stream():
@@ -67,7 +66,7 @@ async def read_body(request: Request, kind: type[T]) -> T:
     return parse_body(bytes(body), kind)
 
 
-def parse_body(body: bytes, kind: type[T]) -> T:
+def parse_body[T](body: bytes, kind: type[T]) -> T:
     """Validates a JSON body. Raises `Refused` if it is too large or invalid."""
     if len(body) > api.BODY_BYTES_MAX:
         raise Refused(413, "too_large", f"A body has at most {api.BODY_BYTES_MAX:,} bytes.")
@@ -87,7 +86,7 @@ def to_json(value: Any, status: int) -> Response:
     return Response(msgspec.json.encode(value), status, media_type="application/json")
 
 
-def _decode(body: bytes, kind: type[T]) -> T:
+def _decode[T](body: bytes, kind: type[T]) -> T:
     exact = exact_json.decode(body)
     try:
         return msgspec.json.decode(body, type=kind)

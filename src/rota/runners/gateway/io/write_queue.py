@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
@@ -16,7 +16,6 @@ from rota.io.logs.log import get_logger
 STOP_S: Final = 5.0
 """How long a stopping gateway waits for its pending writes."""
 
-Item = TypeVar("Item")
 
 log = get_logger("rota.gateway")
 
@@ -68,7 +67,7 @@ class WriteQueue:
             await cancel_and_wait(late)
 
 
-class Batcher(Generic[Item]):
+class Batcher[Item]:
     """Collects items and processes them in batches, one batch at a time.
 
     Args:

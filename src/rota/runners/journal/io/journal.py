@@ -26,7 +26,7 @@ from rota.runners.journal.keys import JournalKeys
 from rota.runners.journal.marker import REPLACED, Marker, is_later_try
 from rota.runners.timestamps import stamp
 
-Content = bytes | Callable[[], AsyncGenerator[bytes, None]]
+Content = bytes | Callable[[], AsyncGenerator[bytes]]
 """Bytes, or a function that reads them from the start."""
 
 
@@ -145,7 +145,7 @@ class Journal:
 
         await for_each(objects, check)
 
-    async def read_blob(self, entry: Entry) -> AsyncGenerator[bytes, None]:
+    async def read_blob(self, entry: Entry) -> AsyncGenerator[bytes]:
         """Yields an entry's blob. Raises `JournalCorrupt` instead of ending if it is missing or has changed."""
         key, digest = self.keys.blob(entry.sequence), hashlib.sha256()
         try:
@@ -175,11 +175,11 @@ class Journal:
         await self._put(self.next_blob_key, content)
         return measure(content)
 
-    async def store_stream(self, chunks: AsyncGenerator[bytes, None], *, size_hint: int | None) -> Transferred:
+    async def store_stream(self, chunks: AsyncGenerator[bytes], *, size_hint: int | None) -> Transferred:
         """Like `store_blob`, for content that can be read only once."""
         key, digest, size = self.next_blob_key, hashlib.sha256(), 0
 
-        async def measured() -> AsyncGenerator[bytes, None]:
+        async def measured() -> AsyncGenerator[bytes]:
             nonlocal size
             async for chunk in chunks:
                 digest.update(chunk)

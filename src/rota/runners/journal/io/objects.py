@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -19,10 +19,8 @@ DELETE_BATCH: Final = 128
 """How many objects are deleted between two checks that nobody has started the journal anew."""
 JSON: Final = "application/json"
 
-T = TypeVar("T")
 
-
-async def for_each(items: Iterable[T], work: Callable[[T], Awaitable[object]]) -> None:
+async def for_each[T](items: Iterable[T], work: Callable[[T], Awaitable[object]]) -> None:
     """Calls `work` for each item, several at a time. The first error stops the others and propagates."""
     remaining = iter(items)
 

@@ -38,7 +38,7 @@ class Reader:
             line += self._take(min(end - self._at, bytes_max - len(line)))
         return bytes(line)
 
-    async def stream(self, size: int) -> AsyncGenerator[bytes, None]:
+    async def stream(self, size: int) -> AsyncGenerator[bytes]:
         """Yields the next `size` bytes."""
         while size:
             if not await self._fill():
@@ -89,7 +89,7 @@ class Packer:
     def __init__(
         self,
         on_pack: Callable[[Sequence[Group], bytes, bytes], Awaitable[None]],
-        on_large: Callable[[Group, AsyncGenerator[bytes, None]], Awaitable[None]],
+        on_large: Callable[[Group, AsyncGenerator[bytes]], Awaitable[None]],
     ) -> None:
         self._on_pack, self._on_large = on_pack, on_large
         self._members: list[tuple[Group, bytes]] = []
@@ -160,7 +160,7 @@ class ContentWriter(Packer):
             self.stored += (replace(one, blob=blob, offset=offset) for one in group)
             offset += group[0].size
 
-    async def _store_large(self, group: Group, chunks: AsyncGenerator[bytes, None]) -> None:
+    async def _store_large(self, group: Group, chunks: AsyncGenerator[bytes]) -> None:
         written = await self._journal.store_stream(chunks, size_hint=group[0].size)
         blob = await self._journal.record_content("file", written)
         self.stored += (replace(one, blob=blob, offset=0) for one in group)

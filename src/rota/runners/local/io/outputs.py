@@ -72,7 +72,7 @@ class Outputs:
         self._outputs[key] = Output(output.path.rename(output.path.with_name(name)), output.head)
         return self._outputs[key].path
 
-    async def read(self, key: str) -> AsyncGenerator[bytes, None]:
+    async def read(self, key: str) -> AsyncGenerator[bytes]:
         """Yields an output's content. Raises `ObjectError` if it cannot be read."""
         try:
             with self.get(key).path.open("rb") as file:

@@ -48,7 +48,7 @@ class LocalStore:
         """See `ObjectStore`."""
         return self._store_of(prefix).keys(prefix)
 
-    def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo, None]:
+    def scan(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """See `ObjectStore`."""
         return self._store_of(prefix).scan(prefix)
 
@@ -66,7 +66,7 @@ class LocalStore:
         """See `ObjectStore`."""
         await (self._outputs if _is_output(key) else self._store_of(key)).delete(key)
 
-    def read(self, key: str) -> AsyncGenerator[bytes, None]:
+    def read(self, key: str) -> AsyncGenerator[bytes]:
         """See `ObjectStore`."""
         return (self._outputs if _is_output(key) else self._store_of(key)).read(key)
 

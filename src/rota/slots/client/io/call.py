@@ -268,7 +268,7 @@ class ExecRun:
                 pipe.discard()
         self.discard_files()
 
-    async def _read(self) -> AsyncGenerator[bytes, None]:
+    async def _read(self) -> AsyncGenerator[bytes]:
         count, digest = 0, Digest()
         self.reading = True
         pipe_error: PipeError | None = None

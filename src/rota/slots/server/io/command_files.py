@@ -220,7 +220,7 @@ class CommandFiles:
             self._checked_size(name, file.tell())
             yield chunk
 
-    async def _read_folder(self, name: str, paths: list[str]) -> AsyncGenerator[bytes, None]:
+    async def _read_folder(self, name: str, paths: list[str]) -> AsyncGenerator[bytes]:
         for path in paths:
             with self._open_output(os.path.join(os.path.dirname(name), path)) as file:
                 yield header_line(path, os.fstat(file.fileno()).st_size)

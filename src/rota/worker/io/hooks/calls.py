@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine
 from contextvars import Context as Variables
 from contextvars import Token, copy_context
 from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -20,7 +20,6 @@ from rota.io.logs.records import traceback_of
 from rota.worker.io.hooks import slow_steps
 from rota.worker.io.hooks.registry import Hook
 
-T = TypeVar("T")
 RunOnLoop = Callable[[Coroutine[Any, Any, Any]], Any]
 """Runs a coroutine on the event loop of this process's hooks, and blocks until it returns."""
 
@@ -201,7 +200,7 @@ def set_changed(variables: Variables, *, since: Variables) -> list[Token[Any]]:
     return [variable.set(value) for variable, value in variables.items() if since.get(variable, _UNSET) is not value]
 
 
-def run_without_loop(work: Coroutine[Any, Any, T]) -> T:
+def run_without_loop[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends, without an event loop."""
     try:
         work.send(None)

@@ -30,16 +30,9 @@ def fail():
     raise ValueError
 
 
-if sys.version_info >= (3, 14):
-
-    def hinted(context: TaskContext, numbers: Sequence[int]) -> int:  # noqa: F821 - as if only for type checkers
-        """Becomes a task in a test."""
-        return sum(numbers)
-else:
-
-    def hinted(context: "TaskContext", numbers: "Sequence[int]") -> int:  # noqa: F821
-        """Becomes a task in a test."""
-        return sum(numbers)
+def hinted(context: TaskContext, numbers: Sequence[int]) -> int:  # noqa: F821 - as if only for type checkers
+    """Becomes a task in a test."""
+    return sum(numbers)
 
 
 class Enqueueing(TestCase):

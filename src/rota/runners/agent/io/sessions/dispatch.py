@@ -5,7 +5,7 @@ import errno
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from rota.errors import ProtocolError
 from rota.io import timeouts
@@ -15,8 +15,6 @@ from rota.runners.agent.io.sessions.commands import OnProgress
 from rota.runners.codes import JobType, OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.messages import OpError, Part
-
-T = TypeVar("T")
 
 Checkpoint = Callable[[], None]
 """Raises if the op has been stopped. Long work in a thread calls it at every step."""
@@ -113,7 +111,7 @@ async def stop_all(tasks: "list[asyncio.Task[None]]") -> None:
     await asyncio.gather(*map(stop_task, tasks))
 
 
-async def in_thread(work: Callable[[Checkpoint], T]) -> T:
+async def in_thread[T](work: Callable[[Checkpoint], T]) -> T:
     """Runs blocking work in a thread. Cancelling stops it at its next checkpoint, so it never overlaps the next op."""
     stopped = threading.Event()
 

@@ -163,14 +163,14 @@ class BorrowedConnection:
         return block_on(work, loop=self._loop, host=self._host, job_id=self._job_id)
 
 
-def block_on(
+def block_on[T](
     work: Callable[[], Awaitable[T]], *, loop: asyncio.AbstractEventLoop, host: ConnectionHost, job_id: JobId
 ) -> T:
     """Runs a synchronous handler's call on an event loop in another thread, and waits for it."""
     return sync_bridge.result_of(asyncio.run_coroutine_threadsafe(_until_stopped(work, host, job_id), loop))
 
 
-async def _until_stopped(work: Callable[[], Awaitable[T]], host: ConnectionHost, job_id: JobId) -> T:
+async def _until_stopped[T](work: Callable[[], Awaitable[T]], host: ConnectionHost, job_id: JobId) -> T:
     """Awaits a blocking call, and cancels it if the job must stop.
 
     Like a coroutine's cancellation, this happens once. A handler that has seen the request can still clean up.

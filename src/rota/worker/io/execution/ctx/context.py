@@ -80,7 +80,7 @@ class OptionalAwait:
 
     __slots__ = ()
 
-    def __await__(self) -> Generator[None, None, None]:
+    def __await__(self) -> Generator[None]:
         return
         yield
 

@@ -110,7 +110,7 @@ class FinishWith:
 
     # Async handlers
 
-    def __await__(self) -> Generator[Any, Any, None]:
+    def __await__(self) -> Generator[Any, Any]:
         return self._write().__await__()
 
     async def __aenter__(self) -> Self:
