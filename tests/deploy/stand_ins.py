@@ -1,7 +1,7 @@
 """Builds the base images that deploy/ names, so that an engine without a network can follow the manual.
 
-Like the official images, they are Debian 13. They have Debian's own Python 3.13 and PostgreSQL 17. Their apt and pip
-install from folders in the image, which this machine's apt and pip have filled.
+Like the official images, they are Debian 13. They have conda-forge's Python and Debian's PostgreSQL 17. Their apt and
+pip install from folders in the image, which this machine's apt and pip have filled.
 """
 
 import shutil
@@ -12,13 +12,13 @@ from tests.integration.programs import run
 from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
-STAGES = {"python:3.13-slim": "python", "postgres:18": "postgres"}
+STAGES = {"python:3.15-slim": "python", "postgres:18": "postgres"}
 PATH = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 SLOW_S = 1200
 LOCAL_REPOSITORY = """
     mkdir -p /srv/debs/partial && cd /srv/debs
     apt-get install --yes --download-only --no-install-recommends -o Dir::Cache::Archives=$PWD \
-        python3-venv postgresql-17 ffmpeg
+        postgresql-17 ffmpeg
     apt-ftparchive packages . >Packages
     echo "deb [trusted=yes] file:$PWD ./" >/etc/apt/sources.list
     rm /var/lib/apt/lists/*_*
@@ -27,8 +27,8 @@ LOCAL_REPOSITORY = """
 
 def build_stand_ins(folder, engine):
     """Adds the images to an engine, given its client's variables. `folder` is created and removed."""
-    if not shutil.which("mmdebstrap"):
-        unavailable("mmdebstrap", "mmdebstrap is not installed")
+    if not (shutil.which("mmdebstrap") and shutil.which("micromamba")):
+        unavailable("mmdebstrap", "mmdebstrap or micromamba is not installed")
 
     def call(*argv):
         done = run(argv, folder=folder, environ=engine | {"PYTHONWARNINGS": ""}, timeout_s=SLOW_S)
@@ -56,12 +56,23 @@ def build_stand_ins(folder, engine):
         )
         call("docker", "import", f"--change=ENV PATH={PATH}", "debian.tar", "debian:trixie-slim")
         call(
+            "micromamba",
+            "create",
+            "--quiet",
+            "--yes",
+            f"--prefix={folder}/python",
+            "--relocate-prefix=/opt/python",
+            "--override-channels",
+            "--channel=conda-forge",
+            "python=3.15",
+        )
+        call(
             sys.executable,
             "-m",
             "pip",
             "download",
             "--dest=wheels",
-            "--python-version=3.13",
+            "--python-version=3.15",
             "--only-binary=:all:",
             f"--constraint={ROOT}/constraints.txt",
             *project["project"]["dependencies"],

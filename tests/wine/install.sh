@@ -7,10 +7,13 @@ set -euo pipefail
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 
-micromamba create --quiet --yes --prefix "$folder" --platform win-64 --override-channels --channel conda-forge python=3.12
-# Rota is installed for its dependencies and entry points. The tests put the checkout's code before it.
-uv pip install --quiet --python-platform windows --python-version 3.12 --target "$folder/Lib/site-packages" \
-    --constraints constraints.txt '.[celery,media]' pytest pytest-asyncio pytest-timeout django sqlalchemy 'psycopg[binary]'
+# Rota has no code that needs more than 3.14, the newest Windows build that CI can install.
+micromamba create --quiet --yes --prefix "$folder" --platform win-64 --override-channels --channel conda-forge python=3.14
+install=(uv pip install --quiet --python-platform windows --target "$folder/Lib/site-packages" --constraints constraints.txt)
+"${install[@]}" --python-version 3.14 --requirements pyproject.toml --extra celery --extra media \
+    pytest pytest-asyncio pytest-timeout django sqlalchemy 'psycopg[binary]'
+# Rota is installed for its entry points. The tests put the checkout's code before it.
+"${install[@]}" --python-version 3.15 --no-deps .
 
 # With this module, `platform` calls a function that Wine 8 lacks.
 rm "$folder/DLLs/_wmi.pyd"
