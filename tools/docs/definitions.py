@@ -96,14 +96,8 @@ def parameters(function: Function) -> list[Parameter]:
 
     arguments = function.args
     positional = [*arguments.posonlyargs, *arguments.args]
-    found = list(
-        map(
-            parameter,
-            positional,
-            [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults,
-            strict=True,
-        )
-    )
+    defaults = [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults
+    found = list(map(parameter, positional, defaults, strict=True))
     if arguments.posonlyargs:
         found.insert(len(arguments.posonlyargs), Parameter("/"))
     if arguments.vararg or arguments.kwonlyargs:
@@ -119,7 +113,9 @@ def source(node: ast.expr | None) -> str:
 
 
 def annotation(node: ast.expr | None) -> str:
-    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else source(node)
+    if isinstance(node, ast.Constant) and isinstance(node.value, str):
+        return node.value
+    return source(node).replace("builtins.", "")
 
 
 def decorators(node: ast.AST) -> list[str]:
