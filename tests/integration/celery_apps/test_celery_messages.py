@@ -190,6 +190,8 @@ def test_a_consumer_follows_its_prefetch_count_priorities_expiry_and_pauses(shop
 
 HOLDER = """
 from shop import *
+import warnings
+warnings.filterwarnings("ignore", "This process .* is multi-threaded")
 held = app.connection().SimpleQueue("Indexer").get()
 if not os.fork():
     held.channel.close()
