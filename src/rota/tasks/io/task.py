@@ -5,7 +5,7 @@ import inspect
 import sys
 import typing
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
@@ -71,6 +71,9 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
     def __init__(self, function: Callable[P, R_co], *, name: str, app: Any) -> None:
         _check_function(function, name=name)
         functools.update_wrapper(self, function)
+        # `update_wrapper` leaves them out, because evaluating them may fail.
+        with suppress(Exception):
+            self.__annotations__ = function.__annotations__
         self.name = name
         self.function = function
         self._app: _Queue = app
