@@ -143,11 +143,22 @@ def program_errors(name: str) -> Iterator[None]:
     except ProgramImportError:
         raise
     except (Exception, SystemExit) as error:
-        report = traceback.TracebackException.from_exception(error)
+        report = _report_of(error)
         report.stack[:] = [frame for frame in report.stack if not _is_import_machinery(frame.filename)]
         if isinstance(error, ModuleNotFoundError) and not report.stack:
             raise SettingsError(_missing_module_message(name)) from None
         raise _import_error(name, error, report) from error
+
+
+def _report_of(error: BaseException) -> traceback.TracebackException:
+    if not isinstance(error, ModuleNotFoundError):
+        return traceback.TracebackException.from_exception(error)
+    # With a name, Python would import the missing module's package for a hint. That may be what has just failed.
+    missing, error.name = error.name, None
+    try:
+        return traceback.TracebackException.from_exception(error)
+    finally:
+        error.name = missing
 
 
 def _is_import_machinery(filename: str) -> bool:
