@@ -27,8 +27,17 @@ def _lower_session() -> None:
             return  # This system has no autogroups.
 
 
+def _lead_session() -> None:
+    """Turns this process's own group into a session. Without `setsid`, `posix_spawn` gives it only a group."""
+    # The leader of a group cannot start a session.
+    os.setpgid(0, os.getpgid(os.getppid()))
+    os.setsid()
+
+
 if __name__ == "__main__":
     os.nice(NICENESS)
+    if sys.platform == "linux" and os.getpgid(0) == os.getpid() != os.getsid(0):
+        _lead_session()
     if os.getsid(0) == os.getpid():
         _lower_session()
     os.execv(sys.argv[1], sys.argv[1:])  # noqa: S606 - no shell is the point
