@@ -21,7 +21,7 @@ RECORDED = {
     "refill among 100 kinds": Work(calls=412.9, statements=1.036, buffers=61.74, wal_bytes=1069.0, files=43),
     "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6, files=60),
 }
-"""The counts on Python 3.11 and PostgreSQL 15."""
+"""The counts on PostgreSQL 15."""
 ROOM = 0.03
 """The share by which a count may exceed the recorded one. It covers the versions of Python and PostgreSQL."""
 LOWEST = Work(calls=0.9, statements=0.9, buffers=0.6, wal_bytes=0.9, files=0.9)

@@ -54,6 +54,9 @@ class Cluster:
     def answers(self, path):
         try:
             return bool(self.request(path))
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
         except OSError:
             return False
 

@@ -140,6 +140,7 @@ def test_a_long_replay_reports_its_progress(cli, receiver, psql):
 def test_bad_input_is_refused_with_its_cause(cli, receiver):
     (cli.folder / "broken.json").write_text('\n{\n  "a": 1,\n}')
     (cli.folder / "huge.json").write_text(json.dumps("x" * 5_000_000))
+    (cli.folder / "deep.json").write_text("[" * 1_000_000)
     unknown = str(uuid4())
     cases = {
         ("add", "example.com"): "https://",
@@ -150,7 +151,7 @@ def test_bad_input_is_refused_with_its_cause(cli, receiver):
         ("change", unknown): "Nothing to change",
         ("emit", "a", "{name: 1}"): "not valid JSON",
         ("emit", "a", '"\\u0000"'): "U+0000",
-        ("emit", "a", "[" * 1_000_000): "nested too deeply",
+        ("emit", "a", "--file", "deep.json"): "nested too deeply",
         ("emit", "a", "--file", "broken.json"): "line 4",
         ("emit", "a", "--file", "huge.json"): "limit of 4 MiB",
         ("emit", "a", "1", "--file", "broken.json"): "not both",

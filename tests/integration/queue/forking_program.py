@@ -7,8 +7,11 @@ import asyncio
 import os
 import signal
 import sys
+import warnings
 
 import rota
+
+warnings.filterwarnings("ignore", "This process .* is multi-threaded")
 
 CHILDREN = 3
 EACH = 50

@@ -72,13 +72,18 @@ async def test_a_large_float_in_an_untyped_payload_stays_a_float(bench):
         assert await bench.app.result(job, timeout_s=WAIT_S) == repr(payload)
 
 
-async def test_too_deep_a_payload_from_sql_fails_its_job_with_one_sentence(bench):
+async def test_a_payload_from_sql_that_is_deeper_than_the_limit_arrives_whole(bench):
     @bench.app.job
-    async def work(ctx, payload: Any): ...
+    async def work(ctx, payload: Any):
+        depth = 1
+        while payload:
+            payload, depth = payload[0], depth + 1
+        bench.ran.append(depth)
 
     job_id = await bench.value("SELECT id FROM rota.enqueue('work', (repeat('[', 12000) || repeat(']', 12000))::jsonb)")
     async with working(bench.app):
-        assert (await bench.ends(job_id, within_s=WAIT_S)).last_error == "The payload is nested over 500 levels deep."
+        assert (await bench.ends(job_id, within_s=WAIT_S)).state == "done"
+    assert bench.ran == [12000]
 
 
 @dataclass
