@@ -107,7 +107,7 @@ def pack_wheel(distribution, folder):
 
 def pack_base(archive):
     """Writes a root file system. It lacks the bytecode of asyncio only: compiling all of it would slow the build."""
-    stdlib = Path(sysconfig.get_path("stdlib"))
+    stdlib = Path(sysconfig.get_path("stdlib")).resolve()
     programs = {f"/bin/{name}": shutil.which(name) for name in PROGRAMS}
     programs |= {BASE_PYTHON: BASE_PYTHON, BASE_PYTHON.with_name("python3"): BASE_PYTHON}
     linked = [*programs.values(), *stdlib.glob("lib-dynload/*.so")]

@@ -20,6 +20,8 @@ import psutil
 from tests.integration import loaded
 from tests.polling import polling
 
+WARNINGS = "error,ignore::ResourceWarning,ignore:Passing a key that is not a jwt.Key"
+"""The gateways of earlier releases pass such a key."""
 WAIT_S = 120.0
 """Generous: only a failing test waits that long."""
 ROTA = (sys.executable, "-P", "-m", "rota.cli.main")
@@ -45,7 +47,7 @@ def clean_environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
     left = ("ROTA_", "_ROTA_COMMAND", "_ROTA_DJANGO", "PG", "PYTHON", "SSL_CERT_")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(left)}
     # Some libraries leave sockets and files to the garbage collector when a process ends.
-    return {**kept, "PYTHONWARNINGS": "error,ignore::ResourceWarning", "SSL_CERT_FILE": os.devnull, **(more or {})}
+    return {**kept, "PYTHONWARNINGS": WARNINGS, "SSL_CERT_FILE": os.devnull, **(more or {})}
 
 
 @dataclass(slots=True)

@@ -56,6 +56,8 @@ async def test_a_missing_schema_names_what_an_administrator_can_do(team) -> None
 @pytest.mark.soak
 @pytest.mark.parametrize("migrated", [False, True], ids=["empty schema", "script applied by the administrator"])
 async def test_django_migrates_without_the_right_to_create_schemas(team, server, migrated) -> None:
+    if server.major < 15:
+        pytest.skip("Django 6.1 needs PostgreSQL 15")
     dsn, role = team
     prepare = f"CREATE SCHEMA rota AUTHORIZATION {role}"
     if migrated:

@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from tests.integration.programs import ROTA, running, until
+from tests.integration.programs import ROTA, WARNINGS, running, until
 
 pytestmark = pytest.mark.ci
 
@@ -153,7 +153,10 @@ def test_an_invalid_log_call_is_reported_and_the_job_continues(shop, later):
         ctx.log.info("%d items", 3, event="signup", level=2)
     """
     if later:
-        shop.run(body, setup="if __name__ == '__main__': logging.basicConfig(level='INFO')", argv=EMBEDDED)
+        setup = "if __name__ == '__main__': logging.basicConfig(level='INFO')"
+        # Python warns when it formats a traceback through a script that runpy has run, as in multiprocessing.
+        warnings = f"{WARNINGS},ignore:Module globals is missing a __spec__.loader"
+        shop.run(body, setup=setup, argv=EMBEDDED, PYTHONWARNINGS=warnings)
     else:
         shop.run(body)
         assert "hunter2" not in shop.err
