@@ -9,7 +9,7 @@ import threading
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, Never, TypedDict, Unpack
+from typing import Annotated, TypedDict, Unpack
 from uuid import UUID
 
 import msgspec
@@ -17,7 +17,6 @@ import pydantic
 import pytest
 
 import rota
-from rota.queue.payloads.codec import needs_adapter
 from rota.testing import in_memory
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 
@@ -63,37 +62,6 @@ def run(app, task, /, *args, **kwargs):
 
 
 # Arguments
-
-
-class Counts(TypedDict, extra_items=int):
-    total: int
-
-
-class DailyCounts(Counts):
-    day: int
-
-
-@pytest.mark.parametrize("declared", [Counts, DailyCounts, Counts | None])
-def test_the_extra_items_of_a_typed_dict_arrive(app, declared):
-    def copied(counts: declared) -> declared:
-        return counts
-
-    @app.task
-    def report(counts: declared):
-        return rota.current().step("copy", copied, counts)
-
-    counts = {"total": 3, "day": 1, "opened": 2}
-    assert run(app, report, counts) == counts
-
-
-def test_a_closed_typed_dict_needs_no_pydantic():
-    class Closed(TypedDict, extra_items=Never):
-        total: int
-
-    class Plain(TypedDict):
-        total: int
-
-    assert [needs_adapter(cls) for cls in (Closed, Plain, Counts)] == [False, False, True]
 
 
 def test_only_the_given_arguments_are_stored_by_name(app):

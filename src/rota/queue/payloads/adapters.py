@@ -23,7 +23,7 @@ Takes = Literal["all", "pydantic", "none"]
 
 
 class Adapter:
-    """A lazy `TypeAdapter`. By default, it takes only a type that refers to pydantic or has extra items."""
+    """A lazy `TypeAdapter`. By default, it takes only a type that refers to pydantic."""
 
     def __init__(self, annotation: Any, *, takes: Takes = "pydantic") -> None:
         self._annotation = annotation
@@ -34,7 +34,7 @@ class Adapter:
         """Whether pydantic may be used for this type. It does not depend on what the process has imported."""
         if self._takes != "pydantic":
             return self._takes == "all"
-        return any(_is_from_pydantic(part) or annotations.has_extra_items(part) for part in parts_of(self._annotation))
+        return any(map(_is_from_pydantic, parts_of(self._annotation)))
 
     @cached_property
     def fills_gap(self) -> bool:

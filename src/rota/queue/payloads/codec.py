@@ -22,8 +22,8 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
-from rota.queue.payloads.adapters import Adapter, parts_of
-from rota.queue.payloads.annotations import alternatives, cached, has_extra_items, members
+from rota.queue.payloads.adapters import Adapter
+from rota.queue.payloads.annotations import alternatives, cached, members
 from rota.queue.payloads.note import Note
 from rota.queue.payloads.scalars import from_json, to_builtin
 from rota.reflection.introspection import signature_of
@@ -314,9 +314,6 @@ def needs_adapter(payload_type: Any) -> bool:
 def _usual_decoder(payload_type: Any, protocols: Mapping[Any, type] | None) -> Callable[[str], Any]:
     if hasattr(payload_type, "model_validate_json"):
         return functools.partial(_validate_pydantic, payload_type)
-    # msgspec would drop the extra items without an error.
-    if open_dict := next(filter(has_extra_items, parts_of(payload_type)), None):
-        raise TypeError(f"{open_dict.__name__} has extra_items, which only pydantic can read")
     hook = _decodable if protocols is None else functools.partial(_decodable, protocols=protocols)
     try:
         return msgspec.json.Decoder(payload_type, dec_hook=hook).decode
