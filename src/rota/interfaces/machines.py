@@ -23,6 +23,9 @@ class HealthStore(Protocol):
     def failed(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
         """Records a failure."""
 
+    def interrupted(self, service: str, machine: str, work: str, call: str, error: str) -> None:
+        """Like `failed`, for a cancelled call, which cannot wait. The record is stored before its job is retried."""
+
     def refused(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
         """Records a failure for which the command did not start."""
 

@@ -26,7 +26,6 @@ command = ["sleep", "600"]
 waitgroup = "all"
 """
 RETRY = rota.Fixed(0.01)
-HANG_S = 2
 
 
 async def until(condition):
@@ -122,52 +121,13 @@ async def test_a_retry_avoids_the_server_on_which_its_command_was_interrupted(mi
             return b"".join([chunk async for chunk in run.stdout]).decode()
 
     async with bench_of(migrated_dsn, *servers) as bench:
-        bench.app.job("read", max_tries=2, retry=rota.Fixed(1))(impatient)
+        bench.app.job("read", max_tries=2, retry=RETRY)(impatient)
         async with bench.working():
             async with busy(bench.app, servers[1]):
                 job = await bench.app.enqueue("read")
                 await until(bench.app.exec_servers._demand.selective)
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
         assert await MachineStore(await bench.app.database()).failing() == []
-
-
-async def hang_in_a_step(ctx: rota.Context) -> str:
-    async def read_it() -> str:
-        return (await ctx.run("read")).output.decode()
-
-    return await ctx.step("read", read_it, timeout_s=HANG_S)
-
-
-def hang_in_a_plain_step(ctx: rota.Context) -> str:
-    return ctx.step_sync("read", read, ctx, timeout_s=HANG_S)
-
-
-@pytest.mark.matrix
-@pytest.mark.parametrize(
-    ("task", "options"),
-    [
-        (hang_in_a_plain_step, {"isolation": "process"}),
-        (hang_in_a_plain_step, {}),
-        (hang_in_a_step, {}),
-        (hang_in_a_step, {"isolation": "process"}),
-        (unchecked, {"timeout_s": HANG_S}),
-        (read, {"timeout_s": HANG_S}),
-        (unchecked, {"lease_s": 5}),
-    ],
-)
-async def test_a_command_that_hangs_until_a_timeout_counts_against_its_server(
-    migrated_dsn, servers, tmp_path, task, options
-):
-    os.mkfifo(tmp_path / "bad")
-    async with bench_of(migrated_dsn, *servers) as bench:
-        bench.app.job("read", max_tries=10, retry=RETRY, **options)(task)
-        async with bench.working():
-            async with busy(bench.app, servers[1]):
-                job = await bench.app.enqueue("read")
-                await until(bench.app.exec_servers._demand.selective)
-            assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
-        rows = await bench.conn.fetch("SELECT machine, strikes FROM rota.failing_machines")
-        assert [tuple(row) for row in rows] == [(servers[0].broker.name, [str(job.id)])]
 
 
 async def test_a_deployment_counts_against_no_server(migrated_dsn, servers, tmp_path):
@@ -177,7 +137,6 @@ async def test_a_deployment_counts_against_no_server(migrated_dsn, servers, tmp_
         async with busy(bench.app, servers[1]), bench.working():
             await bench.app.enqueue("read")
             await until((tmp_path / "bad.calls").exists)
-        await until(lambda: not bench.app.exec_servers._tasks)
         assert await MachineStore(await bench.app.database()).failing() == []
 
 

@@ -14,7 +14,7 @@ from rota.queue.payloads.codec import cut_text
 
 
 class MachineStore:
-    """Implements `rota.interfaces.machines.HealthStore`, and the operators' view of all machines.
+    """The statements behind `rota.interfaces.machines.HealthStore`, and the operators' view of all machines.
 
     Args:
         through: Calls a function with its arguments on the database's event loop, for callers on other loops.

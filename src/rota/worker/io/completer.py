@@ -145,6 +145,20 @@ class Completer:
         elif self._linger is None:
             self._linger = asyncio.get_running_loop().call_later(LINGER_S, self._has_work.set)
 
+    def add_after(self, ready: Awaitable[None], write: Write) -> None:
+        """Queues a completion once `ready` has returned. Until then, it counts as not written and delays no other."""
+
+        async def add_when_ready() -> None:
+            try:
+                await ready
+            finally:
+                self._writing -= 1
+                self.add([write])
+
+        self._writing += 1
+        self._idle.clear()
+        self._spawn(add_when_ready())
+
     async def write_with(self, claim: Callable[[Sequence[Finish]], Awaitable[T]]) -> T:
         """Runs a claim with the pending successes that it can write. Those that it leaves take the usual path."""
         taken = list(filter(fits_claim, self._pending[:WITH_CLAIM_MAX]))

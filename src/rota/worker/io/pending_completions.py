@@ -23,6 +23,7 @@ from rota.worker.claiming.io.driver import ClaimLoop
 from rota.worker.completions.transitions import Write
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.completer import Completer
+from rota.worker.io.exec_health import ExecHealth
 from rota.worker.io.failure_reports import FailureReport, report_without_run
 from rota.worker.io.leases.heartbeat import FinalWrites
 from rota.worker.io.leases.overlap import OverlapReporter
@@ -40,6 +41,7 @@ class PendingCompletions:
         handlers: The handlers, by kind.
         claim_loop: Notified when other jobs may start.
         completer: Writes the completions.
+        exec_health: Records where commands were interrupted. The completion of a failed try waits for that.
         leases: The lease table. A lease is dropped when its completion is confirmed.
         overlaps: Receives the end time of each run whose completion the database rejected.
         recorder: Records metrics, if given.
@@ -55,6 +57,7 @@ class PendingCompletions:
         *,
         claim_loop: ClaimLoop,
         completer: Completer,
+        exec_health: ExecHealth,
         leases: LockedLeaseTable,
         overlaps: OverlapReporter,
         recorder: StatsRecorder | None,
@@ -63,6 +66,7 @@ class PendingCompletions:
         self._handlers = handlers
         self._claim_loop = claim_loop
         self._completer = completer
+        self._exec_health = exec_health
         self._leases = leases
         self._overlaps = overlaps
         self._recorder = recorder
@@ -90,7 +94,10 @@ class PendingCompletions:
         for job, write in self._new:
             if write is not None:
                 self._in_flight[write.lease] = job.kind, write
-                writes.append(write)
+                if write.failure is not None and self._exec_health.is_recording(str(job.id)):
+                    self._add_after_records(write)
+                else:
+                    writes.append(write)
                 if type(write) is Release and write.wait_s is None:
                     returned.append(job.kind)
         # Only now, so that the heartbeat thread always finds a completion in at least one of the two.
@@ -104,6 +111,11 @@ class PendingCompletions:
         if self._claim_loop.waiting_handlers.polled:
             self._claim_loop.waiting_handlers.forget_ended()
         self._claim_loop.handle(Ended(ended))
+
+    def _add_after_records(self, write: Write) -> None:
+        lease = write.lease
+        stored = self._exec_health.wait_for_records(str(lease.job_id), lease_ends_at=self._leases.table.deadline(lease))
+        self._completer.add_after(stored, write)
 
     def _give_back_prefetched(self, jobs: list[ClaimedJob]) -> None:
         batch = {job.lease: (job.kind, prefetch.give_back(job)) for job in jobs}

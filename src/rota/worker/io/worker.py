@@ -18,6 +18,7 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from contextvars import Context as Variables
 from dataclasses import dataclass, field
 from functools import partial
 from random import Random
@@ -50,7 +51,6 @@ from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kin
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.servers import Server
 from rota.queue.history.tries import TryEnd
-from rota.queue.io.machines import MachineStore
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -78,6 +78,7 @@ from rota.worker.io.burst_retention import BurstRetention, Round
 from rota.worker.io.children.process_pool import ChildOptions
 from rota.worker.io.completer import Completer
 from rota.worker.io.consumer import Consumer, ConsumerExecutor, WorkerHandle
+from rota.worker.io.exec_health import ExecHealth
 from rota.worker.io.execution.ctx.exec_position import ExecPositions
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.executor import Executor
@@ -261,7 +262,7 @@ class Worker:
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
-        machines = MachineStore(self._database, through=self._through_pool)
+        exec_health = ExecHealth(self._database, through=self._through_pool, in_background=self._in_background)
         unclaimed = partial(self._through_pool, self._unclaimed)
         self._executor: Executor = (partial(ConsumerExecutor, consumer) if consumer else Executor)(
             handlers,
@@ -272,7 +273,7 @@ class Worker:
             cancel_grace_s=self._options.cancel_grace_s,
             job_pool_size=self._options.job_pool_size,
             recorder=self._recorder,
-            commands=None if commands is None else lambda: ExecPositions(commands(), unclaimed, machines),
+            commands=None if commands is None else lambda: ExecPositions(commands(), unclaimed, exec_health),
             sessions=None if sessions is None else lambda: self._job_sessions(sessions()),
             lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
             memory=MemorySampler(self._lock_file.record_memory),
@@ -339,6 +340,7 @@ class Worker:
             handlers,
             claim_loop=self._claim_loop,
             completer=self._completer,
+            exec_health=exec_health,
             leases=self._leases,
             overlaps=self.stops,
             recorder=self._recorder,
@@ -806,6 +808,10 @@ class Worker:
         if asyncio.get_running_loop() is self.loop:
             return await query(*args)
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(query(*args), self.loop))
+
+    def _in_background(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Starts a best-effort task on the worker's event loop, from any thread and without a job's variables."""
+        Variables().run(self._call_on_loop, lambda: self._background.start(work()))
 
     def look_again(self) -> None:
         """Makes the worker check for due jobs immediately. Call it from the event loop's thread."""

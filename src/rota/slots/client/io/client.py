@@ -200,7 +200,7 @@ class SlotClient:
                 await run.finish()
         except asyncio.CancelledError:
             if run.machine and not run.has_ended:
-                self._spawn(self._health.interrupted(call, run.machine))
+                self._health.interrupted(call, run.machine)
             raise
         finally:
             if not run.has_ended or self._demand.placed_on(run.job_id) is not None:

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import hashlib
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from functools import lru_cache
 from math import inf
 from pathlib import Path
@@ -104,22 +104,21 @@ class ServerHealth:
                     await store.failed(call.service, machine, call.name, key, error)
                 self._refresh_at = -inf
 
-    def interrupted(self, call: Call, machine: str) -> Coroutine[None, None, None]:
+    def interrupted(self, call: Call, machine: str) -> None:
         """Records where a job's command was cancelled. The server may hang, so a retry avoids it.
 
-        It counts as a failure only after a timeout or a stall. The call is examined at once, while its files exist.
+        It counts as a failure only after a timeout or a stall.
         """
+        store = self._store_of(call)
+        if store is None or call.name is None:
+            return
+        key, error = "interrupted", ""
         if call._is_overdue():
+            key = _key_of(call)
             error = f"{call.service} was still running when its job or step timed out or stalled."
-            return self._store_interruption(call, machine, _key_of(call), error)
-        return self._store_interruption(call, machine, "interrupted", "")
-
-    async def _store_interruption(self, call: Call, machine: str, key: str, error: str) -> None:
-        if (store := self._store_of(call)) is not None and call.name is not None:
-            self._run(call.name, call._attempt.epoch, call.service).failures.append((machine, key))
-            async with self._best_effort():
-                await store.failed(call.service, machine, call.name, key, error)
-                self._refresh_at = -inf
+        self._run(call.name, call._attempt.epoch, call.service).failures.append((machine, key))
+        store.interrupted(call.service, machine, call.name, key, error)
+        self._refresh_at = -inf
 
     async def refresh(self) -> None:
         """Reads the failing servers, unless the cached list is recent.

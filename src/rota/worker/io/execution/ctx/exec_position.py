@@ -3,12 +3,12 @@
 An exec server only knows the calls of claimed jobs. The unclaimed jobs ahead of a call are counted in the database.
 """
 
-from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from rota.interfaces.commands import Call, Commands, Run
-from rota.interfaces.machines import HealthStore
+from rota.worker.io.exec_health import ExecHealth
 
 
 class ExecPositions:
@@ -20,11 +20,15 @@ class ExecPositions:
         health: The record of the exec servers' failures.
     """
 
-    def __init__(self, commands: Commands, unclaimed: Callable[[Call], Awaitable[int]], health: HealthStore) -> None:
+    def __init__(self, commands: Commands, unclaimed: Callable[[Call], Awaitable[int]], health: ExecHealth) -> None:
         self._commands = commands
         self._unclaimed = unclaimed
         self._health = health
 
-    def exec(self, call: Call) -> AbstractAsyncContextManager[Run]:
+    @asynccontextmanager
+    async def exec(self, call: Call) -> AsyncIterator[Run]:
         """Runs the call, with a way to count the unclaimed jobs ahead of it."""
-        return self._commands.exec(replace(call, unclaimed=lambda: self._unclaimed(call), _health=self._health))
+        extended = replace(call, unclaimed=lambda: self._unclaimed(call), _health=self._health)
+        with self._health.open_call(call.name):
+            async with self._commands.exec(extended) as run:
+                yield run
