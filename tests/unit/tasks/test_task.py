@@ -9,7 +9,7 @@ import threading
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, TypedDict, Unpack
+from typing import Annotated, Never, TypedDict, Unpack
 from uuid import UUID
 
 import msgspec
@@ -17,6 +17,7 @@ import pydantic
 import pytest
 
 import rota
+from rota.queue.payloads.changes import warn_once
 from rota.testing import in_memory
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 
@@ -62,6 +63,50 @@ def run(app, task, /, *args, **kwargs):
 
 
 # Arguments
+
+
+class Counts(TypedDict, extra_items=int):
+    total: int
+
+
+class DailyCounts(Counts):
+    pass
+
+
+class ClosedCounts(TypedDict, extra_items=Never):
+    total: int
+
+
+class PlainCounts(TypedDict):
+    total: int
+
+
+class CountsModel(pydantic.BaseModel):
+    total: int
+    counts: Counts | None = None
+
+
+@pytest.mark.parametrize(
+    ("declared", "warned_about"),
+    [
+        (Counts, "Counts"),
+        (DailyCounts, "DailyCounts"),
+        (Counts | None, "Counts"),
+        (ClosedCounts, None),
+        (PlainCounts, None),
+        (CountsModel, None),
+    ],
+)
+def test_a_typed_dict_that_loses_its_extra_items_logs_a_warning(app, caplog, declared, warned_about):
+    warn_once.cache_clear()
+
+    @app.task
+    def report(counts: declared):
+        return dict(counts)["total"]
+
+    assert run(app, report, {"total": 3}) == 3
+    names = [message.split()[2] for message in caplog.messages if "extra_items" in message]
+    assert names == ([warned_about] if warned_about else [])
 
 
 def test_only_the_given_arguments_are_stored_by_name(app):

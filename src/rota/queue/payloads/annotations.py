@@ -144,6 +144,16 @@ def typed_dict_in(annotations: Iterable[Any]) -> Any:
     return None
 
 
+def has_extra_items(part: Any) -> bool:
+    """Returns whether this is a TypedDict that allows further keys by `extra_items`, or inherits from one."""
+    if not hasattr(part, "__required_keys__") or getattr(part, "__closed__", None):
+        return False
+    extra = getattr(part, "__extra_items__", typing.NoExtraItems)
+    if extra is typing.NoExtraItems:
+        return any(map(has_extra_items, getattr(part, "__orig_bases__", ())))
+    return extra is not typing.Never
+
+
 @functools.lru_cache(maxsize=1024)
 def of_fields(cls: Any) -> Mapping[str, Any]:
     """Returns the annotations of a class's fields by name. The result is empty if they cannot be resolved."""

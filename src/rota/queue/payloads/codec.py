@@ -22,8 +22,9 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
-from rota.queue.payloads.adapters import Adapter
-from rota.queue.payloads.annotations import alternatives, cached, members
+from rota.queue.payloads.adapters import Adapter, parts_of
+from rota.queue.payloads.annotations import alternatives, cached, has_extra_items, members
+from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.note import Note
 from rota.queue.payloads.scalars import from_json, to_builtin
 from rota.reflection.introspection import signature_of
@@ -299,6 +300,8 @@ def decoder(
         except TypeError as error:
             raise type(unsupported)(f"{unsupported} (pydantic: {error})") from None
         return _checked(functools.partial(_read_adapted, adapter), payload_type, catches_all=catches_all)
+    for open_dict in filter(has_extra_items, parts_of(payload_type)):
+        warn_once(f"The TypedDict {open_dict.__name__} loses its extra_items when it is read: declare a dict instead.")
     return _checked(decode, payload_type, catches_all=catches_all, fallback=adapter)
 
 
