@@ -1,6 +1,7 @@
 """What a worker gives to the exec client, so that calls avoid failing exec servers. This module is pure."""
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager
 from typing import Protocol
 
 from msgspec import Struct
@@ -24,7 +25,10 @@ class HealthStore(Protocol):
         """Records a failure."""
 
     def interrupted(self, service: str, machine: str, work: str, call: str, error: str) -> None:
-        """Like `failed`, for a cancelled call, which cannot wait. The record is stored before its job is retried."""
+        """Like `failed`, for a cancelled call, which cannot wait. The end of a failed try waits for it instead."""
+
+    def open_call(self, work: str, on_try_failed: Callable[[], None]) -> AbstractContextManager[None]:
+        """Marks a call. If a try of its job fails meanwhile, the callback runs before the retry, in any thread."""
 
     def refused(self, service: str, machine: str, work: str, call: str, error: str) -> Awaitable[None]:
         """Records a failure for which the command did not start."""

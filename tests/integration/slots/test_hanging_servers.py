@@ -19,6 +19,11 @@ async def read_async(ctx: rota.Context) -> str:
     return (await ctx.run("read")).output.decode()
 
 
+async def never_cancelled(ctx: rota.Context) -> str:
+    (done,), _ = await asyncio.wait([asyncio.create_task(read_async(ctx))])
+    return done.result()
+
+
 async def in_a_step(ctx: rota.Context) -> str:
     return await ctx.step("read", read_async, ctx, timeout_s=HANG_S)
 
@@ -82,6 +87,7 @@ async def retry_after_a_hang(dsn, servers, tmp_path, task, options):  # noqa: F8
     ("task", "options"),
     [
         (unchecked, {"timeout_s": HANG_S}),
+        (never_cancelled, {"timeout_s": HANG_S}),
         pytest.param(on_its_own_loop, {}, marks=pytest.mark.ci),
         pytest.param(read, {"timeout_s": HANG_S}, marks=pytest.mark.ci),
         pytest.param(unchecked, {"lease_s": 12}, marks=pytest.mark.ci),

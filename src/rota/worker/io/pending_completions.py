@@ -94,10 +94,10 @@ class PendingCompletions:
         for job, write in self._new:
             if write is not None:
                 self._in_flight[write.lease] = job.kind, write
-                if write.failure is not None and self._exec_health.is_recording(str(job.id)):
-                    self._add_after_records(write)
-                else:
+                if write.failure is None:
                     writes.append(write)
+                else:
+                    writes += self._after_records(write)
                 if type(write) is Release and write.wait_s is None:
                     returned.append(job.kind)
         # Only now, so that the heartbeat thread always finds a completion in at least one of the two.
@@ -112,10 +112,15 @@ class PendingCompletions:
             self._claim_loop.waiting_handlers.forget_ended()
         self._claim_loop.handle(Ended(ended))
 
-    def _add_after_records(self, write: Write) -> None:
-        lease = write.lease
-        stored = self._exec_health.wait_for_records(str(lease.job_id), lease_ends_at=self._leases.table.deadline(lease))
+    def _after_records(self, write: Write) -> list[Write]:
+        """Returns the completion of a failed try, or holds it back until its interrupted commands are recorded."""
+        health, work = self._exec_health, str(write.lease.job_id)
+        health.try_failed(work)
+        if not health.is_recording(work):
+            return [write]
+        stored = health.wait_for_records(work, lease_ends_at=self._leases.table.deadline(write.lease))
         self._completer.add_after(stored, write)
+        return []
 
     def _give_back_prefetched(self, jobs: list[ClaimedJob]) -> None:
         batch = {job.lease: (job.kind, prefetch.give_back(job)) for job in jobs}

@@ -79,6 +79,8 @@ class ExecRun:
         self.trial: str | None = None
         """The resting exec server whose trial the call is."""
         self.verdicts: list[Verdict] = []
+        self.was_interrupted = False
+        """Whether the health record shows that the command was still running when it had to stop."""
         self.cancelled = False
         self.reading = False
         self._stop = stop

@@ -195,12 +195,11 @@ class SlotClient:
                 self._tick_by(now + min(wait_s, pool.TICK_S))
             if run.may_avoid:
                 self._notify_watchers()
-            with machine_waits.holding(run.is_running):
+            with machine_waits.holding(run.is_running), self._health.watching(call, lambda: self._interrupted(run)):
                 yield run
                 await run.finish()
         except asyncio.CancelledError:
-            if run.machine and not run.has_ended:
-                self._health.interrupted(call, run.machine)
+            self._interrupted(run)
             raise
         finally:
             if not run.has_ended or self._demand.placed_on(run.job_id) is not None:
@@ -212,6 +211,13 @@ class SlotClient:
                     await self._health.record(call, verdict.machine, verdict.error, refused=verdict.refused)
                     if verdict.error is not None:
                         call.moved()  # Each write can take seconds, which must not add up to a stall.
+
+    def _interrupted(self, run: ExecRun) -> None:
+        """Records once where a command was still running. It may be called from any thread."""
+        machine = run.machine
+        if machine and not run.has_ended and not run.was_interrupted:
+            run.was_interrupted = True
+            self._health.interrupted(run.call, machine)
 
     async def _search(self, want: Want, preference: events.Preference) -> None:
         """Looks for a better server behind the addresses. A broken one has no backlog that would make a pool grow."""

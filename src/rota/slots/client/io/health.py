@@ -104,8 +104,23 @@ class ServerHealth:
                     await store.failed(call.service, machine, call.name, key, error)
                 self._refresh_at = -inf
 
+    def watching(self, call: Call, on_overdue: Callable[[], None]) -> contextlib.AbstractContextManager[None]:
+        """Calls `on_overdue` if the call is still open when its try ends by a timeout or a stall.
+
+        The cancellation of a call for a thread or a child process can come later than that. It never comes if the task
+        awaits the call through `asyncio.wait` or `asyncio.shield`.
+        """
+        if call._health is None or call.name is None:
+            return contextlib.nullcontext()
+
+        def on_try_failed() -> None:
+            if call._is_overdue():
+                on_overdue()
+
+        return call._health.open_call(call.name, on_try_failed)
+
     def interrupted(self, call: Call, machine: str) -> None:
-        """Records where a job's command was cancelled. The server may hang, so a retry avoids it.
+        """Records where a job's command was interrupted. The server may hang, so a retry avoids it.
 
         It counts as a failure only after a timeout or a stall.
         """

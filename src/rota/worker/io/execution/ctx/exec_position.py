@@ -3,12 +3,12 @@
 An exec server only knows the calls of claimed jobs. The unclaimed jobs ahead of a call are counted in the database.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 
 from rota.interfaces.commands import Call, Commands, Run
-from rota.worker.io.exec_health import ExecHealth
+from rota.interfaces.machines import HealthStore
 
 
 class ExecPositions:
@@ -20,15 +20,11 @@ class ExecPositions:
         health: The record of the exec servers' failures.
     """
 
-    def __init__(self, commands: Commands, unclaimed: Callable[[Call], Awaitable[int]], health: ExecHealth) -> None:
+    def __init__(self, commands: Commands, unclaimed: Callable[[Call], Awaitable[int]], health: HealthStore) -> None:
         self._commands = commands
         self._unclaimed = unclaimed
         self._health = health
 
-    @asynccontextmanager
-    async def exec(self, call: Call) -> AsyncIterator[Run]:
+    def exec(self, call: Call) -> AbstractAsyncContextManager[Run]:
         """Runs the call, with a way to count the unclaimed jobs ahead of it."""
-        extended = replace(call, unclaimed=lambda: self._unclaimed(call), _health=self._health)
-        with self._health.open_call(call.name):
-            async with self._commands.exec(extended) as run:
-                yield run
+        return self._commands.exec(replace(call, unclaimed=lambda: self._unclaimed(call), _health=self._health))
