@@ -1,0 +1,3 @@
+-- Only the last release runs beside this one.
+-- oldest program: 97
+-- routines: 5a63ba84b7
