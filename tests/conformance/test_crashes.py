@@ -13,6 +13,24 @@ async def crash(queue: Queue, **options) -> list[State]:
     return [swept.state for swept in await queue.sweep(**options)]
 
 
+async def test_a_crash_fails_the_last_try_of_a_job_that_ran_alone(queue: Queue) -> None:
+    await queue.claim_one(await queue.add(max_tries=1))
+    assert await crash(queue) == [State.FAILED]
+
+
+async def test_a_crash_counts_as_solo_only_in_the_run_that_was_solo(queue: Queue) -> None:
+    await queue.add(max_tries=9)
+    counts = []
+    (job,) = await queue.claim()
+    for solo in (False, True, False, True):
+        if solo:
+            assert await queue.call("record_start", job.lease, solo=True)
+        await crash(queue)
+        (job,) = await queue.claim()
+        counts.append((job.crashes, job.solo_crashes))
+    assert counts == [(1, None), (2, 1), (3, 1), (4, 2)]
+
+
 async def test_a_shared_crash_fails_no_job_even_if_the_leases_expire_apart(queue: Queue) -> None:
     for lease_s in (LEASE_S, 2 * LEASE_S):
         await queue.claim_one(await queue.add(max_tries=1), lease_s=lease_s)

@@ -12,7 +12,7 @@ from msgspec import structs
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
-from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
+from rota.queue.crashes import CRASHES_MAX, INTERRUPTED, NOT_REPEATED, SOLO_CRASHES_MAX
 from rota.queue.failures import Failure
 from rota.queue.fleet.servers import CLOCK_AHEAD_S
 from rota.queue.history.tries import TryEnd
@@ -235,15 +235,15 @@ class ReferenceLeases(MemoryLeases):
         assert row.lease_until is not None and row.leased_by is not None, f"{row.id} is leased without a lease"
         state = self._state_after_requeue(row)
         record, cause, max_tries = self._rows.crashes[row.id], LEASE_EXPIRED, row.max_tries or 1
-        record.count_crash(row.lease_epoch)
+        record.crashes += 1
+        record.solo_crashes += record.solo_epoch == row.lease_epoch
+        keeps_crashing = record.solo_crashes >= SOLO_CRASHES_MAX or record.crashes >= CRASHES_MAX
         swept = row if record.once_epoch is None else self._rows.write(row, tries=1 + record.redeliveries)
         if state is State.CANCELLED:
             error = "Cancelled" if row.last_error is None else row.last_error
         elif record.once_epoch is not None:
             state, error, cause = State.FAILED, NOT_REPEATED, INTERRUPTED
-        elif row.tries >= max_tries and (
-            (is_strict and max_tries == 1) or record.is_to_blame(had_neighbours=had_neighbours)
-        ):
+        elif row.tries >= max_tries and ((is_strict and max_tries == 1) or not had_neighbours or keeps_crashing):
             state, error = State.FAILED, LAST_TRY
         else:
             error = (

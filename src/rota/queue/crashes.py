@@ -1,4 +1,4 @@
-"""Decides when a job is to blame for the death of its worker. `sweep.sql` applies the same rules.
+"""The rules for a job whose worker has died. `sweep.sql` decides whether the job is to blame.
 
 A crash takes all jobs of a worker with it, and the database cannot see which one caused it. Each job counts the leases
 that it has lost. It becomes a *suspect*, which workers run apart (`rota.worker.recovery.suspects`), before it can fail.
@@ -36,15 +36,6 @@ class CrashRecord:
     solo_epoch: int | None = None
     once_epoch: int | None = None
     redeliveries: int = 0
-
-    def count_crash(self, epoch: int) -> None:
-        """Records that the lease of this epoch was lost."""
-        self.crashes += 1
-        self.solo_crashes += self.solo_epoch == epoch
-
-    def is_to_blame(self, *, had_neighbours: bool) -> bool:
-        """Returns whether the crash that was counted last may fail the job."""
-        return not had_neighbours or self.solo_crashes >= SOLO_CRASHES_MAX or self.crashes >= CRASHES_MAX
 
 
 def is_strict(kind: KindSettings) -> bool:

@@ -1,32 +1,10 @@
-"""When a job is a suspect, when it is to blame for a crash, and when it may run again."""
+"""When a job is a suspect, and when it may run again."""
 
 import pytest
 
-from rota.queue.crashes import CRASHES_MAX, SOLO_CRASHES_MAX, CrashRecord, is_strict, is_suspect, may_repeat
+from rota.queue.crashes import is_strict, is_suspect, may_repeat
 from rota.queue.declarations.kind_settings import KindSettings
 from tests.unit.worker.claiming.held_jobs import job
-
-
-def test_a_crash_counts_as_solo_only_in_the_epoch_that_ran_solo():
-    record, counts = CrashRecord(), []
-    for epoch, solo_epoch in [(1, None), (2, 2), (3, 2), (4, 4)]:
-        record.solo_epoch = solo_epoch
-        record.count_crash(epoch)
-        counts.append((record.crashes, record.solo_crashes))
-    assert counts == [(1, 0), (2, 1), (3, 1), (4, 2)]
-
-
-@pytest.mark.parametrize(
-    ("crashes", "solo_crashes", "had_neighbours", "expected"),
-    [
-        (1, 0, False, True),
-        (CRASHES_MAX - 1, SOLO_CRASHES_MAX - 1, True, False),
-        (SOLO_CRASHES_MAX, SOLO_CRASHES_MAX, True, True),
-        (CRASHES_MAX, 0, True, True),
-    ],
-)
-def test_a_job_is_to_blame_if_it_ran_alone_or_keeps_crashing(crashes, solo_crashes, had_neighbours, expected):
-    assert CrashRecord(crashes, solo_crashes).is_to_blame(had_neighbours=had_neighbours) is expected
 
 
 @pytest.mark.parametrize(
