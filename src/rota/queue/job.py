@@ -665,11 +665,33 @@ class BatchCounts(Record, frozen=True, gc=False):
     expired: int
 
 
+class RetryOutcome(StrEnum):
+    """Whether a manual retry queues a job, or the reason why not."""
+
+    QUEUED = "queued"
+    LEASED = "leased"
+    """The job is running."""
+    DONE = "done"
+    """The job has succeeded."""
+    RUNNER = "runner"
+    """It is a runner's job, which ends only once."""
+    NO_SUCH_STEP = "no_such_step"
+    """The job lacks the chosen step."""
+    NEEDS_CHOICE = "needs_choice"
+    """Steps have run after its failure, and the operator has not chosen what becomes of them."""
+    HELD = "held"
+    """Another job holds its uniqueness key."""
+    CANCELLED = "cancelled"
+    """It is requeued and cancelled again at once, because a job in its `after` did not succeed."""
+    BLOCKED = "blocked"
+    """It is a dependent that would fail again."""
+
+
 class Retried(Struct, frozen=True, gc=False):
     """The result of a manual retry. `outcome` and `holder` are those of its `RetryPlan`."""
 
     id: JobId
-    outcome: str
+    outcome: RetryOutcome
     holder: JobId | None = None
 
 

@@ -29,7 +29,7 @@ from rota.queue.arguments.validation import checked_option
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import from_message
 from rota.queue.history.tries import Try
-from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State
+from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, RetryOutcome, State
 from rota.queue.memory.store import MemoryStore
 from rota.queue.new_job import job_id_of, with_tenant
 from rota.queue.payloads.codec import encode
@@ -193,11 +193,11 @@ class Memory:
         retried = self._store.retry(
             job_id_of(job), from_step=from_step, restart=restart, keep_steps=keep_steps, keep_signals=keep_signals
         )
-        if retried.outcome == "needs_choice":
+        if retried.outcome is RetryOutcome.NEEDS_CHOICE:
             raise AssertionError(
                 f"Job {retried.id} ran steps after its failure: pass restart, from_step or keep_steps."
             )
-        if retried.outcome != State.QUEUED:
+        if retried.outcome is not RetryOutcome.QUEUED:
             reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
             raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")
 

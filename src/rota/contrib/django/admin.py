@@ -22,15 +22,18 @@ from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import RetryPlan, listed
 from rota.queue.io.retries import retry_jobs
 from rota.queue.io.statements import queue_sql
+from rota.queue.job import RetryOutcome
 from rota.queue.steps import NEVER
 
 NOTES_SHOWN = 20
 """The most jobs whose plans are shown after a retry."""
 _NOT_RETRIED = {
-    "held": "another job holds their key",
-    "runner": "a runner job has one terminal state",
-    "cancelled": "they depend on a job that did not succeed, so select that job too",
-    "needs_choice": "steps have run after their failure, so use {rota} jobs retry with --restart or --from-step",
+    RetryOutcome.HELD: "another job holds their key",
+    RetryOutcome.RUNNER: "a runner job has one terminal state",
+    RetryOutcome.CANCELLED: "they depend on a job that did not succeed, so select that job too",
+    RetryOutcome.NEEDS_CHOICE: (
+        "steps have run after their failure, so use {rota} jobs retry with --restart or --from-step"
+    ),
 }
 _SHOWN_BY = {name: f"shown_{name}" for name in ("payload", "result", "progress", "queue")}
 """The methods that show some fields on a job's page."""
@@ -153,12 +156,12 @@ class JobAdmin(admin.ModelAdmin):
 
     def _report(self, request: HttpRequest, plans: list[RetryPlan], dependents: list[JobId], *, selected: int) -> None:
         outcomes = [plan.outcome for plan in plans]
-        requeued = outcomes.count("queued")
+        requeued = outcomes.count(RetryOutcome.QUEUED)
         self.message_user(request, f"{requeued} of {selected} jobs are back in the queue.")
         for outcome, reason in _NOT_RETRIED.items():
             if outcome in outcomes:
                 self.message_user(request, f"Some were not retried: {reason.format(rota=ROTA)}.", messages.WARNING)
-        for plan in [plan for plan in plans if plan.outcome == "queued" and plan.notes][:NOTES_SHOWN]:
+        for plan in [plan for plan in plans if plan.outcome is RetryOutcome.QUEUED and plan.notes][:NOTES_SHOWN]:
             self.message_user(request, f"Job {plan.id}: {' '.join(plan.notes)}", messages.WARNING)
         if dependents:
             self.message_user(request, f"Dependents were not retried: {listed('job', dependents)}.", messages.WARNING)

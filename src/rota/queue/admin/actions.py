@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from rota.model.ids import JobId
 from rota.queue.history.retry_plan import RetryPlan
-from rota.queue.job import ENDED, State
+from rota.queue.job import ENDED, RetryOutcome, State
 from rota.queue.monitor.waits import Waiting, WaitType
 
 BUILT_IN_PREFIX: Final = "rota."
@@ -148,15 +148,15 @@ class ActionResult(Struct, frozen=True, gc=False):
 
 
 _RETRY_OUTCOMES: Final = {
-    "queued": ActionOutcome.RETRIED,
-    "leased": ActionOutcome.RUNNING,
-    "done": ActionOutcome.DONE,
-    "runner": ActionOutcome.RUNNER_JOB,
-    "no_such_step": ActionOutcome.NO_SUCH_STEP,
-    "needs_choice": ActionOutcome.NEEDS_CHOICE,
-    "held": ActionOutcome.KEY_HELD,
-    "cancelled": ActionOutcome.CANCELLED_AGAIN,
-    "blocked": ActionOutcome.CANCELLED_AGAIN,
+    RetryOutcome.QUEUED: ActionOutcome.RETRIED,
+    RetryOutcome.LEASED: ActionOutcome.RUNNING,
+    RetryOutcome.DONE: ActionOutcome.DONE,
+    RetryOutcome.RUNNER: ActionOutcome.RUNNER_JOB,
+    RetryOutcome.NO_SUCH_STEP: ActionOutcome.NO_SUCH_STEP,
+    RetryOutcome.NEEDS_CHOICE: ActionOutcome.NEEDS_CHOICE,
+    RetryOutcome.HELD: ActionOutcome.KEY_HELD,
+    RetryOutcome.CANCELLED: ActionOutcome.CANCELLED_AGAIN,
+    RetryOutcome.BLOCKED: ActionOutcome.CANCELLED_AGAIN,
 }
 
 

@@ -18,13 +18,13 @@ from rota.formats.hints import ROTA
 from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued
-from rota.queue.job import ENDED, Retried, State
+from rota.queue.job import ENDED, Retried, RetryOutcome, State
 from rota.queue.steps import CANCELLED, FAILED, NEVER, WAITING, Step, StepState, StepType
 
 NAMES_SHOWN: Final = 3
 """The most steps or jobs that one sentence names."""
-APPLIED: Final = ("queued", "cancelled")
-"""The outcomes with which a job is requeued. With the second, its `after` cancels it again at once."""
+APPLIED: Final = (RetryOutcome.QUEUED, RetryOutcome.CANCELLED)
+"""The outcomes with which a job is requeued."""
 
 
 class StepChoice(Struct, frozen=True):
@@ -110,9 +110,8 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     """What a retry does to a job.
 
     Attributes:
-        outcome: `queued`, or the reason why not: `leased`, `done`, `runner`, `no_such_step`, `needs_choice` (steps have
-            run after its failure), `held` (the job `holder` has its key), `cancelled` (it runs after a job without
-            success), or `blocked` for a dependent that would fail again.
+        outcome: Whether it is queued, or the reason why not.
+        holder: For `HELD`, the job that has its key.
         repeats: The failed steps and joins that get another try.
         awaited: The jobs that it depends on, which did not succeed and are not retried.
         signals: The signals that it discards. If it needs a choice, those that a restart would.
@@ -124,7 +123,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     id: JobId
     kind: str
     state: State
-    outcome: str
+    outcome: RetryOutcome
     holder: JobId | None
     repeats: list[str]
     awaited: list[JobId]
@@ -152,7 +151,7 @@ def plan_retries(
         is_dependent = job_id in dependents
         own_choice = NO_CHOICE if is_dependent else choice
         plans[job_id] = _plan(by_id[job_id], own_choice, retried=retried, is_dependent=is_dependent)
-        if plans[job_id].outcome == "queued":
+        if plans[job_id].outcome is RetryOutcome.QUEUED:
             retried.add(job_id)
     return plans
 
@@ -170,11 +169,11 @@ def as_retried(plan: RetryPlan, choice: StepChoice) -> Retried:
     Raises:
         StepError: The job lacks the chosen step.
     """
-    if plan.outcome == "no_such_step":
+    if plan.outcome is RetryOutcome.NO_SUCH_STEP:
         raise StepError(
             f"Job {plan.id} has no step {choice.from_step!r}. `{ROTA} jobs show {plan.id}` lists its steps."
         )
-    return Retried(plan.id, "queued" if plan.outcome in APPLIED else plan.outcome, plan.holder)
+    return Retried(plan.id, RetryOutcome.QUEUED if plan.outcome in APPLIED else plan.outcome, plan.holder)
 
 
 def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_dependent: bool) -> RetryPlan:
@@ -193,16 +192,16 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     awaited = after.union(*(job.joins[name] for name in joins)) - retried
 
     refusals = {
-        "leased": job.state is State.LEASED,
-        "runner": job.for_runner and job.state in ENDED,
-        "done": job.state is State.DONE,
-        "no_such_step": choice.clears and clears_from is None,
-        "needs_choice": later and not (choice.keep_steps or choice.clears),
-        "held": job.holder is not None,
-        "blocked": is_dependent and (awaited or (job.joins and not joins)),
-        "cancelled": after,
+        RetryOutcome.LEASED: job.state is State.LEASED,
+        RetryOutcome.RUNNER: job.for_runner and job.state in ENDED,
+        RetryOutcome.DONE: job.state is State.DONE,
+        RetryOutcome.NO_SUCH_STEP: choice.clears and clears_from is None,
+        RetryOutcome.NEEDS_CHOICE: later and not (choice.keep_steps or choice.clears),
+        RetryOutcome.HELD: job.holder is not None,
+        RetryOutcome.BLOCKED: is_dependent and (awaited or (job.joins and not joins)),
+        RetryOutcome.CANCELLED: after,
     }
-    outcome = next((name for name, applies in refusals.items() if applies), "queued")
+    outcome = next((refusal for refusal, applies in refusals.items() if applies), RetryOutcome.QUEUED)
 
     changes = RetryChanges(
         job.id,
@@ -213,11 +212,11 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     )
     if job.ended_with_dependency:
         changes = structs.replace(changes, run_after=job.run_after)
-    if job.ended_with_dependency and (is_dependent or outcome == "cancelled"):
+    if job.ended_with_dependency and (is_dependent or outcome is RetryOutcome.CANCELLED):
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
     # Without a choice, the plan names the signals that a restart would discard.
-    first_cleared = 0 if outcome == "needs_choice" else clears_from
+    first_cleared = 0 if outcome is RetryOutcome.NEEDS_CHOICE else clears_from
     discarded_signals = [] if choice.keep_signals else _received_signals(job, first_cleared)
 
     plan = RetryPlan(
@@ -225,7 +224,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         kind=job.kind,
         state=job.state,
         outcome=outcome,
-        holder=job.holder if outcome == "held" else None,
+        holder=job.holder if outcome is RetryOutcome.HELD else None,
         repeats=[] if choice.clears else [*(step.name for step in failed), *joins],
         awaited=sorted(awaited),
         signals=discarded_signals,
@@ -234,7 +233,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         notes=[],
         changes=changes,
     )
-    if outcome in ("leased", "runner", "done", "no_such_step"):
+    if outcome in (RetryOutcome.LEASED, RetryOutcome.RUNNER, RetryOutcome.DONE, RetryOutcome.NO_SUCH_STEP):
         return plan
     step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
     notes = [*step_notes, *_notes(job, plan)]
@@ -290,7 +289,7 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
     if plan.signals:
         # Unlike steps and jobs, all of them are named, because each may have to be sent again.
         names = listed("signal", plan.signals, shown=len(plan.signals))
-        subject = "A restart would discard" if plan.outcome == "needs_choice" else "It discards"
+        subject = "A restart would discard" if plan.outcome is RetryOutcome.NEEDS_CHOICE else "It discards"
         yield f"{subject} {names}, which the job must then receive again."
     if plan.changes.clears_progress:
         yield "Its progress is cleared."

@@ -13,6 +13,7 @@ from msgspec import structs
 
 from rota.model.ids import JobId
 from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retries
+from rota.queue.job import RetryOutcome
 
 ATTEMPTS_MAX: Final = 3
 """How often a job is planned. It needs another plan if it has changed in between, or has lost the race for its key."""
@@ -64,11 +65,13 @@ async def retry_jobs(
         if not pending:
             break
     else:
-        plans |= {job_id: structs.replace(planned[job_id], outcome="held") for job_id in pending}
+        plans |= {job_id: structs.replace(planned[job_id], outcome=RetryOutcome.HELD) for job_id in pending}
 
     # A job that its plan has counted on may not have been retried after all.
-    queued = [str(plan.id) for plan in plans.values() if plan.outcome == "queued" and plan.changes.epoch == 0]
+    queued = [
+        str(plan.id) for plan in plans.values() if plan.outcome is RetryOutcome.QUEUED and plan.changes.epoch == 0
+    ]
     for row in await fetch("cancelled_again.sql", queued) if queued else ():
-        if row["id"] in plans and plans[row["id"]].outcome == "queued":
-            plans[row["id"]] = structs.replace(plans[row["id"]], outcome="cancelled")
+        if row["id"] in plans and plans[row["id"]].outcome is RetryOutcome.QUEUED:
+            plans[row["id"]] = structs.replace(plans[row["id"]], outcome=RetryOutcome.CANCELLED)
     return plans

@@ -19,7 +19,7 @@ from rota.queue.history.retry_plan import (
     plan_of,
     plan_retries,
 )
-from rota.queue.job import ENDED, Dedupe, JobRow, Retried, Scope, State
+from rota.queue.job import ENDED, Dedupe, JobRow, Retried, RetryOutcome, Scope, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
@@ -87,8 +87,8 @@ class MemoryRetries:
             plan = self._plans([job_id], choice, dependents, at)[job_id]
             if plan.outcome in APPLIED:
                 self._apply(plan.changes, at)
-            if plan.outcome == "queued" and job_id in self._rows.ended:
-                plan = structs.replace(plan, outcome="cancelled")
+            if plan.outcome is RetryOutcome.QUEUED and job_id in self._rows.ended:
+                plan = structs.replace(plan, outcome=RetryOutcome.CANCELLED)
             plans[job_id] = plan
         return plans
 

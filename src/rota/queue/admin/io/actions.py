@@ -34,7 +34,7 @@ from rota.queue.io.enqueue import close_batches
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
-from rota.queue.job import State
+from rota.queue.job import RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import cut_text
@@ -99,12 +99,12 @@ class JobActions:
         for result in await self.retry_ready(plans.values(), actor=actor):
             if result.outcome in REFUSALS:
                 reason = REFUSALS[result.outcome]
-                plans[result.id] = structs.replace(plans[result.id], outcome="blocked", notes=[reason])
+                plans[result.id] = structs.replace(plans[result.id], outcome=RetryOutcome.BLOCKED, notes=[reason])
         return plans
 
     async def retry_ready(self, plans: Iterable[RetryPlan], *, actor: Actor) -> list[ActionResult]:
         """Retries the dependents that their plans would queue, in several transactions."""
-        ready = [plan.id for plan in plans if plan.outcome == "queued"]
+        ready = [plan.id for plan in plans if plan.outcome is RetryOutcome.QUEUED]
         results = []
         for start in range(0, len(ready), CHUNK_MAX):
             chunk = ready[start : start + CHUNK_MAX]

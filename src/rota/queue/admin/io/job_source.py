@@ -17,7 +17,7 @@ from rota.queue.history.retry_plan import StepChoice
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
-from rota.queue.job import JobRow
+from rota.queue.job import JobRow, RetryOutcome
 from rota.queue.monitor.io.search import EXAMINED_MAX, UNBOUNDED, JobSearch
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import EVERYTHING
@@ -89,7 +89,7 @@ class DatabaseJobSource:
         if dependents:
             matching = {result.id for result in results} | await self._in_other_states(Action.RETRY, wanted)
             plans = await preview(self._database, [], dependents=await read_dependents(self._database, matching))
-            results += [result_of(plan) for plan in plans.values() if plan.outcome != "queued"]
+            results += [result_of(plan) for plan in plans.values() if plan.outcome is not RetryOutcome.QUEUED]
             results += await JobActions(self._database).retry_ready(plans.values(), actor=PROGRAM)
         return await self._as_after_commit(results)
 

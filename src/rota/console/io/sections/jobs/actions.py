@@ -19,6 +19,7 @@ from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import read_dependents
 from rota.queue.history.retry_plan import StepChoice
+from rota.queue.job import RetryOutcome
 
 IDS_MAX: Final = 500
 """The most jobs in one request. They are changed in one transaction."""
@@ -89,7 +90,7 @@ async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
     message, left = outcome.message, await read_dependents(call.database, [result.id], tenant=actor.tenant)
     if params.dependents and left:
         plans = await actions.retry_dependents(left, actor=actor)
-        left = [plan.id for plan in plans.values() if plan.outcome != "queued"]
+        left = [plan.id for plan in plans.values() if plan.outcome is not RetryOutcome.QUEUED]
         message += f" Dependents queued again: {len(plans) - len(left):,}."
     return structs.replace(outcome, message=message + not_retried(left))
 

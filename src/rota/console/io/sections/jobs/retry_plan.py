@@ -14,7 +14,7 @@ from rota.console.views import Page
 from rota.model.ids import JobId
 from rota.queue.admin.io.retries import preview, read_dependents
 from rota.queue.history.retry_plan import StepChoice, listed
-from rota.queue.job import JobRow
+from rota.queue.job import JobRow, RetryOutcome
 
 RESTART: Final = StepChoice(restart=True)
 
@@ -46,7 +46,7 @@ async def retry_page(call: Call, params: RetryParams) -> Page:
         raise invalid("restart", "give from_step or restart")
     choice = structs.replace(params.choice, keep_signals=False)
     discarding = (await preview(call.database, [job.id], choice)).get(job.id)
-    if discarding is None or discarding.outcome == "no_such_step":
+    if discarding is None or discarding.outcome is RetryOutcome.NO_SUCH_STEP:
         raise invalid("from_step", f"the job has no step {params.from_step!r}")
     keeping = await preview(call.database, [job.id], structs.replace(choice, keep_signals=True))
     values = {"job": job, "params": params, "signals": discarding.signals, "plan": keeping.get(job.id, discarding)}
