@@ -27,8 +27,11 @@ RELEASES: Final = {
     "0.4.0": "2677af42a9255125b027a21ca7f464c7d4e86366",
     "0.5.0": "cb7427a0cd6b64b9dc9aae7927c3ff9be53a63f7",
     "0.6.0": "9cbb3e6248b6b4aa8a50858bad85035c6ecbeaf3",
+    "0.7.0": "76b8697871fd9933f9592fa346b5d27570453500",
 }
 """The commit of each release before the version of this checkout, which is added when the next version starts."""
+LAST_RELEASE: Final = list(RELEASES)[-1]
+"""The only release that runs beside this checkout."""
 ROTA: Final = ("-m", "rota.cli.main")
 PATIENCE_S: Final = 600.0
 """The longest wait for a process or a condition."""

@@ -13,7 +13,7 @@ from typing import Any, Final
 from bench import machine
 from bench.report import NotMeasured
 from bench.server import Server, private_server
-from bench.upgrade.deployment import RELEASES, ROTA, Deployment, extract_release
+from bench.upgrade.deployment import LAST_RELEASE, RELEASES, ROTA, Deployment, extract_release
 
 ENDED: Final = 1_000_000
 QUICK_ENDED: Final = 20_000
@@ -51,7 +51,7 @@ def longest_pause_s(times: Iterable[float], start: float, end: float) -> float:
 def measure(server: Server, options: argparse.Namespace) -> dict[str, Any]:
     """Runs the upgrade and returns its results."""
     folder = server.folder / "deployment"
-    release = extract_release(folder / "release", next(reversed(RELEASES.values())))
+    release = extract_release(folder / "release", RELEASES[LAST_RELEASE])
     with Deployment(server.dsn(), folder, release) as deployment:
         deployment.install(ended=options.ended, queued=options.queued, failed=options.failed)
         asyncio.run(server.run("CHECKPOINT"))

@@ -1,4 +1,4 @@
-"""The application of the upgrade benchmark, which runs on every release and on this checkout.
+"""The application of the upgrade benchmark, which runs on the last release and on this checkout.
 
 Run as a script, it enqueues numbered jobs until SIGTERM, and prints the number and the time of each enqueue.
 """

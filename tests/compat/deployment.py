@@ -7,15 +7,16 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
+import pytest
 from packaging.version import Version
 
 from bench.report import NotMeasured
-from bench.upgrade.deployment import RELEASES, extract_release
+from bench.upgrade.deployment import LAST_RELEASE, RELEASES, extract_release
 from tests.integration.programs import ROTA, run, run_rota, running, until
 from tests.postgres_servers import unavailable
 
 HERE = Path(__file__).parent
-VERSIONS = tuple(sorted((file.parent.name for file in HERE.glob("*/interface.txt")), key=Version))
+VERSIONS = tuple(sorted((file.parent.name for file in HERE.glob("*/database.sql")), key=Version))
 """The recorded releases. The last one is missing from `RELEASES` while it is the version of this checkout."""
 NEXT = HERE / "next"
 """The programs and settings of the coming release, which its recording moves to its folder."""
@@ -23,6 +24,9 @@ RELEASE = HERE / VERSIONS[0]
 SOURCES = HERE.parents[1] / "build" / "releases"
 """All tests share the extracted releases, because compiling one takes several seconds."""
 TOKEN = "token-of-the-compatibility-tests"
+
+on_both_releases = pytest.mark.parametrize("worker", ["current", pytest.param(LAST_RELEASE, marks=pytest.mark.ci)])
+"""Repeats a test with a worker of the last release, which must understand the rows that an upgrade has converted."""
 
 
 class Deployment(ExitStack):

@@ -1,4 +1,4 @@
-"""The workers of the last release, and the producers of all, work through an upgrade. Every job runs once."""
+"""The workers and producers of the last release work through an upgrade. Every job runs once."""
 
 import signal
 import sys
@@ -6,12 +6,11 @@ import sys
 import psycopg
 import pytest
 
-import rota
-from bench.upgrade.deployment import ROTA, Deployment
+from bench.upgrade.deployment import LAST_RELEASE, RELEASES, ROTA, Deployment
 from bench.upgrade.program import SLOW_EVERY
 from tests.compat.deployment import source_of
 from tests.integration.celery_apps.rig import Shop
-from tests.integration.programs import run
+from tests.integration.programs import WAIT_S, run
 
 pytestmark = pytest.mark.ci
 
@@ -23,18 +22,28 @@ def light_traffic(monkeypatch):
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_old_and_new_workers_share_the_work_after_an_upgrade_under_traffic(dsn, tmp_path):
-    old = {"PYTHONPATH": str(source_of("0.6.0"))}
+    old = {"PYTHONPATH": str(source_of(LAST_RELEASE))}
     (folder := tmp_path / "celery").mkdir()
-    with Deployment(dsn, tmp_path, source_of("0.6.0")) as site, Shop(folder, dsn, worker_prefetch_multiplier=1) as shop:
+    with (
+        Deployment(dsn, tmp_path, source_of(LAST_RELEASE)) as site,
+        Shop(folder, dsn, worker_prefetch_multiplier=1) as shop,
+    ):
         site.install(ended=50, queued=5)
         site.start_traffic(producers=1, workers=1)
         with shop.celery_worker("-c", "1", name="old", **old) as old_worker:
             send = "from shop import late; print(late.delay('wait').id)"
             sent = run([sys.executable, "-c", send], folder=folder, environ=shop.environ | old)
             shop.saw(sent.out.strip(), "run")
+            holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
+            before = site.value(holders)
             site.start("migrate", *ROTA, "migrate", "up", old=False).wait()
-            site.wait_for_traffic()
+            site.wait_for_traffic(jobs=SLOW_EVERY)
+            assert site.value(holders) == before, "a worker was restarted"
             site.replace_workers()
+
+            # A rollback runs the old release's migration, and starts its workers on the new schema.
+            site.start("rollback", *ROTA, "migrate", "up", old=True).wait()
+            site.replace_workers(old=True)
             site.finish()
 
             with shop.celery_worker("-c", "1", name="new"):
@@ -54,27 +63,8 @@ def test_old_and_new_workers_share_the_work_after_an_upgrade_under_traffic(dsn, 
 
 
 @pytest.mark.soak
-def test_the_last_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path):
-    with Deployment(dsn, tmp_path, source_of("0.6.0")) as site:
-        site.install(ended=500, queued=50)
-        site.start_traffic()
-        holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
-        before = site.value(holders)
-        site.start("migrate", *ROTA, "migrate", "up", old=False).wait()
-        site.wait_for_traffic(jobs=2 * SLOW_EVERY)
-        assert site.value(holders) == before, "a worker was restarted"
-        site.replace_workers()
-        site.start("rollback", *ROTA, "migrate", "up", old=True).wait()
-        site.replace_workers(old=True)
-        site.finish()
-        assert site.losses() == []
-        installed = site.value(f"SELECT count(*) FROM rota.migrations WHERE applied_by <> '{rota.__version__}'")
-        assert installed == 91
-
-
-@pytest.mark.soak
 def test_no_job_is_lost_and_the_traffic_goes_on_while_the_upgrade_waits(dsn, tmp_path):
-    with Deployment(dsn, tmp_path, source_of("0.4.0")) as site, psycopg.connect(dsn) as writer:
+    with Deployment(dsn, tmp_path, source_of(LAST_RELEASE)) as site, psycopg.connect(dsn) as writer:
         site.install(ended=5_000, queued=500)
         site.start_traffic()
         writer.execute("LOCK rota.open_jobs, rota.key_holds IN ROW EXCLUSIVE MODE")
@@ -90,20 +80,21 @@ def test_no_job_is_lost_and_the_traffic_goes_on_while_the_upgrade_waits(dsn, tmp
         assert site.losses() == []
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize(("version", "migrations"), [("0.1.0", 14), ("0.2.0", 26), ("0.3.0", 50)])
-def test_an_earlier_release_is_upgraded_once_its_workers_have_stopped(dsn, tmp_path, version, migrations):
+def test_a_worker_of_the_release_before_the_last_stops_the_upgrade_and_does_not_start_after_it(dsn, tmp_path):
+    version = list(RELEASES)[-2]
     with Deployment(dsn, tmp_path, source_of(version)) as site:
-        site.install(ended=500, queued=50)
-        site.start_traffic()
+        site.start("install", *ROTA, "migrate", "up", old=True).wait()
+        installed = site.value("SELECT max(number) FROM rota.migrations")
+        worker = site.start("worker", *ROTA, "worker", "program:app", old=True)
+        site.wait_until(lambda: site.value("SELECT count(*) FROM rota.servers"), "the worker registers")
+
         refused = site.start("refused", *ROTA, "migrate", "up", old=False)
         assert refused.popen.wait() == 1
-        named = site.value("SELECT min(holder || ' (Rota ' || version || ')') FROM rota.servers")
-        assert named in refused.err.read_text()
-        assert site.value("SELECT max(number) FROM rota.migrations") == migrations
-        for worker in site.workers:
-            worker.stop()
+        assert f"{site.value('SELECT holder FROM rota.servers')} (Rota {version})" in refused.err.read_text()
+        assert site.value("SELECT max(number) FROM rota.migrations") == installed
+
+        worker.stop()
         site.start("migrate", *ROTA, "migrate", "up", old=False).wait()
-        site.replace_workers()
-        site.finish()
-        assert site.losses() == []
+        restarted = site.start("restarted", *ROTA, "worker", "program:app", old=True)
+        assert restarted.popen.wait(WAIT_S) != 0
+        assert "is newer than this program" in restarted.err.read_text()

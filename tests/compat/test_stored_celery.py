@@ -5,7 +5,7 @@ import json
 import psycopg
 import pytest
 
-from tests.compat.deployment import restore
+from tests.compat.deployment import on_both_releases, restore
 from tests.compat.depot_scenario import start_workers
 
 
@@ -16,8 +16,7 @@ def site(tmp_path, dsn):
         yield deployment
 
 
-# The newest release runs in CI too, because its workers must keep running on every later schema.
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.4.0", marks=pytest.mark.ci)])
+@on_both_releases
 def test_open_work_continues(site, environ_of, worker):
     for job in site.job_ids("kind IN ('ship', 'count_stock')"):
         site.json("jobs", "signal", job, "pickup")

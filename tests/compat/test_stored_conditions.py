@@ -6,7 +6,7 @@ import json
 import pytest
 
 from tests.compat.bank_scenario import KINDS, start_worker, start_workspace_worker
-from tests.compat.deployment import restore
+from tests.compat.deployment import on_both_releases, restore
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def stream(site, kind):
     return [(item["offset"], item["value"]) for item in map(json.loads, lines)]
 
 
-@pytest.mark.parametrize("worker", ["current", pytest.param("0.4.0", marks=pytest.mark.soak)])
+@on_both_releases
 def test_open_work_continues_under_its_stored_conditions(site, environ_of, worker):
     (loan,) = site.job_ids("kind = 'loan'")
     for name in ("offer", "discount", "signature"):  # the first two have lost their races
