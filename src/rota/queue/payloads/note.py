@@ -33,7 +33,8 @@ class Note(Struct, omit_defaults=True):
         lacks_hooks: Whether the class had no `__post_init__` or the like, which `rules` does not show.
 
     Attributes of a whole value:
-        checksum: That of the value, if it may be restored although its validation fails.
+        checksum: That of the value, if it may be restored although its validation fails. A record with `attributes`
+            also has its own, if it can be edited.
         valid_as: The checksum of the rules of an annotation that has accepted the value.
         is_final: Whether a run has used the value, so that only a change of its classes may change it.
         is_required: Whether a reader that lacks one of the classes would get a wrong value.

@@ -280,6 +280,8 @@ class _Reader:
         kept = _fields_with_same_rules(cls, note) if self.is_unedited else set()
         self._apply(record, note, json, kept)
         lost = _lost_attributes(record, rebuilt, derived, note, json)
+        if note.checksum is not None and note.checksum != checksum_of(json):
+            lost |= note.attributes.keys()  # They were derived from the record before it was edited.
         if lost:
             raise _not_stored(cls, min(lost))
         return self._with_attributes(record, note)

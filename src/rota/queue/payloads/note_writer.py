@@ -169,8 +169,9 @@ class _Writer:
             note.changed = {}
         if note.changed and facts.has_hooks:
             note.attributes = self._attributes(value, second.record)
-            if self.use is Use.PAYLOAD and note.attributes and records.validators_set_private(cls):
-                note.changed = {}  # This refuses the payload, which a worker of release 0.5.0 would misread.
+            if note.attributes and self.use not in _FINISHED:
+                # They follow from all fields, so any edit of the record outdates them.
+                note.checksum = checksum_of(json)
         if facts.is_model:
             note.unset = _unset_fields(value, cls, stored)
             if value.model_extra:
@@ -250,9 +251,6 @@ class _Writer:
             # Any attribute may be derived. Only numbers are noted, because text may be a secret.
             names = [name for name, value in own.items() if isinstance(value, Number)]
         noted: dict[str, tuple[Any, Note] | None] = dict.fromkeys(names)
-        if self.use is Use.PAYLOAD:
-            # A worker of release 0.5.0 would ignore their values, so a payload that needs them is refused.
-            return noted
         for name in names:
             value = own[name]
             with suppress(PayloadError):

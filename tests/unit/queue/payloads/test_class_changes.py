@@ -146,16 +146,11 @@ def test_a_lookup_changes_no_replay_until_the_class_changes(make, route, as_dict
 @libraries
 @routes
 @forms
-def test_what_a_hook_derives_from_a_converted_field_is_right_or_refused(make, route, as_dict):
+def test_what_a_hook_derives_from_a_converted_field_arrives(make, route, as_dict):
     cls = make(to_cents, amount=int)
-    value = (dict if as_dict else cls)(amount=50)
-    if route is payload and not as_dict:
-        with pytest.raises(rota.PayloadError, match="derives `fee`, which is not stored"):
-            route(cls, value)
-    else:
-        first, text = route(cls, value)
-        for order in (first, read(cls, text)[0]):
-            assert (order.amount, order.fee, order.path, order.is_large) == (5000, 50, f"orders/{first.id}", False)
+    first, text = route(cls, (dict if as_dict else cls)(amount=50))
+    for order in (first, read(cls, text)[0]):
+        assert (order.amount, order.fee, order.path, order.is_large) == (5000, 50, f"orders/{first.id}", False)
 
 
 @libraries
@@ -206,7 +201,8 @@ def test_a_snapshot_of_release_0_5_is_not_converted_again():
     assert read(list[cls], noted(text, Note(snapshot=snapshot)))[0] == first
 
 
-def test_a_private_attribute_that_release_0_5_would_misread_is_kept_only_in_a_step():
+@pytest.mark.parametrize("route", [payload, step])
+def test_a_private_attribute_that_a_validator_derives_from_a_converted_field_arrives(route):
     class Price(BaseModel):
         cents: Cents
         _fee: int
@@ -216,9 +212,8 @@ def test_a_private_attribute_that_release_0_5_would_misread_is_kept_only_in_a_st
             self._fee = self.cents // 100
             return self
 
-    assert step(Price, Price(cents=50))[0]._fee == 50
-    with pytest.raises(rota.PayloadError):
-        payload(Price, Price(cents=50))
+    price = route(Price, Price(cents=50))[0]
+    assert (price.cents, price._fee) == (5000, 50)
 
 
 class Refund(BaseModel):

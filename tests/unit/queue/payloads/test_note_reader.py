@@ -113,18 +113,45 @@ def test_an_unset_field_that_was_edited_counts_as_set():
     assert read(Price(net=1), Price, edited='{"net": 100, "name": "ink"}').model_fields_set == {"net", "name"}
 
 
-def test_a_hook_that_keeps_the_fields_runs_again_on_the_right_ones():
-    got = read(Taxed(net=1), Taxed, Use.SIGNAL)
+@pytest.mark.parametrize("use", [Use.PAYLOAD, Use.SIGNAL])
+def test_a_hook_that_keeps_the_fields_runs_again_on_the_right_ones(use):
+    got = read(Taxed(net=1), Taxed, use)
     assert (got.net, got._tax) == (100, 10)
 
 
-def test_a_record_whose_hook_converts_its_fields_is_restored_as_it_was_sent():
-    assert vars(read(Doubled(1), Doubled, Use.SIGNAL)) == {"value": 2, "next": 3}
+@pytest.mark.parametrize("use", [Use.PAYLOAD, Use.SIGNAL])
+def test_a_record_whose_hook_converts_its_fields_is_restored_as_it_was_sent(use):
+    assert vars(read(Doubled(1), Doubled, use)) == {"value": 2, "next": 3}
 
 
-def test_such_a_record_is_refused_if_a_derived_attribute_is_not_stored():
-    with pytest.raises(PayloadError, match="Doubled converts its fields whenever it is built, and derives `next`"):
-        read(Doubled(1), Doubled, Use.PAYLOAD)
+def test_such_a_record_is_refused_if_a_derived_attribute_cannot_be_stored():
+    @dataclass
+    class Span:
+        end: int
+
+        def __post_init__(self):
+            self.end *= 2
+            self.indexes = range(self.end)
+
+    with pytest.raises(PayloadError, match="Span converts its fields whenever it is built, and derives `indexes`"):
+        read(Span(1), Span)
+
+
+def test_a_stored_attribute_applies_only_while_its_own_record_is_unedited():
+    @dataclass
+    class Item:
+        cents: int
+        count: int
+
+        def __post_init__(self):
+            self.cents *= 100
+            self.total = self.cents * self.count
+
+    items = [Item(1, 2), Item(1, 3)]
+    got = read(items, list[Item], edited='[{"cents": 100, "count": 2}, {"cents": 5, "count": 3}]')
+    assert [(item.cents, item.total) for item in got] == [(100, 200), (500, 1500)]
+    with pytest.raises(PayloadError, match="derives `total`"):
+        read(items, list[Item], edited='[{"cents": 100, "count": 2}, {"cents": 100, "count": 4}]')
 
 
 def test_a_record_that_has_become_invalid_is_built_unless_it_was_edited():

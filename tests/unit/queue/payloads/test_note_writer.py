@@ -117,6 +117,6 @@ def test_a_subclass_inside_a_model_is_noted_as_the_class_that_pydantic_has_writt
     assert note(Order(price=offer)).part("price").type == f"{__name__}:Price"
 
 
-@pytest.mark.parametrize(("use", "stored"), [(Use.REPLAYED, (3, NO_NOTE)), (Use.PAYLOAD, None)])
-def test_an_attribute_that_a_hook_derives_is_stored_except_in_a_payload(use, stored):
-    assert note(Doubled(1), use).attributes == {"next": stored}
+@pytest.mark.parametrize("use", [Use.PAYLOAD, Use.SIGNAL, Use.REPLAYED])
+def test_an_attribute_that_a_hook_derives_is_stored(use):
+    assert note(Doubled(1), use).attributes == {"next": (3, NO_NOTE)}
