@@ -11,7 +11,7 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Self, Unpack, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
@@ -43,7 +43,7 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.worker.handlers.handler import Handler
-from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import KindOptions, check_names
 from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
@@ -117,9 +117,6 @@ else:
 
 Then = NewJob | tuple[KindOrHandler, Any]
 """The follow-up job of a batch: the result of `app.new`, or a `(task, payload)` tuple."""
-Lookup = TypeVar("Lookup", bound=Callable[[str], str])
-Policy = TypeVar("Policy", bound="PolicyFunction")
-T = TypeVar("T")
 
 
 class App(Declarations):
@@ -275,7 +272,7 @@ class App(Declarations):
         """
         return self._compute.sessions.get()
 
-    def compute_policy(self, function: Policy) -> Policy:
+    def compute_policy[Policy: PolicyFunction](self, function: Policy) -> Policy:
         """Registers the function that returns a tenant's `ComputePolicy`. Use it as a decorator.
 
         The function is called with the tenant's name each time a session opens, also one that replaces a lost
@@ -434,7 +431,7 @@ class App(Declarations):
         self._replacement = None if desk is self._database_backend else desk
         return previous
 
-    def tenant_database(self, function: Lookup) -> Lookup:
+    def tenant_database[Lookup: Callable[[str], str]](self, function: Lookup) -> Lookup:
         """Registers the function that returns the name of a tenant's database. Use it as a decorator.
 
         A call with `tenant` and without `conn` then goes to that database. The function is called for each such call,
@@ -459,7 +456,7 @@ class App(Declarations):
             return conn
         return CallersDatabase(conn, schema=self.settings.schema, blocking=blocking)
 
-    def _wait_for(self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T:
+    def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T:
         """Runs a method for `app.sync`. With `conn`, it runs in this thread, which owns that connection."""
         if (joined := self._joined(options.get("conn"), blocking=True)) is None:
             return self._backend.wait_for(lambda: method(*args, **options))
@@ -573,7 +570,7 @@ class App(Declarations):
         backend, jobs = self._prepare(checked(jobs if then is None else [*jobs, self._follow_up(then)]))
         return (backend, jobs, None) if then is None else (backend, jobs[:-1], following(jobs[-1], jobs))
 
-    async def enqueue(
+    async def enqueue[PayloadT](
         self,
         kind: KindFor[PayloadT],
         payload: PayloadFor[PayloadT] = None,
@@ -917,7 +914,7 @@ class App(Declarations):
         return states.get(job_id)
 
     @overload
-    async def result(self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...
+    async def result[T](self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...
     @overload
     async def result(self, job: JobId | Enqueued, *, timeout_s: Duration | None = None) -> Any: ...
     async def result(self, job: JobId | Enqueued, *, timeout_s: Duration | None = None) -> Any:
@@ -1333,7 +1330,7 @@ class SyncApp:
     hold_key = _blocking(App.hold_key)
     pauses = _blocking(App.pauses)
 
-    def enqueue(
+    def enqueue[PayloadT](
         self,
         kind: KindFor[PayloadT],
         payload: PayloadFor[PayloadT] = None,
@@ -1416,7 +1413,7 @@ class SyncApp:
         return self._app._sender.end_sleeps_sync(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     @overload
-    def result(self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...
+    def result[T](self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...
     @overload
     def result(self, job: JobId | Enqueued, *, timeout_s: Duration | None = None) -> Any: ...
     def result(self, job: JobId | Enqueued, *, timeout_s: Duration | None = None) -> Any:

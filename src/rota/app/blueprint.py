@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from rota.app.declarations import BaseBlueprint, Declarations, KindOrHandler, P, T
+from rota.app.declarations import BaseBlueprint, Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import JobFailure
@@ -83,7 +83,7 @@ class Blueprint(BaseBlueprint):
 
         self._in_each_app(add)
 
-    def _task(self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
+    def _task[**P, T](self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
         task = super()._task(function, name, options)
         task._app = _AppOfTask(self, task.name)
         self._in_each_app(lambda app: introduce(task, app._registry))

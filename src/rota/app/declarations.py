@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cache, cached_property, partial, wraps
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Literal, ParamSpec, Self, TypeVar, Unpack, cast, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, Unpack, cast, overload
 from weakref import WeakValueDictionary
 
 from msgspec import structs
@@ -48,7 +48,7 @@ from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 from rota.worker.handlers.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
-from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names, with_defaults
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.execution.task_handler import HANDLER
@@ -60,9 +60,6 @@ else:
     Declared = lazy_type("rota.queue.periodic", "Declared")
     Schedule = lazy_type("rota.queue.periodic", "Schedule")
 
-Function = TypeVar("Function", bound=Callable[..., Any])
-P = ParamSpec("P")
-T = TypeVar("T")
 KindOrHandler = str | Callable[..., Any]
 
 DECLARERS: Final["WeakValueDictionary[int, TaskDecorators]"] = WeakValueDictionary()
@@ -104,10 +101,10 @@ class TaskDecorators:
         DECLARERS[id(self)] = self
 
     @overload
-    def job(self, name: Function, /) -> Function: ...
+    def job[Function: Callable[..., Any]](self, name: Function, /) -> Function: ...
 
     @overload
-    def job(
+    def job[Function: Callable[..., Any]](
         self, name: str | None = None, /, *, payload: Any = Any, **options: Unpack[KindOptions]
     ) -> Callable[[Function], Function]: ...
 
@@ -198,7 +195,7 @@ class TaskDecorators:
                 options, or a conflict with the settings, is reported when a worker starts.
         """
 
-        def register(function: Function) -> Function:
+        def register[Function: Callable[..., Any]](function: Function) -> Function:
             kind = str(name)
             check_text("The name of a task", kind)
             if not kind or len(kind) > 200:
@@ -256,7 +253,7 @@ class TaskDecorators:
         return register
 
     @overload
-    def task(
+    def task[**P, T](
         self, function: Callable[P, T], /, *, name: str | None = None, **options: Unpack[KindOptions]
     ) -> Task[P, T]: ...
     @overload
@@ -281,7 +278,7 @@ class TaskDecorators:
             return lambda decorated: self.task(decorated, name=function or name, **options)
         return self._task(function, name, options)
 
-    def _task(self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
+    def _task[**P, T](self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
         return declare(self, function, name=name, options=options)
 
     def _default_name(self, function: Callable[..., Any]) -> str:
@@ -319,7 +316,7 @@ class TaskDecorators:
         self._passes[kind] = declared
         self.__dict__.pop("handlers", None)
 
-    def every(
+    def every[Function: Callable[..., Any]](
         self,
         interval: Duration = 0,
         *,
@@ -371,7 +368,7 @@ class TaskDecorators:
             first_after_s=to_seconds(first_after_s),
         )
 
-    def cron(
+    def cron[Function: Callable[..., Any]](
         self,
         line: str,
         *,
@@ -401,7 +398,7 @@ class TaskDecorators:
             raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(options[option])!r}.")
         return self._pass(cron_schedule(line, tz), name, options, priority=priority, expires=expires)
 
-    def _pass(
+    def _pass[Function: Callable[..., Any]](
         self,
         schedule: "Schedule",
         name: str | None,
@@ -587,7 +584,7 @@ class Declarations(TaskDecorators, HookDecorators):
         queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
         return served_by(self.settings, kinds=queues, ordered=self._ordered_queues)
 
-    def new(
+    def new[PayloadT](
         self,
         kind: KindFor[PayloadT],
         payload: PayloadFor[PayloadT] = None,

@@ -8,7 +8,7 @@ import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Annotated, Any, ClassVar, Final, TypeVar
+from typing import Annotated, Any, ClassVar, Final
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -61,9 +61,6 @@ class Params(Struct, frozen=True, kw_only=True):
 
     selects: ClassVar[bool] = False
     form_may_omit: ClassVar[tuple[str, ...]] = ()
-
-
-P = TypeVar("P", bound=Params)
 
 
 def split_fields(data: bytes) -> list[tuple[str, str]]:

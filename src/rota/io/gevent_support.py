@@ -13,9 +13,7 @@ import contextlib
 import importlib
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 def is_patched() -> bool:
@@ -40,7 +38,7 @@ class _EventLoop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__(importlib.import_module("gevent.selectors").GeventSelector())
 
-    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
+    def run_in_executor[T](self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
         """Resolves host names in a greenlet. At exit, the main thread would try to join a pool's patched threads."""
         future: asyncio.Future[T] = self.create_future()
 

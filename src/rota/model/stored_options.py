@@ -6,7 +6,7 @@ compare it with the public signatures and with the rules that are written in SQL
 
 import builtins
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, Literal, NamedTuple, TypeVar, cast
+from typing import Any, Final, Literal, NamedTuple, cast
 
 import msgspec
 
@@ -16,7 +16,6 @@ TIMEOUT_RANGE: Final = f"{TIMEOUT_S_MIN} to {TIMEOUT_S_MAX:,.0f} seconds or a ti
 
 Way = Literal["then", "schedule", "tenant"]
 """The ways to enqueue that lack an option: a batch's follow-up, a stored schedule, and a tenant's console user."""
-_StructT = TypeVar("_StructT", bound=type[msgspec.Struct])
 
 
 class Check(NamedTuple):
@@ -159,17 +158,19 @@ def labelled(job: object) -> list[tuple[str, str]]:
     ]
 
 
-def with_fields(names: Iterable[str] | Mapping[str, Any], *, required: bool = False) -> Callable[[_StructT], _StructT]:
+def with_fields[StructT: type[msgspec.Struct]](
+    names: Iterable[str] | Mapping[str, Any], *, required: bool = False
+) -> Callable[[StructT], StructT]:
     """Returns a decorator that adds missing fields to a Struct: options with a check, or types by name."""
     types = names if isinstance(names, Mapping) else {name: CHECKS[name].type for name in names}
 
-    def extend(base: _StructT) -> _StructT:
+    def extend(base: StructT) -> StructT:
         default = msgspec.NODEFAULT if required else None
         fields: list[Any] = [
             (name, types[name] | None, default) for name in types if name not in base.__struct_fields__
         ]
         namespace = {"__doc__": base.__doc__, "__module__": base.__module__}
         extended = msgspec.defstruct(base.__name__, fields, bases=(base,), namespace=namespace, kw_only=True)
-        return cast("_StructT", extended)
+        return cast("StructT", extended)
 
     return extend

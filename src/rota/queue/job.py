@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 from msgspec import Struct, structs
@@ -248,9 +248,6 @@ class NewJob(Struct, frozen=True, gc=False):
     _payload_notes: str | None = None
 
 
-ResultT_co = TypeVar("ResultT_co", covariant=True, default=Any)
-
-
 _INSTEAD_OF: Final = {
     **dict.fromkeys(("get", "result", "wait"), "result"),
     **dict.fromkeys(("ready", "state", "status"), "status"),
@@ -259,7 +256,7 @@ _INSTEAD_OF: Final = {
 """The method of `App` for each attribute that the jobs of other queues have."""
 
 
-class Enqueued(Record, Generic[ResultT_co], frozen=True, gc=False):
+class Enqueued[ResultT = Any](Record, frozen=True, gc=False):
     """The result of enqueueing one job. For type checkers, `Enqueued[str]` is a job whose result is a `str`.
 
     Attributes:

@@ -7,7 +7,6 @@ raises a `ProtocolError` that names the field. See docs/protocol/runners.md.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from types import MappingProxyType
 from typing import Any, Final
 
 import msgspec
@@ -83,7 +82,7 @@ Decoders = Mapping[str, tuple[tuple[str, ...], "msgspec.json.Decoder[Any]"]]
 
 
 def _decoders(types: tuple[type[Message], ...]) -> Decoders:
-    return MappingProxyType({kind.type: (kind.needs, msgspec.json.Decoder(kind)) for kind in types})
+    return frozendict({kind.type: (kind.needs, msgspec.json.Decoder(kind)) for kind in types})
 
 
 _FROM_RUNNER: Final = _decoders(RunnerMessage.__args__)

@@ -7,7 +7,6 @@ Results come from an untrusted runner and are validated as strictly as arguments
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from types import MappingProxyType
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -327,7 +326,7 @@ class Op:
     result: type[Part]
 
 
-MEDIA_OPS: Final[Mapping[str, Op]] = MappingProxyType(
+MEDIA_OPS: Final[Mapping[str, Op]] = frozendict(
     {
         "stage": Op(StageArgs, TransferResult),
         "ffmpeg": Op(FfmpegArgs, FfmpegResult),
@@ -341,7 +340,7 @@ MEDIA_OPS: Final[Mapping[str, Op]] = MappingProxyType(
         "close": Op(Nothing, Nothing),
     }
 )
-WORKSPACE_OPS: Final[Mapping[str, Op]] = MappingProxyType(
+WORKSPACE_OPS: Final[Mapping[str, Op]] = frozendict(
     {
         "writeFile": Op(WriteFileArgs, TransferResult),
         "readFile": Op(ReadArgs, ReadFileResult),
@@ -359,7 +358,7 @@ WORKSPACE_OPS: Final[Mapping[str, Op]] = MappingProxyType(
         "close": Op(Nothing, Nothing),
     }
 )
-OPS: Final[Mapping[str, Mapping[str, Op]]] = MappingProxyType(
+OPS: Final[Mapping[str, Mapping[str, Op]]] = frozendict(
     {JobType.COMPILE: MEDIA_OPS, JobType.EXTRACT: MEDIA_OPS, JobType.REMOTION: WORKSPACE_OPS}
 )
 """The ops of each job type. An op of another job type counts as unknown."""

@@ -10,7 +10,6 @@ default values are not sent. See docs/protocol/slots.md.
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from types import MappingProxyType
 from typing import Annotated, Final
 
 import msgspec
@@ -287,7 +286,7 @@ class _WithJobId(Struct, frozen=True):
 
 
 def _decoders[M](types: Sequence[type[M]]) -> Mapping[str, msgspec.json.Decoder[M]]:
-    return MappingProxyType({str(kind.__struct_config__.tag): msgspec.json.Decoder(kind) for kind in types})  # type: ignore[attr-defined]
+    return frozendict({str(kind.__struct_config__.tag): msgspec.json.Decoder(kind) for kind in types})  # type: ignore[attr-defined]
 
 
 _FROM_CLIENT: Final[Mapping[str, msgspec.json.Decoder[ClientMessage]]] = _decoders(ClientMessage.__args__)

@@ -6,7 +6,7 @@ sends that follow it with the same `conn` count as one transaction.
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from msgspec import structs
@@ -31,8 +31,6 @@ from rota.queue.streams import StoredItem
 from rota.testing.batch_results import MemoryBatchReader
 from rota.testing.job_source import MemoryJobSource
 from rota.testing.steps import waits_of
-
-T = TypeVar("T")
 
 
 class MemoryBackend:
@@ -69,7 +67,7 @@ class MemoryBackend:
         """Returns this object, which also implements `JobControl`."""
         return self
 
-    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def wait_for[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine for a synchronous caller."""
         return sync_bridge.wait_for(work())
 

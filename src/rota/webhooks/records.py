@@ -4,10 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from uuid import UUID
-
-T = TypeVar("T")
 
 ALERTS: Final = ("rota.job.failed", "rota.error_group.created", "rota.webhook.disabled")
 """The types of the events that Rota emits itself."""
@@ -162,7 +160,7 @@ class DeliveryTry:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[T]):  # noqa: UP046 - its variance is declared
+class Page[T]:
     """One page of a list. Iterating over it yields its items.
 
     Attributes:

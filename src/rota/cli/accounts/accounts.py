@@ -12,7 +12,7 @@ from rota.cli.accounts.running import Command, Name, print_result, run, when
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
 from rota.console.accounts.credentials import checked_label, checked_name
 from rota.console.accounts.io.sessions import LINK_VALID_S, Sessions
-from rota.console.accounts.io.store import Accounts
+from rota.console.accounts.io.store import UNCHANGED, Accounts
 from rota.console.accounts.records import Account, first_account_command
 from rota.console.accounts.rights import parse_role
 from rota.errors import SettingsError
@@ -121,7 +121,7 @@ def set_rights(  # noqa: PLR0917 - the options of a command
         raise SettingsError("Give what to change: --role, --tenant, --all-tenants, --payloads, --sso or --subject.")
 
     async def work(command: Command) -> Account:
-        scope = ... if tenant is None and not all_tenants else tenant
+        scope = UNCHANGED if tenant is None and not all_tenants else tenant
         account = await Accounts(command.database).change(
             name, role=role, tenant=scope, payloads=payloads, sso=sso, sso_subject=subject
         )

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote
 
 from starlette.requests import ClientDisconnect, Request
@@ -23,8 +23,6 @@ BODY_BYTES_MAX: Final = 1024 * 1024
 BODY_TIMEOUT_S: Final = 30.0
 CACHE_S: Final = 2.0
 """How long pages share a query's result by default."""
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -150,7 +148,7 @@ class Call(Visit):
         """The fields whose values no user may see."""
         return HiddenFields(self.app.settings.console_hidden_fields)
 
-    async def read(self, query: Callable[[Database], Coroutine[Any, Any, T]]) -> T:
+    async def read[T](self, query: Callable[[Database], Coroutine[Any, Any, T]]) -> T:
         """Runs a heavy query on the replica, if there is one that is current, and otherwise on the primary.
 
         The query must not write or read an unlogged table, and may be called twice.
@@ -158,7 +156,7 @@ class Call(Visit):
         replica = self.state.replica
         return await (query(self.database) if replica is None else replica.read(self.database, query))
 
-    async def cached(self, key: Hashable, load: Callable[[], Awaitable[T]], *, for_s: float = CACHE_S) -> T:
+    async def cached[T](self, key: Hashable, load: Callable[[], Awaitable[T]], *, for_s: float = CACHE_S) -> T:
         """Shares the result of `load` among the users who have the same tenant and rights. Do not modify it."""
         scope = self.user.tenant, self.user.role, self.user.payloads
         return await self.state.cached((scope, key), load, for_s=for_s)

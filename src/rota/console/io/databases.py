@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.app import App
 from rota.console.accounts.io.known_logins import KnownLogins
@@ -20,7 +20,6 @@ from rota.io.postgres.error_classes import is_timeout
 CHECK_S: Final = 1.0
 """The interval at which the availability of each of several databases is checked."""
 
-T = TypeVar("T")
 Background = Callable[[App], Coroutine[Any, Any, None]]
 log = get_logger("rota.console")
 
@@ -81,7 +80,7 @@ class DatabaseState(LoopState):
                 raise Problem(self.problem.status, str(self.problem))
         return await self.app.database()
 
-    async def ask(self, query: Callable[[Database], Awaitable[T]]) -> T:
+    async def ask[T](self, query: Callable[[Database], Awaitable[T]]) -> T:
         """Runs a query on one of several databases, and raises a `Problem` with status 503 if it fails or is slow."""
 
         async def run() -> T:

@@ -8,12 +8,12 @@ import contextlib
 from msgspec import structs
 
 from rota.console.io.call import Call
-from rota.console.parameters import P
+from rota.console.parameters import Params
 from rota.console.problems import Problem
 from rota.queue.monitor.io.queries import MonitorQueries
 
 
-async def resolved(call: Call, params: P) -> P:
+async def resolved[P: Params](call: Call, params: P) -> P:
     """Returns the parameters of a request that only reads, with the names of the kinds that they mean."""
     given: str | tuple[str, ...] = getattr(params, "kind", None) or ()
     names = (given,) if isinstance(given, str) else given

@@ -24,7 +24,7 @@ import inspect
 import typing
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from starlette.responses import Response
 
@@ -35,11 +35,9 @@ from rota.console.openapi import Method, Signature
 from rota.console.parameters import Params
 from rota.console.views import Page, Redirect
 
-P = TypeVar("P", bound=Params)
-R = TypeVar("R")
 Reply = Page | Redirect | Response
-Handler = Callable[[Call, P], Awaitable[R]]
-FormReply = Callable[[P, R], Page | Redirect]
+type Handler[P: Params, R] = Callable[[Call, P], Awaitable[R]]
+type FormReply[P: Params, R] = Callable[[P, R], Page | Redirect]
 PublicHandler = Callable[[Visit], Awaitable[Reply]]
 
 
@@ -93,7 +91,7 @@ class Section:
     public_routes: list[PublicRoute] = field(default_factory=list)
     tasks: list[Background] = field(default_factory=list)
 
-    def operation(
+    def operation[P: Params, R](
         self,
         method: Method,
         path: str,
@@ -131,7 +129,7 @@ class Section:
 
         return declare
 
-    def form(self, handler: Handler[P, R]) -> Callable[[FormReply[P, R]], FormReply[P, R]]:
+    def form[P: Params, R](self, handler: Handler[P, R]) -> Callable[[FormReply[P, R]], FormReply[P, R]]:
         """Lets forms post to an operation of this section. The decorated function says what the browser shows next."""
 
         def declare(reply: FormReply[P, R]) -> FormReply[P, R]:
@@ -140,7 +138,7 @@ class Section:
 
         return declare
 
-    def page(
+    def page[P: Params](
         self, path: str, *, role: Role = Role.VIEWER, payloads: bool = False, deployment: bool = False
     ) -> Callable[[Handler[P, Reply]], Handler[P, Reply]]:
         """Declares a page. Its parameters come from the path and the query string."""

@@ -4,7 +4,7 @@ import asyncio
 import contextvars
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.io import timeouts
 from rota.io.cancellation import cancel_and_wait
@@ -12,7 +12,6 @@ from rota.io.logs.log import get_logger
 
 CACHE_ENTRIES_MAX: Final = 1000
 
-T = TypeVar("T")
 log = get_logger("rota.console")
 
 
@@ -23,7 +22,7 @@ class LoopState:
         self._cache: dict[Hashable, tuple[float, asyncio.Task[Any]]] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
 
-    async def cached(self, key: Hashable, load: Callable[[], Awaitable[T]], *, for_s: float) -> T:
+    async def cached[T](self, key: Hashable, load: Callable[[], Awaitable[T]], *, for_s: float) -> T:
         """Returns a result that is at most `for_s` seconds old. Concurrent callers share one call of `load`."""
         now = time.monotonic()
         started_at, task = self._cache.get(key, (now, None))
@@ -45,7 +44,7 @@ class LoopState:
         """Runs a coroutine until it ends or the console stops. An exception is logged."""
         self._start(work).add_done_callback(_log_failure)
 
-    async def within(self, timeout_s: float, work: Coroutine[Any, Any, T]) -> T:
+    async def within[T](self, timeout_s: float, work: Coroutine[Any, Any, T]) -> T:
         """Returns the result of `work`, or raises `TimeoutError`.
 
         Unlike a timeout block, it does not wait for the cancellation, which takes long if the server hangs.
@@ -63,7 +62,7 @@ class LoopState:
         while self._tasks:
             await cancel_and_wait(self._tasks)
 
-    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def _start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         # The task outlives its request, so it does not inherit the request's context variables.
         task = asyncio.create_task(work, context=contextvars.Context())
         self._tasks.add(task)

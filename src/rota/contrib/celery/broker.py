@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from celery import _state
@@ -25,8 +25,6 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.django_setting import django_settings_module
 from rota.settings.loading import broker_address, load
 from rota.worker.io.execution.current import CURRENT
-
-T = TypeVar("T")
 
 OUTAGE_S: Final = 300.0
 """How long a task or a schedule waits for an unavailable database: the default lease."""
@@ -95,7 +93,7 @@ class Broker:
         if not app.settings.databases or app._router.default():
             self._call(lambda: app._client.backend.fetch_sync("SELECT 1", ()))
 
-    def run(self, work: Callable[[Statements], Coroutine[Any, Any, T]]) -> T:
+    def run[T](self, work: Callable[[Statements], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine function that uses this package's statements, and returns its result."""
 
         async def with_statements() -> T:
@@ -133,7 +131,7 @@ class Broker:
         """Adds jobs in one commit. Repeating the call adds nothing."""
         self._call(lambda: self.app.sync.enqueue_many(jobs))
 
-    def _call(self, call: Callable[[], T]) -> T:
+    def _call[T](self, call: Callable[[], T]) -> T:
         """Runs a call whose statements fit a direct connection, which in a task is the first to be opened.
 
         Other callers begin with the pool. They would fail if they needed it later and the server were at its limit.

@@ -19,7 +19,7 @@ import re
 import ssl
 from collections.abc import AsyncIterator, Coroutine, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 import asyncpg
 
@@ -67,7 +67,6 @@ READ_ONLY_SOURCES: Final = {
 READ_ONLY_QUERY_TIMEOUT_S: Final = 2.0
 """The timeout of the query that finds out why the database is read-only."""
 
-T = TypeVar("T")
 Pooler = Literal["none", "transaction"]
 Connection = Any
 """An asyncpg connection, or the pool's proxy of one."""
@@ -556,7 +555,7 @@ class Database:
                 await conn.execute(f"SET LOCAL lock_timeout = {lock_timeout_ms}")
             yield conn
 
-    async def run_whole(self, work: Coroutine[Any, Any, T]) -> T:
+    async def run_whole[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Runs statements that belong together. If the task is cancelled meanwhile, it stops only after the last."""
         result, was_cancelled = await run_shielded(work)
         if was_cancelled:

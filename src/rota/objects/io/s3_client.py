@@ -11,7 +11,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 from xml.etree.ElementTree import Element
 
 import aiohttp
@@ -45,8 +45,6 @@ RETRY_GROWTH_MAX: Final = 20
 CONNECT_S: Final = 10.0
 REPLY_BYTES_MAX: Final = 16 * 1024 * 1024
 """The limit for an XML response. A page of a thousand of the longest keys has less than 4 MiB."""
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -172,7 +170,7 @@ class S3Client:
         """Closes all connections. Safe to repeat."""
         await self._session.close()
 
-    async def _retry(self, attempt: Callable[[Credentials], Awaitable[T]]) -> T:
+    async def _retry[T](self, attempt: Callable[[Credentials], Awaitable[T]]) -> T:
         first_s, stalls, refreshed = self._settings.retry_s, 0, False
         backoff = Backoff(Random(), first_s=first_s, cap_s=RETRY_GROWTH_MAX * first_s)  # noqa: S311 - jitter
         outage = Outage() if self._settings.outlasts_outage else None

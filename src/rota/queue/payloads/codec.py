@@ -47,7 +47,7 @@ DEPTH_MAX: Final = 500
 MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the task, or use a str"
 BY_PRIMARY_KEY: Final = "pass its primary key, and load the row in the task"
 
-INVALID: Final[Any] = object()
+INVALID = sentinel("INVALID")
 """Stands for a value that cannot be decoded."""
 
 _PYDANTIC_DEPTH_MAX: Final = 200

@@ -34,7 +34,7 @@ _PRIVATE: Final = "is a private attribute, which is not stored: make it a field"
 _UNKNOWN_KEY: Final = "is lost, because its TypedDict has no such key"
 _COLLIDING: Final = "has keys that become the same string in JSON"
 _UNREADABLE: Final = "has fields that its class {} refuses: correct them, or send the input of the class as a dict"
-_NO_JSON: Final = object()
+_NO_JSON = sentinel("_NO_JSON")
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,6 @@ and rejects any that it cannot execute. See docs/protocol/runners.md.
 from collections.abc import Callable, Mapping
 from math import inf
 from random import Random
-from types import MappingProxyType
 from typing import Any, Final
 
 from rota.runners import handshake, messages, ops, timestamps
@@ -91,7 +90,7 @@ class Agent:
         self._clock_corrected = False
         self._retry_after_s = 0.0
         self._next_tick_at: float | None = None
-        self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
+        self._handlers: Mapping[type, Callable[[Any], None]] = frozendict(
             {
                 events.Start: self._start,
                 events.Connected: self._connected,
@@ -110,7 +109,7 @@ class Agent:
                 events.Tick: self._tick,
             }
         )
-        self._message_handlers: Mapping[type, Callable[[Frame, Any], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[Frame, Any], None]] = frozendict(
             {
                 messages.GatewayHeartbeat: heartbeats.answered,
                 messages.Assign: self._assigned,

@@ -7,7 +7,6 @@ Nothing that a runner reports (result, metrics, duration, failure class) affects
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
-from types import MappingProxyType
 from typing import Any, Final
 
 from rota.runners.codes import FailureClass, JobType
@@ -34,7 +33,7 @@ class Rates:
     """
 
     base: Mapping[str, Decimal] = field(
-        default_factory=lambda: MappingProxyType(
+        default_factory=lambda: frozendict(
             {JobType.COMPILE: Decimal(1), JobType.EXTRACT: Decimal(1), JobType.REMOTION: Decimal(5)}
         )
     )

@@ -10,7 +10,6 @@ commands are killed; their slots are freed once the processes are dead. An idle 
 from collections import deque
 from collections.abc import Callable, Hashable, Mapping
 from math import inf
-from types import MappingProxyType
 from typing import Any, Final
 
 from rota.slots import messages
@@ -75,7 +74,7 @@ class Broker:
         self.due_by = inf  # No `Tick` is needed before this time. It is read after every event, so it is cached.
         self._clients_count = 0
         self._commands: list[Command] = []
-        self._handlers: Mapping[type, Callable[[Any, float], None]] = MappingProxyType(
+        self._handlers: Mapping[type, Callable[[Any, float], None]] = frozendict(
             {
                 Connected: self._connected,
                 MessageReceived: self._message_received,
@@ -89,7 +88,7 @@ class Broker:
                 ConfigReloaded: self._config_reloaded,
             }
         )
-        self._message_handlers: Mapping[type, Callable[[Client, Any, float], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[Client, Any, float], None]] = frozendict(
             {
                 messages.Want: self._want,
                 messages.Unwant: self._unwant,

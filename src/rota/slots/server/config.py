@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 from rota import settings
 from rota.errors import SettingsError
@@ -29,8 +29,6 @@ from rota.slots.server.template import (
     argument_type,
     parse_word,
 )
-
-T = TypeVar("T")
 
 SERVICES_MAX: Final = 1000
 SLOTS_MAX: Final = 10_000
@@ -130,7 +128,7 @@ class _Table:
         key = settings.shortened(key)
         return f"{self.location}.{key}" if self.location else key
 
-    def take(self, key: str, check: Callable[[Any], T], default: T) -> T:
+    def take[T](self, key: str, check: Callable[[Any], T], default: T) -> T:
         self._known.append(key)
         if key not in self.values:
             return default

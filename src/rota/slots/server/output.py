@@ -1,6 +1,6 @@
 """Captures a bounded part of a command's stdout and stderr as they stream by, and counts their bytes exactly."""
 
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.formats.text import HeadTailBuffer, lines_of
 from rota.slots.digest import DIGEST_OF_NOTHING, Digest
@@ -9,8 +9,6 @@ from rota.slots.stderr import ERROR_WORDS
 
 STDERR_BYTES_MAX: Final = 32 * 1024
 """How much of stderr is kept by default: a quarter from its start, and the rest from its end."""
-
-Data = TypeVar("Data", bytes, memoryview)
 
 
 class Stdout:
@@ -31,7 +29,7 @@ class Stdout:
         """Whether the command exceeded its output limit."""
         return self.count > self._bytes_max
 
-    def take(self, data: Data) -> Data:
+    def take[Data: (bytes, memoryview)](self, data: Data) -> Data:
         """Consumes the next chunk and returns the part of it that is within the output limit."""
         allowed = data[: max(0, self._bytes_max - self.count)] if self.count + len(data) > self._bytes_max else data
         self.count += len(data)

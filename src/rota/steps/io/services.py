@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import Future
 from random import Random
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from rota.queue.declarations.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
@@ -12,8 +12,6 @@ from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps,
 from rota.steps.idle import Evict, Idle, Resume
 from rota.steps.io.task_activity import Origin
 from rota.steps.tries import FailedTry
-
-T = TypeVar("T")
 
 
 class StepServices(Protocol):
@@ -115,7 +113,7 @@ class StepServices(Protocol):
         """Returns the pending reply, or None if the host keeps no idle runs."""
         ...
 
-    def reply(self, future: Future[T], *, blocking: bool) -> Awaitable[T]:
+    def reply[T](self, future: Future[T], *, blocking: bool) -> Awaitable[T]:
         """Waits for a result from another thread."""
         ...
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
 from types import CoroutineType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct, structs
 
@@ -42,8 +42,6 @@ from rota.steps.result_origins import has_local_results
 from rota.steps.results import Signature, encode_result
 from rota.steps.tries import CANCELLED, FailedTry, TryState, retry_in_s
 
-T = TypeVar("T")
-W = TypeVar("W", Succeeded, Failed)
 _Ended = tuple[Any, BaseException | None]
 _ROLLED_BACK: Final = "The step rolled its transaction back"
 """The error after psycopg's `Rollback`, which the transaction swallows."""
@@ -271,7 +269,7 @@ class StepTry(Struct):
         self.current._state = TryState.RETURNED
         return write
 
-    async def _within_timeout(self, work: Awaitable[T]) -> T:
+    async def _within_timeout[T](self, work: Awaitable[T]) -> T:
         if self.timeout is None:
             return await work
         try:
@@ -355,7 +353,7 @@ class StepTry(Struct):
         self.current._timed_out = True
         return TimeoutError(f"The step exceeded its timeout_s of {self.call.timeout_s:g} seconds")
 
-    def _in_turn(self, write: W) -> W:
+    def _in_turn[W: (Succeeded, Failed)](self, write: W) -> W:
         return structs.replace(write, turn=self.branches.take_turn(self.place))
 
     def _succeeded(self, value: Any, *, in_thread: bool) -> Succeeded:

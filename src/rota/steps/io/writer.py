@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import nullcontext, suppress
 from contextvars import Context
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from asyncpg.exceptions import LockNotAvailableError
 
@@ -38,7 +38,6 @@ from rota.queue.steps import (
     Wait,
 )
 
-T = TypeVar("T")
 OnWritten = Callable[[Step | Rejected], None]
 Write = Callable[[Sequence[StepWrite]], Awaitable[list[Step | Rejected]]]
 _Entry = tuple[StepWrite, OnWritten]
@@ -100,7 +99,7 @@ class StepWriter:
             lane.busy = True
             self._spawn(self._run(lane))
 
-    async def read(self, query: Callable[[], Awaitable[T]]) -> T:
+    async def read[T](self, query: Callable[[], Awaitable[T]]) -> T:
         """Repeats a query until the database is available."""
         backoff = Backoff(self._random, cap_s=RETRY_S_MAX)
         while True:

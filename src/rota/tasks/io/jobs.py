@@ -4,7 +4,7 @@ import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import cache, wraps
-from typing import Any, Concatenate, Final, Protocol, TypeVar, Unpack, cast
+from typing import Any, Concatenate, Final, Protocol, Unpack, cast
 from uuid import UUID
 
 from rota.errors import SettingsError
@@ -25,8 +25,6 @@ from rota.queue.payloads.codec import check_text, cut_text
 from rota.queue.payloads.noted import noted
 from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
 
-T = TypeVar("T")
-
 LIMIT_MAX: Final = 10_000
 """The largest page, as for `rota jobs list`."""
 WARNINGS_MAX: Final = 20
@@ -43,7 +41,7 @@ class _App(Protocol):
 
     def _at_home(self, tenant: str | None) -> "_App": ...
     def _joined(self, conn: Any) -> Database | None: ...
-    def _wait_for(self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
+    def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
     async def database(self) -> Database: ...
 
 

@@ -7,7 +7,7 @@ import typing
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import AbstractContextManager, suppress
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, overload
 
 import msgspec
 
@@ -25,10 +25,6 @@ from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
-
-P = ParamSpec("P")
-R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 
 _CELERY_METHODS: Final = {
     "delay": "enqueue(…)",
@@ -57,7 +53,7 @@ class _Queue(Protocol):
     def on(self, name: str, /) -> "_Queue": ...
 
 
-class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
+class Task[**P, R]:
     """A function that `@app.task` has registered. Calling it runs the function, and `enqueue` adds a job that does.
 
     Attributes:
@@ -68,7 +64,7 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
     __name__: str
     __qualname__: str
 
-    def __init__(self, function: Callable[P, R_co], *, name: str, app: Any) -> None:
+    def __init__(self, function: Callable[P, R], *, name: str, app: Any) -> None:
         _check_function(function, name=name)
         functools.update_wrapper(self, function)
         # `update_wrapper` leaves them out, because evaluating them may fail.
@@ -87,10 +83,10 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
         setattr(self, HANDLER, call)
         self._direct = Handler(KindSettings(name), call, call, self._is_async, msgspec.json.decode)
 
-    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R_co:
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function here and now. No job is added, and the arguments are not checked."""
         if self._is_async:
-            return typing.cast("R_co", self._await_directly(self.function(*args, **kwargs)))
+            return typing.cast("R", self._await_directly(self.function(*args, **kwargs)))
         with _direct_call(self._direct):
             return self.function(*args, **kwargs)
 
@@ -116,9 +112,9 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
         return configured
 
     @overload
-    def enqueue(self: "Task[P, Coroutine[Any, Any, T]]", /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[T]: ...
+    def enqueue[T](self: "Task[P, Coroutine[Any, Any, T]]", /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[T]: ...
     @overload
-    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R_co]: ...
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R]: ...
     def enqueue(self, /, *args: Any, **kwargs: Any) -> Enqueued[Any]:
         """Adds a job that calls the function with these arguments, and blocks until the database has it.
 
@@ -135,11 +131,11 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
         return app.sync.enqueue(self.name, self._arguments.by_name(args, kwargs), **options)
 
     @overload
-    async def aenqueue(
+    async def aenqueue[T](
         self: "Task[P, Coroutine[Any, Any, T]]", /, *args: P.args, **kwargs: P.kwargs
     ) -> Enqueued[T]: ...
     @overload
-    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R_co]: ...
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R]: ...
     async def aenqueue(self, /, *args: Any, **kwargs: Any) -> Enqueued[Any]:
         """The async form of `enqueue`."""
         app, options = self._destination()
@@ -197,7 +193,7 @@ class Task(Generic[P, R_co]):  # noqa: UP046 - its variance is declared
 class TaskDecorator(Protocol):
     """What `app.task` returns when it is called with options."""
 
-    def __call__(self, function: Callable[P, T], /) -> Task[P, T]:
+    def __call__[**P, T](self, function: Callable[P, T], /) -> Task[P, T]:
         """Registers the function."""
         ...
 

@@ -1,18 +1,15 @@
 """The annotations that make a type checker compare a payload with the handler that it is enqueued for. Pure."""
 
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from rota.queue.job import NewJob
 
-PayloadT = TypeVar("PayloadT")
-_T_contra = TypeVar("_T_contra", contravariant=True)
 
-
-class TakesPayload(Protocol[_T_contra]):
+class TakesPayload[PayloadT](Protocol):
     """A handler with a payload parameter."""
 
-    def __call__(self, ctx: Any, payload: _T_contra, /) -> Any:
+    def __call__(self, ctx: Any, payload: PayloadT, /) -> Any:
         """Runs a job."""
         ...
 
@@ -25,7 +22,7 @@ class _AnyTask(Protocol):
     def __call__(self, *args: Any, **kwargs: Any) -> Any: ...
 
 
-class _Unused(Generic[PayloadT]):  # noqa: UP046 - its variance is declared
+class _Unused[PayloadT]:
     """Has no instances. It makes mypy infer the payload's type from the handler alone.
 
     mypy postpones an argument whose type mentions a generic callable. Without that, it would take a dict literal for a

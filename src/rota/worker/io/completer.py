@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from random import Random
-from typing import Any, Final, TypeGuard, TypeVar
+from typing import Any, Final, TypeGuard
 
 import asyncpg
 
@@ -26,8 +26,6 @@ from rota.queue.io.store.claims import fits_claim
 from rota.queue.io.store.completions import REQUEUE_OUTCOMES
 from rota.queue.job import Finish, Release, SharedClaim, State
 from rota.worker.completions.transitions import INVALID_RESULT, Write, failed
-
-T = TypeVar("T")
 
 BATCH_MAX: Final = 1000
 """The most completions in one statement; equal to the largest claim."""
@@ -159,7 +157,7 @@ class Completer:
         self._idle.clear()
         self._spawn(add_when_ready())
 
-    async def write_with(self, claim: Callable[[Sequence[Finish]], Awaitable[T]]) -> T:
+    async def write_with[T](self, claim: Callable[[Sequence[Finish]], Awaitable[T]]) -> T:
         """Runs a claim with the pending successes that it can write. Those that it leaves take the usual path."""
         taken = list(filter(fits_claim, self._pending[:WITH_CLAIM_MAX]))
         if len(taken) < len(self._pending):

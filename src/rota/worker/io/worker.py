@@ -22,7 +22,7 @@ from contextvars import Context as Variables
 from dataclasses import dataclass, field
 from functools import partial
 from random import Random
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 from uuid import UUID
 
 from rota.errors import DatabaseAway, RotaError, SettingsError
@@ -131,7 +131,6 @@ LISTEN_ADVICE: Final = (
     "To start new jobs at once, set listen_dsn (ROTA_LISTEN_DSN) to a direct address of the database."
 )
 
-T = TypeVar("T")
 
 log = get_logger("rota.worker")
 
@@ -801,7 +800,7 @@ class Worker:
             # The position in the exec server's queue alone is better than no position.
             return 0
 
-    async def _through_pool(self, query: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+    async def _through_pool[T](self, query: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
         """Runs a query on the event loop that owns the pool, for a caller that may have a loop of its own."""
         if self.loop is None or not self.loop.is_running() or self._disconnected:
             raise DatabaseAway("The worker has stopped.")

@@ -5,7 +5,6 @@ import contextlib
 import dataclasses
 from collections.abc import AsyncIterator
 from http import HTTPStatus
-from types import EllipsisType
 
 import asyncpg
 
@@ -16,6 +15,9 @@ from rota.console.accounts.io.passwords import hash_password
 from rota.console.accounts.io.statements import account_of, statements
 from rota.console.accounts.records import Account
 from rota.io.postgres.database import Connection, Database
+
+UNCHANGED = sentinel("UNCHANGED")
+"""Leaves a property as it is, where None is a value."""
 
 
 class Accounts:
@@ -87,7 +89,7 @@ class Accounts:
         name: str,
         *,
         role: str | None = None,
-        tenant: str | EllipsisType | None = ...,
+        tenant: str | UNCHANGED | None = UNCHANGED,
         payloads: bool | None = None,
         sso: bool | None = None,
         sso_subject: str | None = None,
@@ -104,7 +106,7 @@ class Accounts:
             after = dataclasses.replace(
                 before,
                 role=before.role if role is None else rights.parse_role(role),
-                tenant=before.tenant if tenant is ... else _label(tenant, "tenant"),
+                tenant=before.tenant if tenant is UNCHANGED else _label(tenant, "tenant"),
                 payloads=before.payloads if payloads is None else payloads,
                 sso=sso,
                 sso_subject=(subject or before.sso_subject) if sso else None,

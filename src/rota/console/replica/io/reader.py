@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.app import App
 from rota.console.io.state import LoopState
@@ -26,7 +26,6 @@ POLL_S: Final = 0.02
 READ_S_MAX: Final = 10.0
 """A read that takes longer on the replica is repeated on the primary."""
 
-T = TypeVar("T")
 log = get_logger("rota.console")
 
 
@@ -58,7 +57,7 @@ class Replica:
         )
         self.status: ReplicaStatus | None = None
 
-    async def read(self, primary: Database, query: Callable[[Database], Coroutine[Any, Any, T]]) -> T:
+    async def read[T](self, primary: Database, query: Callable[[Database], Coroutine[Any, Any, T]]) -> T:
         """Returns the result of `query`, which must not write or read an unlogged table. It may be called twice."""
         # A page over several databases needs the rest of the timeout to read from the primary.
         timeout_s = self._app.settings.console_database_timeout_s / 2

@@ -2,14 +2,12 @@
 
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.app.declarations import Declarations
 from rota.errors import SettingsError
 from rota.queue.new_job import JobOptions
 from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 DEFAULTS: Final = {"max_tries": 1}
 """Django's interface has no retries, so a task that was written for it may not be safe to repeat."""
@@ -17,7 +15,7 @@ DEFAULTS: Final = {"max_tries": 1}
 _ATTRIBUTE: Final = "__rota_job_options__"
 
 
-def job_options(**options: Any) -> Callable[[Function], Function]:
+def job_options[Function: Callable[..., Any]](**options: Any) -> Callable[[Function], Function]:
     """Gives a Django task options of `@app.job`, such as `max_tries` or `timeout_s`. Put it below `@task`.
 
     Unlike further arguments of `@task(…)`, it works on Django 6.0, and other backends ignore it.

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from types import MappingProxyType, TracebackType
+from types import TracebackType
 from typing import Self
 
 from rota.errors import EmbeddedError
@@ -42,7 +42,7 @@ QUIT_S_MAX = 5.0  # an immediate shutdown waits for nothing
 POLL_S_MIN = 0.01  # a warm start takes a few of these
 POLL_S_MAX = 0.1  # each probe of a starting server adds a line to its log
 
-SETTINGS = MappingProxyType(
+SETTINGS = frozendict(
     {
         "shared_buffers": "128MB",
         "max_connections": "100",
@@ -52,7 +52,7 @@ SETTINGS = MappingProxyType(
         "cluster_name": "rota",  # seen in ps
     }
 )
-WITHOUT_FSYNC = MappingProxyType({"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"})
+WITHOUT_FSYNC = frozendict({"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"})
 # The caller may not change the settings that keep the server private and let other processes find it.
 _FIXED = frozenset(
     {"listen_addresses", "port", "unix_socket_directories", "unix_socket_permissions", "unix_socket_group"}
@@ -71,7 +71,7 @@ class EmbeddedPostgres:
         folder: Path,
         *,
         binaries: Path | None = None,
-        settings: Mapping[str, str] = MappingProxyType({}),
+        settings: Mapping[str, str] = frozendict(),
         fsync: bool = True,
         timeout_s: float = START_S_MAX,
     ) -> None:

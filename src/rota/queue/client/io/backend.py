@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from rota.errors import DatabaseError, EnqueueError, RotaError
 from rota.io import sync_bridge
@@ -47,7 +47,6 @@ else:
     ScheduleRequest = lazy_type("rota.queue.schedules", "ScheduleRequest")
     ScheduleRow = lazy_type("rota.queue.schedules", "ScheduleRow")
 
-T = TypeVar("T")
 
 READ_STREAM: Final = "async for item in app.stream(…)"
 
@@ -127,7 +126,7 @@ class Backend(Protocol):
         """Returns the object that controls existing jobs."""
         ...
 
-    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def wait_for[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine that uses this backend and blocks until it returns, for synchronous callers."""
         ...
 
@@ -267,7 +266,7 @@ class DatabaseBackend:
         """Returns a store on the app's own pool."""
         return _store_class()(await self._database())
 
-    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def wait_for[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the coroutine on the event loop that all synchronous callers share."""
         # An embedded database stops when the thread that started it exits, so start it in the caller's thread.
         self._target()

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import UTC, datetime
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 from rota.errors import EnqueueError
@@ -16,8 +16,6 @@ from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection, Database, Tar
 from rota.queue.client.io import adapters
 from rota.queue.client.io.backend import DatabaseBackend
 from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
-
-T = TypeVar("T")
 
 _ID_COLUMNS: Final = frozenset({"awaited_id", "batch_id", "holder", "job_id", "open_id", "parent_id", "then_id"})
 """The columns of the type uuid, besides `id`. psycopg2 returns them as text."""
@@ -90,7 +88,7 @@ class CallersDatabase(Database):
             self._is_in_block = False
         await self.fetch(_SET_PLANNER, before["jit"], before["seqscan"])
 
-    async def run_whole(self, work: Coroutine[Any, Any, T]) -> T:
+    async def run_whole[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Runs `work` in one transaction."""
         try:
             async with self.transaction():

@@ -6,7 +6,7 @@ import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
 from rota.io import sync_bridge
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from rota.queue.monitor.waits import Waiting
     from rota.queue.schedules import ScheduleRequest, ScheduleRow
 
-T = TypeVar("T")
 
 OTHERS_WAIT_S: Final = 0.25
 """How long a successful search lets the other databases answer. Cancelling a query costs a new connection."""
@@ -231,7 +230,7 @@ class Router:
         """Returns the store of the default database."""
         return await self.client(self.name_for()).backend.asked()
 
-    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def wait_for[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the coroutine on the event loop that all synchronous callers share."""
         # An embedded database stops when the thread that started it exits, so start it in the caller's thread.
         for name in self._settings().databases or [None]:

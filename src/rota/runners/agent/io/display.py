@@ -6,7 +6,6 @@ is sanitised before it is written to a terminal.
 
 import sys
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
 from rich.console import Console
@@ -31,7 +30,7 @@ from rota.runners.agent.io.capabilities import HostCapabilities
 _IDLE: Final = "waiting for an op"
 _CHARS_MAX: Final = 60
 ALMOST_FULL: Final = 99.9
-_STYLE_BY_URGENCY: Final[Mapping[bool, str]] = MappingProxyType({True: "bold yellow", False: "default"})
+_STYLE_BY_URGENCY: Final[Mapping[bool, str]] = frozendict({True: "bold yellow", False: "default"})
 
 log = get_logger("rota.runner")
 

@@ -7,7 +7,7 @@ import asyncio
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 
@@ -23,8 +23,6 @@ from rota.runners.client.results import invalid_result
 from rota.runners.codes import OpCode
 from rota.runners.inline import CONTENT_BYTES_MAX
 from rota.runners.messages import Part
-
-P = TypeVar("P", bound=Part)
 
 SIGNINGS_MAX: Final = 50
 """How many URLs are signed before other tasks get to run. One takes up to a millisecond."""
@@ -57,7 +55,7 @@ class _Channel(Protocol):
     job_id: str
     unsupported: set[str]
 
-    async def transfer(self, op: str, args: Part, result: type[P]) -> P: ...
+    async def transfer[P: Part](self, op: str, args: Part, result: type[P]) -> P: ...
     def classified(self, error: OpFailed) -> OpFailed: ...
     def staging_key(self, n: int) -> str: ...
 

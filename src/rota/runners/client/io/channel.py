@@ -11,7 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
-from typing import Final, TypeVar
+from typing import Final
 from uuid import UUID, uuid4
 
 from rota.errors import (
@@ -61,8 +61,6 @@ TRANSFER_TRIES: Final = 3
 runner's machine was asleep. Attempts during an outage of the store do not count.
 """
 
-P = TypeVar("P", bound=Part)
-T = TypeVar("T")
 log = get_logger("rota.engine")
 
 
@@ -115,7 +113,7 @@ class SessionChannel:
     def __post_init__(self) -> None:
         self.op_queue = OpQueue("This session is closed. Open a new one.", watch=self._watch_progress)
 
-    async def op(
+    async def op[P: Part](
         self,
         op: str,
         args: Part,
@@ -193,7 +191,7 @@ class SessionChannel:
             return lost
         return explained(lost, job, self.request)
 
-    async def transfer(self, op: str, args: Part, result: type[P]) -> P:
+    async def transfer[P: Part](self, op: str, args: Part, result: type[P]) -> P:
         """Runs an op that moves files for as long as the runner reports progress."""
         op_id, last = str(uuid4()), None
         task = asyncio.ensure_future(self.op(op, args, result, self.request.timeout_s, op_id=op_id, renew_lease=False))
@@ -285,7 +283,7 @@ class SessionChannel:
         wanted = bytes_max or default_publish_bytes_max(self.request, path=path, content_type=content_type)
         return min(wanted, self.output_bytes_max)
 
-    async def to_staging(self, content_type: str, send: Callable[[str], Awaitable[P]]) -> tuple[int, P]:
+    async def to_staging[P: Part](self, content_type: str, send: Callable[[str], Awaitable[P]]) -> tuple[int, P]:
         """Calls `send`, an op that uploads to a URL, with retries. Returns the staging key's number and the result."""
         content_md5 = None
 
@@ -353,7 +351,7 @@ class SessionChannel:
             log.info("session was over before it was closed", session_id=self.session_id, job_id=self.job_id)
         self.closed = True
 
-    async def with_keepalive(self, work: Awaitable[T]) -> T:
+    async def with_keepalive[T](self, work: Awaitable[T]) -> T:
         """Awaits `work` while reporting progress periodically. This is safe only for work that has a timeout."""
         task = asyncio.ensure_future(work)
         try:

@@ -7,12 +7,10 @@ runs to its end, and the next op waits for that.
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from rota.errors import OpInFlight, SessionLost
 from rota.io import machine_waits
-
-T = TypeVar("T")
 
 
 class OpQueue:
@@ -69,7 +67,7 @@ class OpQueue:
         finally:
             self._release()
 
-    async def start(self, op: Callable[[], Awaitable[T]], *, is_in_loop: Callable[[], bool]) -> "asyncio.Future[T]":
+    async def start[T](self, op: Callable[[], Awaitable[T]], *, is_in_loop: Callable[[], bool]) -> "asyncio.Future[T]":
         """Waits for the turn, and starts a task that holds it.
 
         Args:
@@ -82,11 +80,11 @@ class OpQueue:
         task.add_done_callback(lambda _: self._release())
         return task
 
-    async def answer(self, request: Awaitable[T]) -> T:
+    async def answer[T](self, request: Awaitable[T]) -> T:
         """Awaits the request of an op. If the caller is cancelled, the request goes on until `close`."""
         return (await self.run(request)).result()
 
-    async def run(self, request: Awaitable[T]) -> "asyncio.Future[T]":
+    async def run[T](self, request: Awaitable[T]) -> "asyncio.Future[T]":
         """Like `answer`, but returns the ended task, which `abort` may have cancelled."""
         task = asyncio.ensure_future(request)
         self._request = task

@@ -15,7 +15,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import ObjectError, ObjectNotFound, VerificationFailed
 from rota.objects.io.cleanup import Cleanup
@@ -29,8 +29,6 @@ from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
 
 _EXTENSION: Final = re.compile(r"\.[A-Za-z0-9]{1,9}")
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +155,7 @@ class Verifier:
                 await check_content(self._tools, path, terms.expect, terms.rules)
         return Content(head.size_bytes, sha256, head.etag)
 
-    async def _despite_delay(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _despite_delay[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Uses an object that is known to exist. Runners cannot delete, so if it is missing, the store is at fault."""
         try:
             return await when_visible(attempt, self._visible_s)

@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import OpFailed, ProgramFailed, RotaError
 from rota.formats.durations import to_whole_seconds
@@ -59,7 +59,6 @@ COMPACT_S: Final = 30.0
 OUTPUT_TAIL_CHARACTERS: Final = 16_000
 """The length of `ProgramFailed.stderr_tail`, as for ffmpeg."""
 
-T = TypeVar("T")
 log = get_logger("rota.engine")
 
 
@@ -344,13 +343,13 @@ class RunnerWorkspace:
 
     # Running one op at a time
 
-    async def _run(
+    async def _run[T](
         self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool = False
     ) -> T:
         async with self._op_queue.take():
             return await self._start(op, action, changes_files=changes_files)
 
-    async def _start(
+    async def _start[T](
         self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool = False
     ) -> T:
         async def run() -> T:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -40,7 +40,6 @@ UNSUPPORTED: Final = "The runner cannot report changes. Upgrade it, or pass jour
 
 _Part = tuple[int, ops.SaveChangesResult]
 """The number of a staging key, and what the runner has uploaded there."""
-T = TypeVar("T", ops.ExecResult, Upload)
 log = get_logger("rota.engine")
 
 
@@ -54,7 +53,7 @@ class JournalledCommand:
     name: str
     owner: Owner
 
-    async def run(self, send: Callable[[], Awaitable[T]]) -> T:
+    async def run[T: (ops.ExecResult, Upload)](self, send: Callable[[], Awaitable[T]]) -> T:
         """Calls `send`, which runs the command, and journals the changes whether it succeeds or fails."""
         if not self.state.has_commands:
             return await send()

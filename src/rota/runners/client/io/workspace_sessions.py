@@ -5,7 +5,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from rota.errors import SessionError, SessionLost
 from rota.interfaces.sessions import Session, SessionRequest
@@ -29,7 +29,6 @@ LEASE_POLLS: Final = 2
 """The long polls that outlast a dead runner's lease and the reaper's next pass."""
 
 OpenSession = Callable[[SessionRequest], AbstractAsyncContextManager[Session]]
-T = TypeVar("T")
 log = get_logger("rota.engine")
 
 
@@ -115,7 +114,7 @@ class WorkspaceSessions:
         else:
             await block.__aexit__(type(error), error, error.__traceback__)
 
-    async def run(self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool) -> T:
+    async def run[T](self, op: str, action: Callable[[SessionChannel], Awaitable[T]], *, changes_files: bool) -> T:
         """Calls `action` with a session whose files match the journal, and once more if that session is lost."""
         if self._loss is None and self.channel.closed:
             self._loss = _loss_of("an output failed verification", "runner")

@@ -10,7 +10,6 @@ This module only routes events to the components. `outbox`, `connections`, `ops`
 
 from collections.abc import Callable, Mapping
 from random import Random
-from types import MappingProxyType
 from typing import Any
 
 from rota.runners import handshake, messages
@@ -59,7 +58,7 @@ class Gateway:
         self._reports = Reports(out, connections, ops, jobs, assignment=assignment, keys=keys)
         self._omissions = omissions = Omissions(out, connections, jobs)
         self._termination = termination = Termination(out, connections, ops, jobs, assignment)
-        self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
+        self._handlers: Mapping[type, Callable[[Any], None]] = frozendict(
             {
                 events.Opened: connections.opened,
                 events.BytesReceived: connections.bytes_received,
@@ -89,7 +88,7 @@ class Gateway:
                 events.Tick: self._tick,
             }
         )
-        self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = frozendict(
             {
                 messages.RunnerHeartbeat: heartbeats.heartbeat,
                 messages.Ready: assignment.ready,

@@ -5,7 +5,6 @@ Otherwise the runner is told to stop the job. A report of success is not trusted
 """
 
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 from typing import Any, Final
 
 from msgspec import structs
@@ -49,7 +48,7 @@ class Reports:
         self._jobs = jobs
         self._assignment = assignment
         self._keys = keys
-        self._handlers: Mapping[type, Callable[[RunnerConnection, LiveJob, Any], None]] = MappingProxyType(
+        self._handlers: Mapping[type, Callable[[RunnerConnection, LiveJob, Any], None]] = frozendict(
             {
                 messages.Accept: self._accept,
                 messages.Reject: self._reject,

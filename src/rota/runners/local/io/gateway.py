@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections import OrderedDict
 from collections.abc import Collection, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -28,8 +28,6 @@ from rota.runners.messages import Assign, Limits
 
 ENDED_MAX: Final = 1000
 """How many ended jobs are remembered. The engine asks about a job only shortly after its end."""
-
-Body = TypeVar("Body", bound=api.Body)
 
 
 class LocalGateway(GatewayClient):
@@ -139,7 +137,7 @@ class LocalGateway(GatewayClient):
             raise JobNotFound(f"This process has no local job {job_id}.")
         return self._jobs[job_id]
 
-    def _validated(self, body: Mapping[str, Any], kind: type[Body], *, urls: bool) -> Body:
+    def _validated[Body: api.Body](self, body: Mapping[str, Any], kind: type[Body], *, urls: bool) -> Body:
         """Applies a gateway's checks, so that what works in local mode also works on runners."""
         try:
             parsed = parse_body(msgspec.json.encode(body), kind)

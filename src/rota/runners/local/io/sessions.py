@@ -3,7 +3,6 @@
 import contextlib
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import TypeVar
 
 from rota.errors import GatewayAbsent, NoRunner, OwnRunnerUnavailable
 from rota.interfaces.sessions import Session, SessionRequest
@@ -15,7 +14,6 @@ from rota.runners.client.responses import ABSENT_S
 from rota.runners.local.io.admission import Admission
 from rota.runners.local.io.remote import RemoteEngine
 
-T = TypeVar("T")
 log = get_logger("rota.engine")
 
 
@@ -47,7 +45,7 @@ class LocalSessions:
         await self._engine.stop()
 
     @contextlib.asynccontextmanager
-    async def _open(self, request: SessionRequest, opening: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
+    async def _open[T](self, request: SessionRequest, opening: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
         await self._check_policy(request)
         async with contextlib.AsyncExitStack() as stack:
             try:
@@ -97,7 +95,7 @@ class FallbackSessions:
             await self._local.stop()
 
     @contextlib.asynccontextmanager
-    async def _open(
+    async def _open[T](
         self, request: SessionRequest, opening: Callable[[Engine | LocalSessions], AbstractAsyncContextManager[T]]
     ) -> AsyncIterator[T]:
         async with contextlib.AsyncExitStack() as stack:

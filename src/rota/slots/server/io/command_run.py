@@ -24,7 +24,7 @@ from rota.slots.server.files import Routes
 from rota.slots.server.io.command_files import CommandFiles, FileProblem
 from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.io.stdio import Stdio
-from rota.slots.server.output import Data, Stderr, Stdout
+from rota.slots.server.output import Stderr, Stdout
 from rota.slots.server.receipts import Reason, RunFacts, receipt, refused, succeeded
 from rota.slots.server.service import Plan
 from rota.slots.server.stall import ProgressSample
@@ -198,7 +198,7 @@ class CommandRun:
         """Counts bytes written to the command's stdin."""
         self._bytes_in += count
 
-    def take_stdout(self, data: Data) -> Data:
+    def take_stdout[Data: (bytes, memoryview)](self, data: Data) -> Data:
         """Records bytes from stdout, and returns the part that is within the output limit."""
         if self._routes.as_stdout is not None:
             # A file takes the place of stdout, and what the command prints is as good as a log.

@@ -9,7 +9,7 @@ import fcntl
 import os
 import time
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -22,7 +22,6 @@ RECORD_FILE: Final = "running.log"
 RECORD_BYTES_MAX: Final = 4 * 1024 * 1024
 """The log is compacted when it exceeds this size, so that it stays small however long the server runs."""
 
-T = TypeVar("T")
 
 log = get_logger("rota.execserver")
 
@@ -33,7 +32,7 @@ class StateFile:
     def __init__(self, path: Path) -> None:
         self._path = path
 
-    def load(self, kind: type[T]) -> T | None:
+    def load[T](self, kind: type[T]) -> T | None:
         """Returns the saved value, or `None` if the file is missing or unreadable."""
         try:
             return msgspec.json.decode(self._path.read_bytes(), type=kind)

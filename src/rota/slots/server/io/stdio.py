@@ -15,7 +15,6 @@ from rota.io.process.subreapers.pipes import Drain, Reader, Writer
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
 from rota.slots.server.files import Routes
 from rota.slots.server.io.pipe_client import PipeClient, Unfinished
-from rota.slots.server.output import Data
 
 COMMIT_BYTES: Final = STDOUT_PREFIX_BYTES_MAX
 """An output up to this size is sent only once its command has succeeded."""
@@ -32,7 +31,7 @@ class Command(Protocol):
     def count_stdin(self, count: int) -> None:
         """Counts bytes written to the command's stdin."""
 
-    def take_stdout(self, data: Data) -> Data:
+    def take_stdout[Data: (bytes, memoryview)](self, data: Data) -> Data:
         """Records bytes from stdout, and returns the part that may be forwarded."""
 
     def take_stderr(self, data: bytes) -> None:

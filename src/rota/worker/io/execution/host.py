@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import Context as Variables
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -45,8 +45,6 @@ from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
 from rota.worker.io.execution.ctx.emitter import Emitter
 from rota.worker.io.execution.timeouts.try_timeout import Pause, TryTimeout
 from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
-
-T = TypeVar("T")
 
 STOP_CHECK_S: Final = 0.2
 """How often a thread that waits for a command or a step checks whether its job must stop."""
@@ -162,7 +160,7 @@ class Host(ABC):
             self.stop_seen = True
         return self.stop_seen
 
-    def wait_for(self, future: Future[T], *, job: JobId | str | None) -> T:
+    def wait_for[T](self, future: Future[T], *, job: JobId | str | None) -> T:
         """Blocks until another thread has a result. Raises `LeaseLost` if it is late and the job must stop."""
         while True:
             try:
@@ -172,7 +170,7 @@ class Host(ABC):
                     return future.result()
             self.check_may_wait(job)
 
-    def wait_for_call(
+    def wait_for_call[T](
         self, future: Future[T], is_waiting: Callable[[], bool], listeners: machine_waits.Listeners, *, job: str | None
     ) -> T:
         """Like `wait_for`, for an exec call. `is_waiting` returns whether that call waits for a slot."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine
 from contextvars import Context as Variables
 from contextvars import Token, copy_context
 from queue import SimpleQueue
-from typing import Any, Final
+from typing import Any
 
 from msgspec import Struct
 
@@ -23,7 +23,7 @@ from rota.worker.io.hooks.registry import Hook
 RunOnLoop = Callable[[Coroutine[Any, Any, Any]], Any]
 """Runs a coroutine on the event loop of this process's hooks, and blocks until it returns."""
 
-_UNSET: Final = object()
+_UNSET = sentinel("_UNSET")
 
 log = get_logger("rota.worker")
 

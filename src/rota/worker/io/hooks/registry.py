@@ -11,13 +11,11 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from types import FunctionType, MethodType
-from typing import Any, Final, TypeVar, cast, overload
+from typing import Any, Final, cast, overload
 
 from rota.errors import SettingsError
 from rota.reflection.introspection import signature_of
 from rota.worker.children.import_paths import CHILD_MAIN, HookPath, HookType, ModulePath
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 _PARAMETERS: Final = {"middleware": ("ctx",), "enqueue_middleware": ("job",), "lifespan": ()}
 _YIELDS_TO: Final = {
@@ -76,9 +74,9 @@ class HookDecorators:
     _hooks = NO_HOOKS
 
     @overload
-    def middleware(self, function: Function) -> Function: ...
+    def middleware[Function: Callable[..., Any]](self, function: Function) -> Function: ...
     @overload
-    def middleware(self) -> Callable[[Function], Function]: ...
+    def middleware[Function: Callable[..., Any]](self) -> Callable[[Function], Function]: ...
     def middleware(self, function: Any = None) -> Any:
         """Registers a generator function that runs around every run of every task. Use it as a decorator.
 
@@ -92,9 +90,9 @@ class HookDecorators:
         return self._register("middleware", function)
 
     @overload
-    def enqueue_middleware(self, function: Function) -> Function: ...
+    def enqueue_middleware[Function: Callable[..., Any]](self, function: Function) -> Function: ...
     @overload
-    def enqueue_middleware(self) -> Callable[[Function], Function]: ...
+    def enqueue_middleware[Function: Callable[..., Any]](self) -> Callable[[Function], Function]: ...
     def enqueue_middleware(self, function: Any = None) -> Any:
         """Registers a generator function that runs around the enqueue of every job. Use it as a decorator.
 
@@ -107,9 +105,9 @@ class HookDecorators:
         return self._register("enqueue_middleware", function)
 
     @overload
-    def lifespan(self, function: Function) -> Function: ...
+    def lifespan[Function: Callable[..., Any]](self, function: Function) -> Function: ...
     @overload
-    def lifespan(self) -> Callable[[Function], Function]: ...
+    def lifespan[Function: Callable[..., Any]](self) -> Callable[[Function], Function]: ...
     def lifespan(self, function: Any = None) -> Any:
         """Registers a generator function that runs once in each worker and child process. Use it as a decorator.
 

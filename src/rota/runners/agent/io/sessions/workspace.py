@@ -11,7 +11,6 @@ import stat
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
@@ -45,7 +44,7 @@ from rota.runners.workspaces.runtime import CommandExit, ContainerLimits, Runtim
 
 STOP_SLACK_S: Final = 4.0
 """The time after an op's timeout in which its command is killed and its answer is made. The executor waits longer."""
-_TEXT_FIELDS: Final = MappingProxyType(
+_TEXT_FIELDS: Final = frozendict(
     {"url": "url", "putUrl": "put_url", "contentType": "content_type", "encoding": "encoding"}
 )
 """The fields that are not paths, commands or content, and their attributes. The others have rules of their own."""

@@ -2,15 +2,13 @@
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rota.errors import BatchNotFound, SettingsError
 from rota.model.ids import JobId
 from rota.queue.batch_results import BatchReader, BatchResult, pages_of
 from rota.worker.io.execution.ctx.borrowed import block_on, would_block
 from rota.worker.io.execution.host import Host
-
-T = TypeVar("T")
 
 WOULD_BLOCK: Final = (
     "Iterating over ctx.batch_results() would block the event loop. Use `await ctx.batch_results()` or `async for`."
@@ -65,6 +63,6 @@ class BatchResults:
             raise BatchNotFound(f"Jobs of the batch were deleted while job {self._job_id} was reading their results.")
         return results
 
-    def _wait_for(self, work: Callable[[], Awaitable[T]]) -> T:
+    def _wait_for[T](self, work: Callable[[], Awaitable[T]]) -> T:
         with self._host.blocking_loop() as loop:
             return block_on(work, loop=loop, host=self._host, job_id=self._job_id)

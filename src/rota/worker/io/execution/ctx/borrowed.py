@@ -10,7 +10,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack
 from types import TracebackType
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import asyncpg
 
@@ -22,8 +22,6 @@ from rota.io.postgres.database import Connection
 from rota.io.postgres.job_pool import RELEASE_S, JobPool
 from rota.model.ids import JobId
 from rota.worker.handlers.handler import Handler
-
-T = TypeVar("T")
 
 STOP_CHECK_S: Final = 0.2
 """How often a blocking call checks whether its job must stop."""
@@ -159,7 +157,7 @@ class BorrowedConnection:
             return self._held is not None and self._held[1].is_in_transaction()
         return False
 
-    def _block_on(self, work: Callable[[], Awaitable[T]]) -> T:
+    def _block_on[T](self, work: Callable[[], Awaitable[T]]) -> T:
         return block_on(work, loop=self._loop, host=self._host, job_id=self._job_id)
 
 

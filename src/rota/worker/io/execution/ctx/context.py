@@ -38,7 +38,7 @@ from rota.queue.payloads.round_trip import PayloadType
 from rota.queue.progress import Progress
 from rota.steps.io.command_owners import RunOwners
 from rota.steps.io.step_try import CurrentStep, step_should_stop
-from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.io.execution.ctx.batch_results import BatchResults
 from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
 from rota.worker.io.execution.ctx.emitter import Emitter
@@ -148,7 +148,7 @@ class Context(StepCalls):
             raise Yielded
         return _DONE
 
-    def enqueue(
+    def enqueue[PayloadT](
         self,
         kind: KindFor[PayloadT],
         payload: PayloadFor[PayloadT] = None,

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractContextManager, suppress
 from datetime import datetime
 from functools import partial
-from typing import Any, Final, TypeVar, TypeVarTuple, Unpack, cast, overload
+from typing import Any, Final, Unpack, cast, overload
 from uuid import UUID
 
 from rota.errors import LeaseLost, StepError
@@ -21,13 +21,10 @@ from rota.steps.arguments import not_a_function, unknown_option
 from rota.steps.io.first import check_branches, race
 from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, StepCall, run_on_new_loop
-from rota.worker.handlers.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.io.execution.host import Host
 from rota.worker.io.hooks.calls import run_without_loop
 
-T = TypeVar("T")
-DefaultT = TypeVar("DefaultT")
-Ts = TypeVarTuple("Ts")
 Exceptions = type[Exception] | tuple[type[Exception], ...]
 Jobs = Iterable[Enqueued[Any] | UUID | str]
 
@@ -43,7 +40,7 @@ class StepCalls:
     _host: Host
 
     @overload
-    def step(
+    def step[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Awaitable[T]],
@@ -58,7 +55,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def step(
+    def step[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], T],
@@ -73,7 +70,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def step(
+    def step[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -88,7 +85,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def step(
+    def step[*Ts](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -102,7 +99,7 @@ class StepCalls:
         raises: Exceptions = (),
         read_only: bool = False,
     ) -> Coroutine[Any, Any, Any]: ...
-    def step(
+    def step[*Ts](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -192,13 +189,13 @@ class StepCalls:
         return self._call_step(name, lambda run, name, blocking: run.sleep(name, duration, blocking=blocking))
 
     @overload
-    def wait(
+    def wait[T](
         self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def wait(self, name: str, *, timeout_s: Duration | None, type: type[T]) -> Coroutine[Any, Any, T | None]: ...
+    def wait[T](self, name: str, *, timeout_s: Duration | None, type: type[T]) -> Coroutine[Any, Any, T | None]: ...
     @overload
-    def wait(
+    def wait[T, DefaultT](
         self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
     ) -> Coroutine[Any, Any, T | DefaultT]: ...
     @overload
@@ -229,15 +226,15 @@ class StepCalls:
         )
 
     @overload
-    def receive(
+    def receive[T](
         self, name: str, topic: str, *, timeout_s: None = None, type: type[T], default: Any = None
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def receive(
+    def receive[T](
         self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T]
     ) -> Coroutine[Any, Any, T | None]: ...
     @overload
-    def receive(
+    def receive[T, DefaultT](
         self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
     ) -> Coroutine[Any, Any, T | DefaultT]: ...
     @overload
@@ -270,7 +267,7 @@ class StepCalls:
             name, lambda run, name, blocking: run.receive(name, topic, timeout_s, type, default, blocking=blocking)
         )
 
-    def spawn(
+    def spawn[PayloadT](
         self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
     ) -> Coroutine[Any, Any, Enqueued]:
         """Enqueues a child job once: `child = await ctx.spawn("part-1", render, part)`.
@@ -375,7 +372,7 @@ class StepCalls:
     # The same calls, with the static types that they have in a plain handler
 
     @overload
-    def step_sync(
+    def step_sync[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Awaitable[T]],
@@ -390,7 +387,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> T: ...
     @overload
-    def step_sync(
+    def step_sync[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], T],
@@ -405,7 +402,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> T: ...
     @overload
-    def step_sync(
+    def step_sync[*Ts, T](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -420,7 +417,7 @@ class StepCalls:
         read_only: bool = False,
     ) -> T: ...
     @overload
-    def step_sync(
+    def step_sync[*Ts](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -434,7 +431,7 @@ class StepCalls:
         raises: Exceptions = (),
         read_only: bool = False,
     ) -> Any: ...
-    def step_sync(
+    def step_sync[*Ts](
         self,
         name: str,
         function: Callable[[Unpack[Ts]], Any],
@@ -471,11 +468,13 @@ class StepCalls:
         _ = self.sleep(name, duration)
 
     @overload
-    def wait_sync(self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None) -> T: ...
+    def wait_sync[T](self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None) -> T: ...
     @overload
-    def wait_sync(self, name: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
+    def wait_sync[T](self, name: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
     @overload
-    def wait_sync(self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT) -> T | DefaultT: ...
+    def wait_sync[T, DefaultT](
+        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+    ) -> T | DefaultT: ...
     @overload
     def wait_sync(
         self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
@@ -486,13 +485,13 @@ class StepCalls:
         return self.wait(name, timeout_s=timeout_s, type=type, default=default)
 
     @overload
-    def receive_sync(
+    def receive_sync[T](
         self, name: str, topic: str, *, timeout_s: None = None, type: type[T], default: Any = None
     ) -> T: ...
     @overload
-    def receive_sync(self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
+    def receive_sync[T](self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
     @overload
-    def receive_sync(
+    def receive_sync[T, DefaultT](
         self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
     ) -> T | DefaultT: ...
     @overload
@@ -506,7 +505,7 @@ class StepCalls:
         self._check_may_block(name, "receive")
         return self.receive(name, topic, timeout_s=timeout_s, type=type, default=default)
 
-    def spawn_sync(
+    def spawn_sync[PayloadT](
         self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
     ) -> Enqueued:
         """`spawn` for a plain function, with the return type that a type checker needs there."""
@@ -534,14 +533,14 @@ class StepCalls:
         if self._host.awaits_steps():
             raise StepError(f"ctx.{call}_sync would block the event loop at step {name!r}. Use `await ctx.{call}(…)`.")
 
-    def _call_step(
+    def _call_step[T](
         self, name: str, start: Callable[[StepRun, str, bool], Coroutine[Any, Any, T]]
     ) -> Coroutine[Any, Any, T]:
         """Returns the coroutine of a call, or in a plain handler its result."""
         run = self._host.steps or self._start_steps()
         return self._start_call(run, run.claim(name), start)
 
-    def _start_call(
+    def _start_call[T](
         self, run: StepRun, name: str, start: Callable[[StepRun, str, bool], Coroutine[Any, Any, T]]
     ) -> Coroutine[Any, Any, T]:
         if not self._host.awaits_steps():

@@ -8,7 +8,7 @@ from contextvars import copy_context
 from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import structs
 
@@ -41,8 +41,6 @@ from rota.worker.io.execution.steps.hosted_steps import HostedSteps
 from rota.worker.io.execution.steps.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
 from rota.worker.io.leases.table import LockedLeaseTable
-
-T = TypeVar("T")
 
 LAST_WRITES_S: Final = 2.0
 """How long the completion of a stopped run waits for the records of its finished steps."""
@@ -159,7 +157,7 @@ class WorkerSteps(HostedSteps):
         self._loop.call_soon_threadsafe(self._shared.on_idle, self.host, request, reply.set_result)
         return reply
 
-    async def _read(self, query: Callable[[], Awaitable[T]], *, blocking: bool) -> T:
+    async def _read[T](self, query: Callable[[], Awaitable[T]], *, blocking: bool) -> T:
         if not blocking and asyncio.get_running_loop() is self._loop:
             return await self._shared.writer.read(query)
         future = asyncio.run_coroutine_threadsafe(self._shared.writer.read(query), self._loop)

@@ -6,7 +6,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
@@ -26,7 +26,6 @@ from rota.worker.io.execution.timeouts.try_timeout import Pause
 if TYPE_CHECKING:
     from rota.worker.io.execution.host import Host
 
-T = TypeVar("T")
 
 log = get_logger("rota.worker")
 
@@ -55,7 +54,7 @@ class HostedSteps:
             return record_on_sync(conn, write, holder=self.host.holder, schema=self.host.schema)
         return await record_on(conn, write, holder=self.host.holder, schema=self.host.schema)
 
-    async def reply(self, future: Future[T], *, blocking: bool) -> T:
+    async def reply[T](self, future: Future[T], *, blocking: bool) -> T:
         """Waits for a result from another thread. Raises `LeaseLost` if it is late and the job must stop."""
         return self.host.wait_for(future, job=self.job.id) if blocking else await asyncio.wrap_future(future)
 
