@@ -187,7 +187,7 @@ def test_each_dependency_is_imported_somewhere() -> None:
     offenders = [
         name
         for name in sorted(names - {"httptools", "tzdata"})  # uvicorn and zoneinfo load these by their names
-        if not re.search(rf"^\s*(import|from) {MODULE_NAMES.get(name, name)}\b", code, flags=re.MULTILINE)
+        if not re.search(rf"^\s*(lazy )?(import|from) {MODULE_NAMES.get(name, name)}\b", code, flags=re.MULTILINE)
     ]
     assert_none("Unused dependencies", offenders)
 
@@ -210,7 +210,7 @@ def test_a_pure_module_imports_no_effects() -> None:
 
 
 def test_no_modules_import_each_other_in_a_cycle() -> None:
-    """Imports in functions, for type checkers and through `import_module` count too."""
+    """Lazy imports, and those in functions or through `import_module` count too."""
     paths = {
         ".".join(path.relative_to(SOURCE.parent).with_suffix("").parts).removesuffix(".__init__"): path
         for path in files(MODULES)

@@ -1,6 +1,6 @@
 """`App`, the object that a program uses to declare handlers, enqueue jobs and create workers.
 
-Clients and drivers are imported where they are used, so that creating an app and declaring tasks is quick.
+Clients and drivers are imported lazily, so that creating an app and declaring tasks is quick.
 """
 
 import inspect
@@ -11,7 +11,7 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Self, Unpack, overload
+from typing import Any, Concatenate, Self, Unpack, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
@@ -40,80 +40,50 @@ from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.noted import noted
 from rota.queue.streams import StreamItem, checked_offset
 from rota.reflection.lazy_attribute import lazy_attribute
-from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import KindOptions, check_names
 from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
-
-if TYPE_CHECKING:
-    from rota.app.compute_clients import ComputeClients
-    from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin
-    from rota.interfaces.compute import PolicyFunction
-    from rota.interfaces.sessions import Session, SessionOptions, Sessions
-    from rota.interfaces.sessions import Target as RunnerTarget
-    from rota.interfaces.workspaces import Workspace, WorkspaceOptions
-    from rota.io.postgres.database import Database, Target
-    from rota.objects.io.client import Objects, SyncObjects
-    from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
-    from rota.queue.client.io.batches import Batch
-    from rota.queue.client.io.callers_database import CallersDatabase
-    from rota.queue.client.io.database_client import DatabaseClient
-    from rota.queue.client.io.routing import Router
-    from rota.queue.io.store import Store
-    from rota.queue.monitor.io.recorder import StatsRecorder
-    from rota.queue.monitor.overview import Viewer
-    from rota.queue.pause import Pause, PauseScope
-    from rota.queue.status import JobStatus, StepStatus
-    from rota.tasks.io.jobs import Jobs, SyncJobs
-    from rota.tasks.io.schedules import Schedules, SyncSchedules
-    from rota.webhooks.io.client import SyncWebhooks, Webhooks
-    from rota.worker.io.hooks.backend import MiddlewareBackend
-    from rota.worker.io.worker import Worker
-else:
-    Args = lazy_type("rota.interfaces.commands", "Args")
-    Backend = lazy_type("rota.queue.client.io.backend", "Backend")
-    Batch = lazy_type("rota.queue.client.io.batches", "Batch")
-    CallersDatabase = lazy_type("rota.queue.client.io.callers_database", "CallersDatabase")
-    Completed = lazy_type("rota.interfaces.commands", "Completed")
-    ComputeClients = lazy_type("rota.app.compute_clients", "ComputeClients")
-    Database = lazy_type("rota.io.postgres.database", "Database")
-    DatabaseBackend = lazy_type("rota.queue.client.io.backend", "DatabaseBackend")
-    DatabaseClient = lazy_type("rota.queue.client.io.database_client", "DatabaseClient")
-    ExecServers = lazy_type("rota.interfaces.commands", "ExecServers")
-    JobControl = lazy_type("rota.queue.client.io.backend", "JobControl")
-    Jobs = lazy_type("rota.tasks.io.jobs", "Jobs")
-    JobStatus = lazy_type("rota.queue.status", "JobStatus")
-    MiddlewareBackend = lazy_type("rota.worker.io.hooks.backend", "MiddlewareBackend")
-    Objects = lazy_type("rota.objects.io.client", "Objects")
-    Options = lazy_type("rota.interfaces.commands", "Options")
-    Pause = lazy_type("rota.queue.pause", "Pause")
-    PauseScope = lazy_type("rota.queue.pause", "PauseScope")
-    PolicyFunction = lazy_type("rota.interfaces.compute", "PolicyFunction")
-    QueuePosition = lazy_type("rota.interfaces.commands", "QueuePosition")
-    Router = lazy_type("rota.queue.client.io.routing", "Router")
-    Run = lazy_type("rota.interfaces.commands", "Run")
-    RunnerTarget = lazy_type("rota.interfaces.sessions", "Target")
-    Schedules = lazy_type("rota.tasks.io.schedules", "Schedules")
-    Session = lazy_type("rota.interfaces.sessions", "Session")
-    SessionOptions = lazy_type("rota.interfaces.sessions", "SessionOptions")
-    Sessions = lazy_type("rota.interfaces.sessions", "Sessions")
-    StatsRecorder = lazy_type("rota.queue.monitor.io.recorder", "StatsRecorder")
-    Stdin = lazy_type("rota.interfaces.commands", "Stdin")
-    StepStatus = lazy_type("rota.queue.status", "StepStatus")
-    Store = lazy_type("rota.queue.io.store", "Store")
-    SyncJobs = lazy_type("rota.tasks.io.jobs", "SyncJobs")
-    SyncObjects = lazy_type("rota.objects.io.client", "SyncObjects")
-    SyncSchedules = lazy_type("rota.tasks.io.schedules", "SyncSchedules")
-    SyncWebhooks = lazy_type("rota.webhooks.io.client", "SyncWebhooks")
-    Target = lazy_type("rota.io.postgres.database", "Target")
-    Viewer = lazy_type("rota.queue.monitor.overview", "Viewer")
-    Webhooks = lazy_type("rota.webhooks.io.client", "Webhooks")
-    Worker = lazy_type("rota.worker.io.worker", "Worker")
-    Workspace = lazy_type("rota.interfaces.workspaces", "Workspace")
-    WorkspaceOptions = lazy_type("rota.interfaces.workspaces", "WorkspaceOptions")
+lazy from rota.app.compute_clients import ComputeClients
+lazy from rota.app.worker_setup import new_worker
+lazy from rota.interfaces.commands import Args, Completed, ExecServers, Options, QueuePosition, Run, Stdin, call_of
+lazy from rota.interfaces.compute import PolicyFunction
+lazy from rota.interfaces.opening import enter_workspace, session_request
+lazy from rota.interfaces.sessions import Session, SessionOptions, Sessions
+lazy from rota.interfaces.sessions import Target as RunnerTarget
+lazy from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceOptions
+lazy from rota.io import waiting
+lazy from rota.io.actor import current_actor
+lazy from rota.io.posix_only import require_posix
+lazy from rota.io.postgres.database import Database, Target
+lazy from rota.io.run_command import run_buffered
+lazy from rota.io.without_loop import without_loop
+lazy from rota.objects.io.client import Objects, SyncObjects
+lazy from rota.queue.arguments.wakes import checked_sleep_name
+lazy from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
+lazy from rota.queue.client.io.batches import Batch
+lazy from rota.queue.client.io.callers_database import CallersDatabase
+lazy from rota.queue.client.io.database_client import DatabaseClient
+lazy from rota.queue.client.io.results import not_found
+lazy from rota.queue.client.io.routing import Router
+lazy from rota.queue.client.io.streams import read_stream, read_stream_sync
+lazy from rota.queue.io.batch_results import read_results
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.monitor.io.queries import MonitorQueries
+lazy from rota.queue.monitor.io.recorder import StatsRecorder
+lazy from rota.queue.monitor.overview import Viewer
+lazy from rota.queue.monitor.waits import is_deferred
+lazy from rota.queue.pause import Pause, PauseScope
+lazy from rota.queue.pause import check as check_pause
+lazy from rota.queue.status import JobStatus, StepStatus, status_of, step_status_of
+lazy from rota.tasks.io.jobs import Jobs, SyncJobs
+lazy from rota.tasks.io.schedules import Schedules, SyncSchedules
+lazy from rota.webhooks.io.client import SyncWebhooks, Webhooks
+lazy from rota.webhooks.io.kind import is_configured
+lazy from rota.worker.io.hooks.backend import MiddlewareBackend
+lazy from rota.worker.io.worker import Worker
 
 Then = NewJob | tuple[KindOrHandler, Any]
 """The follow-up job of a batch: the result of `app.new`, or a `(task, payload)` tuple."""
@@ -175,8 +145,6 @@ class App(Declarations):
 
     @lazy_attribute
     def _router(self) -> "Router":
-        from rota.queue.client.io.routing import Router
-
         return Router(lambda: self.settings, decode=self._registry.decode_result, start_wait=start_connection_wait)
 
     @lazy_attribute
@@ -185,36 +153,26 @@ class App(Declarations):
 
     @lazy_attribute
     def _compute(self) -> "ComputeClients":
-        from rota.app.compute_clients import ComputeClients
-
         return ComputeClients(lambda: self.settings, lambda: self._compute_policy)
 
     @cached_property
     def jobs(self) -> "Jobs":
         """Lists, counts, retries and cancels jobs by a filter: `await app.jobs.list(...)`."""
-        from rota.tasks.io.jobs import Jobs
-
         return Jobs(self)
 
     @cached_property
     def objects(self) -> "Objects":
         """Uploads and downloads files of the object store: `await app.objects.put(...)`."""
-        from rota.objects.io.client import Objects
-
         return Objects(lambda: self.settings)
 
     @cached_property
     def schedules(self) -> "Schedules":
         """Manages the schedules that are stored in the database: `await app.schedules.set(...)`."""
-        from rota.tasks.io.schedules import Schedules
-
         return Schedules(self)
 
     @cached_property
     def webhooks(self) -> "Webhooks":
         """Manages webhook targets and emits events: `await app.webhooks.emit(...)`."""
-        from rota.webhooks.io.client import Webhooks
-
         return Webhooks(self.database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
 
     # Commands on exec servers
@@ -243,8 +201,6 @@ class App(Declarations):
         self, service: str, args: "Args" = (), *, stdin: "Stdin | None" = None, **options: "Unpack[Options]"
     ) -> "AbstractAsyncContextManager[Run]":
         """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
-        from rota.interfaces.commands import call_of
-
         return self.exec_servers.exec(call_of(service, args, stdin, **options))
 
     async def run(
@@ -254,9 +210,6 @@ class App(Declarations):
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
         """
-        from rota.interfaces.commands import call_of
-        from rota.io.run_command import run_buffered
-
         return await run_buffered(self.exec_servers, call_of(service, args, input, **options))
 
     # Sessions on runners
@@ -319,8 +272,6 @@ class App(Declarations):
                 a time. By default the session gets a new execution.
             **options: The options of `Context.session`.
         """
-        from rota.interfaces.opening import session_request
-
         return self.sessions.session(
             session_request(job_type, target, tenant, execution_id=execution_id or str(uuid4()), **options)
         )
@@ -350,9 +301,6 @@ class App(Declarations):
                 `execution_id` starts with the same files, also in another process.
             **options: The options of `Context.workspace`.
         """
-        from rota.interfaces.opening import enter_workspace, session_request
-        from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE
-
         # A new iteration keeps a restarted program from getting the ended job of its earlier workspace.
         request = session_request(
             WORKSPACE_JOB_TYPE,
@@ -412,8 +360,6 @@ class App(Declarations):
 
     async def store(self) -> "Store":
         """Returns the low-level job store, for tools. Applications do not normally need it."""
-        from rota.queue.io.store import Store
-
         return Store(await self.database())
 
     def use_queue(self, desk: "Backend | None") -> "Backend":
@@ -449,8 +395,6 @@ class App(Declarations):
         """Returns the database for a call with `conn`. It is None without one, and for the in-memory queue."""
         if conn is None or self._replacement is not None:
             return None
-        from rota.queue.client.io.callers_database import CallersDatabase
-
         # `app.sync` passes its own to the coroutines.
         if isinstance(conn, CallersDatabase):
             return conn
@@ -460,8 +404,6 @@ class App(Declarations):
         """Runs a method for `app.sync`. With `conn`, it runs in this thread, which owns that connection."""
         if (joined := self._joined(options.get("conn"), blocking=True)) is None:
             return self._backend.wait_for(lambda: method(*args, **options))
-        from rota.io.without_loop import without_loop
-
         return without_loop(method(*args, **options | {"conn": joined}))
 
     async def _backend_with(self, job: JobId, conn: Any) -> "Backend":
@@ -560,8 +502,6 @@ class App(Declarations):
         return self._with_middleware(backend) if is_wrapped else backend, jobs
 
     def _with_middleware(self, backend: "Backend") -> "MiddlewareBackend":
-        from rota.worker.io.hooks.backend import MiddlewareBackend
-
         return MiddlewareBackend(backend, self._hooks.enqueue_middleware, self._registry)
 
     def _prepare_batch(
@@ -705,8 +645,6 @@ class App(Declarations):
             An object whose `add` method takes the arguments of `app.new`. After the block it has the attributes
             `id` and `jobs`.
         """
-        from rota.queue.client.io.batches import Batch
-
         follow_up = None if then is None else self._follow_up(then)
         collected = Batch(self.new)
         yield collected
@@ -718,8 +656,6 @@ class App(Declarations):
         Raises:
             BatchNotFound: No batch has this ID.
         """
-        from rota.io import waiting
-
         batch_id = batch_id_of(batch_id)
         status = await (await self._queue_with(batch=batch_id)).batch(batch_id)
         waiting.polled(batch_id, ended=not status.open)
@@ -742,8 +678,6 @@ class App(Declarations):
             BatchNotFound: No batch has this ID.
             EnqueueError: The limit is invalid.
         """
-        from rota.queue.io.batch_results import read_results
-
         check_limit(limit)
         batch_id, after = batch_id_of(batch_id), None if after is None else job_id_of(after)
         queue = await self._queue_with(batch=batch_id)
@@ -873,8 +807,6 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """
-        from rota.queue.arguments.wakes import checked_sleep_name
-
         return await self._sender.end_sleeps(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     async def move(
@@ -959,8 +891,6 @@ class App(Declarations):
             SettingsError: The offset is not an integer of at least 0.
             DatabaseError: The database cannot be used.
         """
-        from rota.queue.client.io.streams import read_stream
-
         job_id = job_id_of(job)
         return read_stream(lambda: self._backend.stream(job_id), checked_offset(offset))
 
@@ -977,11 +907,6 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: The database is unavailable or cannot be used.
         """
-        from rota.io import waiting
-        from rota.queue.client.io.results import not_found
-        from rota.queue.monitor.waits import is_deferred
-        from rota.queue.status import status_of
-
         job_id = job_id_of(job)
         backend = await self._backend_with(job_id, conn)
         rows = await (await backend.asked()).show(job_id)
@@ -1004,9 +929,6 @@ class App(Declarations):
             JobNotFound: No job has this ID.
             DatabaseError: The database is unavailable or cannot be used.
         """
-        from rota.queue.client.io.results import not_found
-        from rota.queue.status import step_status_of
-
         job_id = job_id_of(job)
         steps = await self._backend.steps(job_id)
         # Retention may have deleted the job, and only some of its steps.
@@ -1045,8 +967,6 @@ class App(Declarations):
         Raises:
             DatabaseError: The database is unavailable or cannot be used.
         """
-        from rota.queue.monitor.io.queries import MonitorQueries
-
         return (await MonitorQueries(await self._at_home(viewer.tenant).database()).overview(viewer)).plain()
 
     # Pausing
@@ -1080,9 +1000,6 @@ class App(Declarations):
         Raises:
             EnqueueError: Not exactly one of the four is given, or a value is invalid.
         """
-        from rota.io.actor import current_actor
-        from rota.queue.pause import check as check_pause
-
         scope, name = self._scope(kind, queue, tenant, everything)
         for_s = to_seconds(for_s)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
@@ -1127,8 +1044,6 @@ class App(Declarations):
     def _scope(
         self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool
     ) -> "tuple[PauseScope, str]":
-        from rota.queue.pause import PauseScope
-
         if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
             raise EnqueueError("Give exactly one of a task, queue=…, tenant=… and everything=True.")
         if everything:
@@ -1159,12 +1074,7 @@ class App(Declarations):
             SettingsError: The app has no tasks, or a task or a setting is invalid.
         """
         # A program that only enqueues must start quickly, and may run on Windows.
-        from rota.io.posix_only import require_posix
-
         require_posix("A worker")
-        from rota.app.worker_setup import new_worker
-        from rota.webhooks.io.kind import is_configured
-
         if not self.handlers and not is_configured(self.settings):
             raise SettingsError("This app has no tasks. Decorate a function with @app.task.")
         if self._replacement is not None:
@@ -1213,8 +1123,6 @@ class _OnDatabase(App):
 
     @property
     def jobs(self) -> "Jobs":
-        from rota.tasks.io.jobs import Jobs
-
         # A program may have its own attribute of this name.
         return Jobs(self) if isinstance(own := self._app.jobs, Jobs) else own
 
@@ -1291,29 +1199,21 @@ class SyncApp:
     @cached_property
     def jobs(self) -> "SyncJobs":
         """The blocking version of `App.jobs`."""
-        from rota.tasks.io.jobs import SyncJobs
-
         return SyncJobs(self._app)
 
     @cached_property
     def objects(self) -> "SyncObjects":
         """The blocking version of `App.objects`."""
-        from rota.objects.io.client import SyncObjects
-
         return SyncObjects(self._app.objects)
 
     @cached_property
     def schedules(self) -> "SyncSchedules":
         """The blocking version of `App.schedules`."""
-        from rota.tasks.io.schedules import SyncSchedules
-
         return SyncSchedules(self._app)
 
     @cached_property
     def webhooks(self) -> "SyncWebhooks":
         """The blocking version of `App.webhooks`."""
-        from rota.webhooks.io.client import SyncWebhooks
-
         return SyncWebhooks(self._app.webhooks, lambda: self._app._backend)
 
     batch_status = _blocking(App.batch_status)
@@ -1408,8 +1308,6 @@ class SyncApp:
 
     def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's sleep early. See `App.wake`."""
-        from rota.queue.arguments.wakes import checked_sleep_name
-
         return self._app._sender.end_sleeps_sync(job_id_of(job), checked_sleep_name(name), conn=conn)
 
     @overload
@@ -1434,7 +1332,5 @@ class SyncApp:
             RotaError: An event loop is running in this thread, and the call would block it. The errors of
                 `App.stream` apply too.
         """
-        from rota.queue.client.io.streams import read_stream_sync
-
         job_id, offset = job_id_of(job), checked_offset(offset)
         return read_stream_sync(self._app._backend.stream_sync(job_id), offset)

@@ -1,7 +1,7 @@
 """`Blueprint`: tasks and schedules that are declared without an app, and copied to each app that includes them."""
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from rota.app.declarations import BaseBlueprint, Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
@@ -9,9 +9,7 @@ from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import JobFailure
 from rota.tasks.io.task import Task, check_takes, introduce
 from rota.worker.io.execution.current import CURRENT
-
-if TYPE_CHECKING:
-    from rota.queue.periodic import Declared
+lazy from rota.queue.periodic import Declared
 
 
 class Blueprint(BaseBlueprint):

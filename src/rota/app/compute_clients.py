@@ -1,15 +1,16 @@
 """An app's clients for exec servers and runners. Their packages are imported on first use."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from rota.interfaces.compute import PolicyFunction
 from rota.io.loop_local import LoopLocal, Stoppable
 from rota.settings import Settings
-
-if TYPE_CHECKING:
-    from rota.interfaces.commands import ExecServers
-    from rota.interfaces.sessions import Sessions
+lazy from rota.interfaces.commands import ExecServers
+lazy from rota.interfaces.sessions import Sessions
+lazy from rota.io.posix_only import require_posix
+lazy from rota.runners.client.io.from_settings import engine_of
+lazy from rota.runners.local.io.from_settings import local_sessions_of
+lazy from rota.slots.client.io.from_settings import client_of
 
 
 class ReplaceableClient[Client: Stoppable]:
@@ -47,20 +48,12 @@ class ComputeClients:
 
     def new_exec_servers(self) -> "ExecServers":
         """Returns a client that has not connected yet. Raises `SettingsError` for an invalid setting."""
-        from rota.slots.client.io.from_settings import client_of
-
         return client_of(self._settings())
 
     def _new_sessions(self) -> "Sessions":
         if self._settings().compute_mode != "runners":
-            from rota.io.posix_only import require_posix
-
             require_posix("A session in local mode")
-            from rota.runners.local.io.from_settings import local_sessions_of
-
             return local_sessions_of(self._settings(), self._policy)
-        from rota.runners.client.io.from_settings import engine_of
-
         engine = engine_of(self._settings())
         engine.use_policy(self._policy)
         return engine

@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cache, cached_property, partial, wraps
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, Unpack, cast, overload
+from typing import Any, Final, Literal, Self, Unpack, cast, overload
 from weakref import WeakValueDictionary
 
 from msgspec import structs
@@ -43,7 +43,6 @@ from rota.queue.payloads.codec import CustomPayload, check_text, decoder
 from rota.queue.payloads.round_trip import PayloadType
 from rota.queue.retry import Fixed, RetryWaits
 from rota.reflection.introspection import program_stacklevel, signature_of
-from rota.reflection.lazy_types import lazy_type
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
@@ -53,12 +52,11 @@ from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_n
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
-
-if TYPE_CHECKING:
-    from rota.queue.periodic import Declared, Schedule
-else:
-    Declared = lazy_type("rota.queue.periodic", "Declared")
-    Schedule = lazy_type("rota.queue.periodic", "Schedule")
+lazy from rota.io.host import cpu_count
+lazy from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, checked_expiry, cron_schedule
+lazy from rota.queue.periodic import check as check_schedule
+lazy from rota.worker.claiming.budget import check_roles, default_limit
+lazy from rota.worker.completions.time_limit import default_quiet_s
 
 KindOrHandler = str | Callable[..., Any]
 
@@ -351,8 +349,6 @@ class TaskDecorators:
         Raises:
             SettingsError: The interval or an option is invalid.
         """
-        from rota.queue.periodic import INTERVAL_S_MAX, Every
-
         interval, seconds = to_seconds(interval), to_seconds(seconds)
         parts = {"interval": interval, "days": days, "hours": hours, "minutes": minutes, "seconds": seconds}
         for part, value in parts.items():
@@ -392,8 +388,6 @@ class TaskDecorators:
         Raises:
             SettingsError: The cron expression, the time zone or an option is invalid.
         """
-        from rota.queue.periodic import cron_schedule
-
         for option in options.keys() & {"timezone", "time_zone", "tzinfo"}:
             raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(options[option])!r}.")
         return self._pass(cron_schedule(line, tz), name, options, priority=priority, expires=expires)
@@ -408,9 +402,6 @@ class TaskDecorators:
         expires: Duration | None,
         first_after_s: float | None = None,
     ) -> Callable[[Function], Function]:
-        from rota.queue.periodic import INTERVAL_S_MAX, Declared, checked_expiry
-        from rota.queue.periodic import check as check_schedule
-
         def register(function: Function) -> Function:
             is_task = isinstance(function, Task)
             kind = self._task_as_pass(function, name, options) if is_task else str(name or self._default_name(function))
@@ -517,10 +508,6 @@ class Declarations(TaskDecorators, HookDecorators):
         Raises:
             SettingsError: A task is invalid, or a limit is set for an unknown task.
         """
-        from rota.io.host import cpu_count
-        from rota.worker.claiming.budget import default_limit
-        from rota.worker.completions.time_limit import default_quiet_s
-
         settings = self.settings
         handlers, usual_limit = {}, default_limit(settings, cpu_count)
         for name, (function, options) in self._functions.items():
@@ -570,8 +557,6 @@ class Declarations(TaskDecorators, HookDecorators):
         Raises:
             SettingsError: A setting, a task or a queue is invalid.
         """
-        from rota.worker.claiming.budget import check_roles
-
         queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
         check_roles(self.settings, queues.values())
         taken = kinds_of(self.settings.role, kinds=queues, table=self.settings.roles)

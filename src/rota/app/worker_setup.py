@@ -33,6 +33,8 @@ from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
+lazy from rota.runners.journal.io.worker import WorkerJournals
+lazy from rota.runners.local.io.from_settings import local_journals_of
 
 
 class _Clients(Protocol):
@@ -167,15 +169,11 @@ def _bind_to_exec_servers(app: Declarations, clients: _Clients, worker: Worker) 
 
 
 def _journals_of(settings: Settings, *, has_own_sessions: bool) -> Journals:
-    from rota.runners.journal.io.worker import WorkerJournals  # noqa: PLC0415 - slow to load
-
     opens_workspaces = has_own_sessions or settings.gateway_url is not None or settings.compute_mode != "runners"
     return WorkerJournals(lambda: _journal_store_of(settings) if opens_workspaces else None)
 
 
 def _journal_store_of(settings: Settings) -> ObjectStore | None:
     if settings.objects is None and settings.compute_mode != "runners":
-        from rota.runners.local.io.from_settings import local_journals_of  # noqa: PLC0415 - slow to load
-
         return local_journals_of(settings)
     return journal_store_of(settings)

@@ -6,7 +6,7 @@ import os
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -27,10 +27,8 @@ from rota.io.process.supervision.supervisor import Command, ProcessTree
 from rota.io.terminal import out
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED
-
-if TYPE_CHECKING:
-    from rota.cli.dev_compute import DevCompute
-    from rota.console.hosting.io.development import KeyLogin
+lazy from rota.cli.dev_compute import DevCompute
+lazy from rota.console.hosting.io.development import KeyLogin, development_console
 
 DEFAULT_FOLDER = ".rota"
 
@@ -84,8 +82,6 @@ def dev(  # noqa: PLR0917 - the options of a command
     address = None if configured.databases else configured.dsn or f"{EMBEDDED}{folder}"
     services, fixed = None, {}
     if compute:
-        from rota.cli.dev_compute import DevCompute  # noqa: PLC0415 - slow
-
         services = DevCompute(folder, configured)
         os.environ.update(fixed := services.environ)
         configured = django_project.development_settings(read_settings(dsn=dsn))
@@ -148,8 +144,6 @@ async def _run(
         # With nothing of its own to run, the command only prints the address.
         stays = program is not None or compute is not None or not shared
         if console and stays:
-            from rota.console.hosting.io.development import KeyLogin, development_console  # noqa: PLC0415 - slow
-
             stack.push_async_callback(app.stop)
             login = KeyLogin(app)
             link = await stack.enter_async_context(development_console(app, port=port, login=login))

@@ -8,6 +8,10 @@ from dataclasses import replace
 from importlib.util import find_spec
 from typing import Final
 
+lazy from django.conf import settings as project_settings
+lazy from django.core.exceptions import ImproperlyConfigured
+lazy from django.utils.connection import ConnectionDoesNotExist
+
 from rota.cli import messages
 from rota.errors import SettingsError
 from rota.formats.dsn import is_for_postgres
@@ -16,6 +20,7 @@ from rota.io.importing import ProgramImportError, add_working_folder, import_mod
 from rota.io.logs.redaction import redact_whole
 from rota.settings import Settings, django_setting
 from rota.settings.django_setting import django_settings_module
+lazy from rota.contrib.django import conf, dsn, project
 
 PROGRAM: Final = "rota.contrib.django.worker:app"
 """The program that has a Django project's tasks and handlers."""
@@ -37,8 +42,6 @@ def program(named: str | None) -> str | None:
     """
     if not _import_settings():
         return named
-    from rota.contrib.django import conf, project  # noqa: PLC0415 - needs Django
-
     if not conf.is_installed():
         return named
     preload.request(project.STARTUP_MODULE)
@@ -82,11 +85,6 @@ def with_database(settings: Settings) -> Settings:
     """
     if not (supplies_database(settings) and _import_settings()):
         return settings
-    from django.core.exceptions import ImproperlyConfigured  # noqa: PLC0415 - needs Django
-    from django.utils.connection import ConnectionDoesNotExist  # noqa: PLC0415
-
-    from rota.contrib.django import conf, dsn  # noqa: PLC0415
-
     schema = conf.schema() if settings.schema == Settings().schema else settings.schema
     try:
         return replace(settings, schema=schema, **dsn.project_databases())
@@ -104,8 +102,6 @@ def fetch_setting(settings: Settings) -> bool:
         return False
     if supplies_database(settings):
         _import_settings()
-        from django.conf import settings as project_settings  # noqa: PLC0415 - needs Django
-
         hasattr(project_settings, "ROTA")  # The first use loads them.
     else:
         _fetch_through_child()

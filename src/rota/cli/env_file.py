@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import typer
+lazy from dotenv.parser import parse_stream
+lazy from dotenv.variables import parse_variables
 
 from rota.errors import SettingsError
 from rota.formats.textfiles import TextFileError, read_text
@@ -36,9 +38,6 @@ def parse(text: str, *, earlier: Mapping[str, str], environ: Mapping[str, str]) 
         TextFileError: A line is invalid.
     """
     # Imported here because most commands run without an env file. `dotenv_values` would skip an invalid line.
-    from dotenv.parser import parse_stream  # noqa: PLC0415
-    from dotenv.variables import parse_variables  # noqa: PLC0415
-
     values: dict[str, str] = {}
     for name, written, (source, first_line), invalid in parse_stream(io.StringIO(text)):
         # The source of a binding begins with the blank lines above it.

@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 import typer
 
@@ -19,9 +18,7 @@ from rota.io.health.state import STARTING, Health, Unready
 from rota.io.logs.log import get_logger, setup
 from rota.settings import Settings
 from rota.settings.loading import load_only, missing_secret
-
-if TYPE_CHECKING:
-    from rota.io.health.server import HealthServer
+lazy from rota.io.health.server import HealthServer, listen
 
 log = get_logger("rota.health")
 
@@ -116,8 +113,6 @@ class ServiceHealth(Health):
     def _serve(self, settings: Settings, inherited: int | None) -> None:
         if self._server is not None or (settings.health_port is None and inherited is None):
             return
-        from rota.io.health.server import HealthServer, listen  # noqa: PLC0415 - most processes have no health port
-
         if inherited is None:
             self._server = HealthServer(self, listen(settings.health_host, settings.health_port or 0))
         else:

@@ -6,12 +6,14 @@ from importlib.util import find_spec
 from typing import Annotated, Final
 
 import typer
+lazy from celery import Celery
 
 from rota.cli.options import Json
 from rota.errors import RotaError, SettingsError
 from rota.formats.text import visible
 from rota.io import terminal
 from rota.io.importing import import_app, program_errors
+lazy from rota.contrib.celery.transfer import main as transfers
 
 PROGRESS_S: Final = 2.0
 SHOWN_LINES: Final = 20
@@ -55,10 +57,6 @@ def transfer(  # noqa: PLR0917 - the options of a command
     """
     if find_spec("celery") is None:
         raise SettingsError("rota transfer needs Celery. Run it in the environment of your application.")
-    from celery import Celery  # noqa: PLC0415 - optional
-
-    from rota.contrib.celery.transfer import main as transfers  # noqa: PLC0415 - needs Celery
-
     celery = Celery() if program is None else import_app(program, Celery)
     with program_errors(program or "celery"):
         celery.loader.import_default_modules()

@@ -23,6 +23,7 @@ from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.monitor.worker_stats import WorkerStats, add_up, zeros
 from rota.settings import Settings
 from rota.settings.databases import selected
+lazy from rota.io.net.prometheus import MetricsServer
 
 ReadStats = Callable[[], WorkerStats]
 
@@ -79,8 +80,6 @@ async def serve_metrics(
         yield
         return
     # Imported here because the web server is slow to import, and most commands do not need it.
-    from rota.io.net.prometheus import MetricsServer  # noqa: PLC0415
-
     # A supervisor must not keep a connection between two scrapes.
     keep_no_idle_connection()
     settings = app.settings

@@ -5,6 +5,7 @@ import os
 import re
 import unicodedata
 from typing import Any, Final
+lazy import tomllib
 
 FILE_BYTES_MAX: Final = 16 * 1024**2
 TOML_DEPTH_MAX: Final = 32
@@ -80,8 +81,6 @@ def parse_toml(text: str) -> dict[str, Any]:
     Raises:
         TextFileError: The text is not valid TOML, or exceeds a limit.
     """
-    import tomllib  # noqa: PLC0415 - slow to load
-
     if _too_deep(text):
         raise TextFileError(f"it is nested deeper than the limit of {TOML_DEPTH_MAX} levels")
     try:

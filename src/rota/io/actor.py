@@ -2,13 +2,13 @@
 
 import socket
 
+lazy import psutil
+
 from rota.io import native
 
 
 def current_actor() -> str:
     """Returns `user@host` for this process. A user without a name appears as a numeric id."""
-    import psutil  # noqa: PLC0415 - slow to load
-
     try:
         user = psutil.Process().username()
     except psutil.Error, OSError:  # /proc is not mounted.

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Final
 
+lazy import psutil
+
 PROC: Final = Path("/proc/self")
 CGROUPS: Final = Path("/sys/fs/cgroup")
 _VERSION_2: Final = ""
@@ -67,8 +69,6 @@ def memory_bytes() -> int:
 
 
 def _machine_memory_bytes() -> int:
-    import psutil  # noqa: PLC0415 - slow to load
-
     try:
         return int(psutil.virtual_memory().total)
     except OSError:  # /proc is not mounted.

@@ -7,6 +7,7 @@ import re
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
+lazy import hashlib
 
 from msgspec import Struct
 
@@ -87,8 +88,6 @@ def from_message(error_class: str | None, message: str) -> Failure:
 
 def fingerprint(kind: str, failure: Failure) -> str:
     """Returns the 16 hex digits that identify a failure's group. The SQL function of this name computes the same."""
-    import hashlib  # noqa: PLC0415 - slow to load
-
     return hashlib.sha256(f"{kind}\n{failure.error_class or ''}\n{failure.cause}".encode()).hexdigest()[:16]
 
 

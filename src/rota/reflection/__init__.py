@@ -1,1 +1,1 @@
-"""Inspects functions, and defers imports until a name is used."""
+"""Inspects functions, and creates attributes on first use."""

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from rota.formats.hosts import proxy_url
 from rota.formats.units import DAY_S, MIB, parse_duration, parse_size
+lazy from rota.model.runner_labels import parse_labels
 
 DECIMAL_PLACES_MAX: Final = 6
 
@@ -62,8 +63,6 @@ def _to_names(value: Any) -> tuple[str, ...] | None:
 
 
 def _to_labels(value: Any) -> tuple[str, ...]:
-    from rota.model.runner_labels import parse_labels  # noqa: PLC0415 - few programs have labels
-
     return parse_labels(value)
 
 

@@ -9,6 +9,7 @@ from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, Literal
+lazy import hashlib
 
 from rota.errors import SettingsError
 from rota.formats import dsn as dsns
@@ -16,6 +17,7 @@ from rota.formats.durations import Duration
 from rota.settings import checks
 from rota.settings import databases as named
 from rota.settings.checks import Check
+lazy from rota.settings.unread import unread_settings
 
 ForkMode = bool | Literal["always"]
 
@@ -927,8 +929,6 @@ class Settings:
         if self.fallback_dsn and dsns.is_for_postgres(self.fallback_dsn):
             return self.fallback_dsn
         fallback = "is not a PostgreSQL URL" if self.fallback_dsn else "and the PG* variables work too"
-        from rota.settings.unread import unread_settings  # noqa: PLC0415 - only this error needs it
-
         raise SettingsError(
             "No database is set. Set ROTA_DSN=postgresql://user@host/database (or embedded:./rota-data for an "
             f"embedded PostgreSQL), or set dsn in rota.toml. {URL_VARIABLE} {fallback}."
@@ -986,8 +986,6 @@ PER_SERVER: Final = frozenset(
 
 def digest(settings: Settings) -> str:
     """Returns a short hash of the settings that affect how jobs run, to detect servers that disagree on them."""
-    import hashlib  # noqa: PLC0415 - slow to load
-
     shared = {name: getattr(settings, name) for name in Settings.__dataclass_fields__ if name not in PER_SERVER}
     canonical = repr(
         sorted((name, sorted(value.items()) if isinstance(value, Mapping) else value) for name, value in shared.items())

@@ -10,6 +10,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
+lazy from yarl import URL
+
 _SPECIAL: Final = tuple(
     (ip_network(network), name)
     for name, networks in (
@@ -86,8 +88,6 @@ def split_url(url: str) -> tuple[Origin, str]:
 
     The path stays as it was given, except for the characters that a request cannot hold.
     """
-    from yarl import URL  # noqa: PLC0415 - slow to load, and most programs never send a webhook
-
     parts = re.match(r"(?is)(https?://[^/?#]*)([^#]*)", url)
     try:
         parsed = URL(parts[1] if parts else "")

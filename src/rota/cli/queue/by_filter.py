@@ -28,6 +28,7 @@ from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
 from rota.settings import Settings
+lazy from rota.cli.runtime import on_signals
 
 INTERRUPTED: Final = 130
 HARMLESS: Final = frozenset({ActionOutcome.STATE_CHANGED, ActionOutcome.NOT_FOUND})
@@ -164,8 +165,6 @@ class FilterCommand:
             stopping.set()
 
         if threading.current_thread() is threading.main_thread():
-            from rota.cli.runtime import on_signals  # noqa: PLC0415 - `rota jobs` must load without POSIX modules
-
             on_signals(stop)
         try:
             async with App(settings=self.settings) as app:

@@ -4,6 +4,9 @@ import contextlib
 import sys
 from collections.abc import Callable, Iterator
 
+lazy from rich import progress
+lazy from rich.console import Console
+
 
 @contextlib.contextmanager
 def progress_bar(label: str, *, total: int | None, hidden: bool = False) -> Iterator[Callable[[int], None]]:
@@ -11,9 +14,6 @@ def progress_bar(label: str, *, total: int | None, hidden: bool = False) -> Iter
     if hidden or not sys.stderr.isatty():
         yield lambda _: None
         return
-    from rich import progress  # noqa: PLC0415 - slow to import
-    from rich.console import Console  # noqa: PLC0415
-
     count = "{task.completed:,}"  # A template that rich fills in.
     if total is not None:
         count += f" of {total:,}"

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
+from typing import Annotated, BinaryIO, Final
 
 import typer
 
@@ -28,9 +28,7 @@ from rota.slots.client.io.client import SlotClient
 from rota.slots.client.io.from_settings import client_of
 from rota.slots.client.io.pending_file import PendingFile
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
-
-if TYPE_CHECKING:
-    from rota.cli.slots.unclaimed import UnclaimedCounter
+lazy from rota.cli.slots.unclaimed import UnclaimedCounter
 
 NO_SLOT_STATUS: Final = 75
 """The exit status for "try again later" (`EX_TEMPFAIL` in sysexits.h)."""
@@ -187,8 +185,6 @@ def _unclaimed_counter(settings: Settings) -> Callable[[Call], Awaitable[int]]:
     @cache
     def loaded() -> "UnclaimedCounter":
         # Imported lazily: most calls get a slot immediately and never need the database.
-        from rota.cli.slots.unclaimed import UnclaimedCounter  # noqa: PLC0415
-
         return UnclaimedCounter(settings)
 
     return lambda call: loaded().count(call)

@@ -21,6 +21,7 @@ from rota.formats.dsn import is_broker_url
 from rota.io.posix_only import is_posix
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.version import __version__
+lazy from rota.contrib.celery.messaging.receiving import Receiver
 
 TURN_S: Final = 0.05
 """How long the other consumers of a worker may keep its event loop from its tasks."""
@@ -60,8 +61,6 @@ class Transport(virtual.Transport):
     @lazy_attribute
     def receiver(self) -> Any:
         """The `Receiver` of the consumers that are not workers."""
-        from rota.contrib.celery.messaging.receiving import Receiver  # noqa: PLC0415 - slow to load
-
         return Receiver(self.broker)
 
     @property

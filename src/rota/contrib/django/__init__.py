@@ -36,6 +36,7 @@ __all__ = ["job_options", "make_app", "project_app"]
 
 
 def __getattr__(name: str) -> Any:
+    # Not a lazy import: freezegun reads every attribute of a module, and this import needs configured settings.
     if name == "RotaBackend":
         from rota.contrib.django.backend.backend import RotaBackend  # noqa: PLC0415 - needs Django's task interface
 

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from django.db import connections, router, transaction
+lazy from django.db.migrations.executor import MigrationExecutor
 
 from rota.contrib.django import tables
 
@@ -65,8 +66,6 @@ def _key(migration: Any) -> tuple[str, str]:
 
 def _graph_in_use() -> Any:
     """Returns the graph of the running `migrate`, which the signal does not pass. Another sender may have none."""
-    from django.db.migrations.executor import MigrationExecutor  # noqa: PLC0415 - slow to import
-
     for frame, _ in traceback.walk_stack(sys._getframe()):
         if isinstance(executor := frame.f_locals.get("executor"), MigrationExecutor):
             return executor.loader.graph

@@ -10,6 +10,8 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
+lazy from psycopg_pool import PoolTimeout, TooManyRequests
+
 from rota.io import patches
 from rota.io.logs.log import get_logger
 from rota.io.postgres import shortage
@@ -35,8 +37,6 @@ def let_jobs_wait(connection: Any, params: dict[str, Any]) -> None:
 
 
 def _get(pool: Any, timeout: float | None = None, *, is_chosen: bool, probe: Callable[[], None]) -> Any:
-    from psycopg_pool import PoolTimeout, TooManyRequests  # noqa: PLC0415 - optional
-
     if timeout is not None or (job := start_connection_wait()) is None:
         return type(pool).getconn(pool, timeout)
     patience_s = min(GROW_CHOSEN_AFTER_S if is_chosen else GROW_DEFAULT_AFTER_S, shortage.TIMEOUT_SHARE * job.timeout_s)

@@ -5,7 +5,7 @@ import sys
 import threading
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakSet
 
 import django
@@ -24,15 +24,12 @@ from rota.io import preload
 from rota.io.importing import import_app
 from rota.io.postgres import framework
 from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
-from rota.reflection.lazy_types import lazy_type
 from rota.settings import Settings
 from rota.settings.django_setting import django_settings_module
 from rota.worker.handlers.handler import AROUND, Handler
-
-if TYPE_CHECKING:
-    from rota.worker.io.worker import Worker
-else:
-    Worker = lazy_type("rota.worker.io.worker", "Worker")
+lazy from rota.contrib.django.atomic import AtomicBackend
+lazy from rota.contrib.django.checks import report
+lazy from rota.worker.io.worker import Worker
 
 STARTUP_MODULE: Final = "rota.contrib.django.startup"
 """The module that sets up the project in another process."""
@@ -64,14 +61,10 @@ def make_app(**options: Any) -> App:
 def _join_transaction(backend: Any) -> Any:
     if not conf.atomic_enqueue():
         return backend
-    from rota.contrib.django.atomic import AtomicBackend  # noqa: PLC0415 - slow to load
-
     return AtomicBackend(backend)
 
 
 def _log_ignored(app: App, *, runs_tasks: bool) -> None:
-    from rota.contrib.django.checks import report  # noqa: PLC0415 - slow to load
-
     report.log_ignored(app, runs_tasks=runs_tasks)
 
 
@@ -197,8 +190,6 @@ def check(**_options: Any) -> list[Any]:
     """
     if "django.core.management.commands.check" not in sys.modules or isolation.DATABASES.is_testing():
         return []
-    from rota.contrib.django.checks import report  # noqa: PLC0415 - slow to load
-
     return report.warnings(project_app)
 
 

@@ -25,6 +25,7 @@ from rota.io.logs.records import (
 )
 from rota.io.logs.redaction import CHARS_MAX, redact, redact_whole, redacted
 from rota.settings import Settings
+lazy from rota.io.logs.output import Output, install_for_command, install_for_program
 
 __all__ = [
     "CHARS_MAX",
@@ -85,8 +86,6 @@ def setup(settings: Settings) -> None:
 
 def setup_as(log_format: str, log_level: str) -> None:
     """Does the same as `setup`, given the names of a format and a level."""
-    from rota.io.logs.output import Output, install_for_command  # noqa: PLC0415 - structlog is slow to import
-
     output = Output(log_format, getattr(logging, log_level.upper()))
     state.log_format, state.log_level, state.packages, state.output = log_format, log_level, None, output
     install_for_command(output)
@@ -100,8 +99,6 @@ def setup_for_program(log_format: str, log_level: str, *, packages: Collection[s
         log_level: The level of Rota's loggers and of the application's, unless the application has set one.
         packages: The application's top-level packages.
     """
-    from rota.io.logs.output import Output, install_for_program  # noqa: PLC0415 - structlog is slow to import
-
     state.log_format, state.log_level, state.packages = log_format, log_level, tuple(packages)
     short = log_format == "auto" and sys.stderr.isatty()
     output = Output(log_format, getattr(logging, log_level.upper()), short=short)

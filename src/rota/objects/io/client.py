@@ -18,6 +18,8 @@ from rota.objects.io.files import Destination, Source, open_destination, open_so
 from rota.objects.keys import check_final_key, check_prefix
 from rota.objects.store import ABANDONED_AFTER_S, CONTENT_TYPE, GET_S, Head, ObjectInfo, ObjectStore
 from rota.settings import Settings
+lazy from rota.objects.io.from_settings import store_of
+lazy from rota.objects.io.visibility import require
 
 Progress = Callable[[int, int | None], object]
 """Receives the number of bytes transferred so far, and the total if it is known."""
@@ -83,8 +85,6 @@ class Objects:
         Raises:
             ObjectNotFound: There is no such object.
         """
-        from rota.objects.io.visibility import require  # noqa: PLC0415 - slow to load
-
         head, received = await require(self._store, key), 0
         async with open_destination(destination) as write, contextlib.aclosing(self._read(key, head)) as chunks:
             async for chunk in chunks:
@@ -106,8 +106,6 @@ class Objects:
 
         An incomplete download raises `ObjectError` instead of ending.
         """
-        from rota.objects.io.visibility import require  # noqa: PLC0415 - slow to load
-
         async with contextlib.aclosing(self._read(key, await require(self._store, key))) as chunks:
             async for chunk in chunks:
                 yield chunk
@@ -159,8 +157,6 @@ class Objects:
         return self._opened.get().store
 
     def _open(self) -> _Opened:
-        from rota.objects.io.from_settings import store_of  # noqa: PLC0415 - its HTTP libraries are slow to load
-
         return _Opened(store_of(self._settings(), needs_urls=False))
 
     async def _read(self, key: str, head: Head) -> AsyncGenerator[bytes]:

@@ -15,6 +15,7 @@ from pathlib import PurePath
 from typing import Any, Literal
 
 import msgspec
+lazy from pydantic import TypeAdapter
 
 from rota.queue.payloads import annotations
 from rota.reflection.introspection import signature_of
@@ -55,8 +56,6 @@ class Adapter:
 
     @cached_property
     def _of_list(self) -> Any:
-        from pydantic import TypeAdapter  # noqa: PLC0415 - optional
-
         # A list, because pydantic takes no configuration for a bare dataclass or TypedDict.
         listed: Any = list.__class_getitem__(self._annotation)
         try:

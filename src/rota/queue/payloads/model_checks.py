@@ -10,6 +10,9 @@ from collections.abc import Callable, Set
 from contextlib import suppress
 from typing import Any, Final
 
+lazy from pydantic_core import SchemaValidator
+lazy from pydantic_core.core_schema import ErrorType
+
 from rota.queue.payloads import received, records
 from rota.queue.payloads.codec import encode, fields_of, reading_by_name
 from rota.queue.payloads.copies import copied
@@ -35,8 +38,6 @@ def passes_checks(model: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def _checker(cls: Any) -> Any:
-    from pydantic_core import SchemaValidator  # noqa: PLC0415 - optional
-
     # Only the settings that constrain strings apply, such as `str_max_length`. The others convert values.
     config: Any = {key: value for key, value in cls.model_config.items() if key.startswith(("str_m", "regex_"))}
     return SchemaValidator(_only_checks(cls.__pydantic_core_schema__), config)
@@ -165,8 +166,6 @@ def _converted_by_post_init(model: Any) -> set[str]:
 
 def _expired_fields(error: Any, model: Any) -> Set[str]:
     """Returns the fields that the job has received, and that only the clock or a validator refuses."""
-    from pydantic_core.core_schema import ErrorType  # noqa: PLC0415 - optional
-
     fixed = set(typing.get_args(ErrorType)) - _VARYING_ERRORS
     wrong = {_field_of(one, model) for one in error.errors() if one["type"] in fixed}
     return received.match(model).fields - wrong

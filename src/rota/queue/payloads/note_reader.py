@@ -12,6 +12,7 @@ from contextlib import suppress
 from datetime import datetime
 from enum import Enum, auto
 from typing import Any, Final
+lazy from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -523,8 +524,6 @@ def _in_zone(value: Any, zone: str | None) -> Any:
     """Returns a datetime in its noted time zone, if that zone exists and has the stored offset at that time."""
     if zone is None or not isinstance(value, datetime) or value.tzinfo is None:
         return value
-    from zoneinfo import ZoneInfo  # noqa: PLC0415 - slow to import, and rarely needed
-
     with suppress(KeyError, ValueError, OverflowError, OSError):
         local = value.astimezone(ZoneInfo(zone))
         if local.utcoffset() == value.utcoffset():

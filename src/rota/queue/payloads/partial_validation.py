@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from contextvars import ContextVar
 from typing import Any, Final
 
+lazy from pydantic_core import SchemaValidator, core_schema
+
 from rota.queue.payloads import records
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.copies import copied
@@ -38,8 +40,6 @@ def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
 @functools.lru_cache(maxsize=1024)
 def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
     """Returns a validator of a model in which the fields `given` take their values from `_given`."""
-    from pydantic_core import SchemaValidator, core_schema  # noqa: PLC0415 - optional
-
     root = cls.__pydantic_core_schema__
     config = {"populate_by_name": True, "validate_by_name": True}
 

@@ -5,7 +5,7 @@ import inspect
 import sys
 import typing
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, overload
 
@@ -25,6 +25,8 @@ from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler
 from rota.worker.io.execution.wrappers import shape_of
+lazy from rota.steps.results import result_decoder
+lazy from rota.tasks.io.direct_call import direct_call
 
 _CELERY_METHODS: Final = {
     "delay": "enqueue(…)",
@@ -87,11 +89,11 @@ class Task[**P, R]:
         """Calls the function here and now. No job is added, and the arguments are not checked."""
         if self._is_async:
             return typing.cast("R", self._await_directly(self.function(*args, **kwargs)))
-        with _direct_call(self._direct):
+        with direct_call(self._direct):
             return self.function(*args, **kwargs)
 
     async def _await_directly(self, coroutine: Any) -> Any:
-        with _direct_call(self._direct):
+        with direct_call(self._direct):
             return await coroutine
 
     def using(self, **options: Unpack[EnqueueOptions]) -> Self:
@@ -185,8 +187,6 @@ class Task[**P, R]:
 
     @functools.cached_property
     def _result_decoder(self) -> Callable[[str], Any]:
-        from rota.steps.results import result_decoder  # noqa: PLC0415 - slow to load
-
         return result_decoder(self.function)
 
 
@@ -286,9 +286,3 @@ def _is_context(annotation: object) -> bool:
     """Returns whether an annotation is `rota.Context`, which a program that has not used it need not load."""
     loaded = sys.modules.get("rota.worker.io.execution.ctx.context")
     return as_quoted(annotation) in (getattr(loaded, "Context", "rota.Context"), "rota.Context")
-
-
-def _direct_call(handler: Handler) -> AbstractContextManager[None]:
-    from rota.tasks.io.direct_call import direct_call  # noqa: PLC0415 - slow to load
-
-    return direct_call(handler)

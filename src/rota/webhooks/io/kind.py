@@ -5,7 +5,7 @@ import contextlib
 import importlib
 from collections.abc import Callable
 from dataclasses import fields
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from rota.errors import DatabaseAway, DatabaseError
 from rota.io.backoff import Backoff
@@ -18,9 +18,7 @@ from rota.settings import WEBHOOK_KIND, Settings, limit_of
 from rota.webhooks.io.client import SQL
 from rota.webhooks.io.housekeeping import Housekeeping
 from rota.worker.handlers.handler import Handler
-
-if TYPE_CHECKING:
-    from rota.webhooks.io.deliverer import Deliverer
+lazy from rota.webhooks.io.deliverer import Deliverer
 
 HOUSEKEEPING_S: Final = 60.0
 """The average interval of the housekeeping in a worker that has delivered."""

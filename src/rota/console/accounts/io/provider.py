@@ -8,6 +8,8 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, Final
 
+lazy from authlib.integrations.base_client import OAuthError
+
 from rota.console.accounts.audit import storable
 from rota.console.accounts.errors import AccountError
 from rota.console.accounts.sso import DISCOVERY_PATH, Attempt, ProviderUser, checked_issuer, client_logins
@@ -75,8 +77,6 @@ class Provider:
 
     async def _exchange(self, client: Any, redirect_url: str, attempt: Attempt, code: str) -> Any:
         """Returns the tokens for a code. A provider that refuses the client leaves the code valid for another way."""
-        from authlib.integrations.base_client import OAuthError  # noqa: PLC0415 - an optional package
-
         own, refusals = (client.client_id, client.client_secret), list[Exception]()
         ways = client_logins(*own, client.server_metadata.get("token_endpoint_auth_methods_supported"))
         try:

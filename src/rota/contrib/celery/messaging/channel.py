@@ -21,6 +21,9 @@ from rota.contrib.celery.messaging import bus
 from rota.contrib.celery.messaging.bindings import Binding
 from rota.errors import EnqueueError
 from rota.queue.job import NewJob
+lazy from rota.contrib.celery.messaging.publish_batch import PublishBatch
+lazy from rota.contrib.celery.messaging.receiving import QueueInbox
+lazy from rota.contrib.celery.remote_control import commands, control
 
 TAKES: Final = ContextVar[Callable[[Envelope, NewJob], bool]]("rota_celery_takes", default=lambda *_: False)
 """Returns whether the running task takes over a message, which continues it."""
@@ -108,8 +111,6 @@ class Channel(virtual.Channel):
         if "ticket" in message["headers"]:
             bus.publish(self._broker, None, f"{routing_key}.{exchange}", message)
         elif exchange.endswith(_MAILBOX):
-            from rota.contrib.celery.remote_control import commands  # noqa: PLC0415 - slow to load
-
             commands.send(self._broker, exchange, message, self._apps())
         else:
             bus.publish(self._broker, exchange, routing_key, message)
@@ -153,8 +154,6 @@ class Channel(virtual.Channel):
 
     def create_publish_batch(self, max_size: int) -> Any:
         """Returns the buffer of a `Producer.batch()` block."""
-        from rota.contrib.celery.messaging.publish_batch import PublishBatch  # noqa: PLC0415 - needs kombu 5.7
-
         return PublishBatch(self, self._broker, max_size)
 
     # Queues and bindings
@@ -203,8 +202,6 @@ class Channel(virtual.Channel):
         return int(self._broker.fetch("count_due.sql", queue_name(queue))[0][0])
 
     def _purge(self, queue: str) -> int:
-        from rota.contrib.celery.remote_control import control  # noqa: PLC0415 - slow to load
-
         return control.purge(self._broker, queue_name(queue))
 
     # Consuming
@@ -224,8 +221,6 @@ class Channel(virtual.Channel):
             for one in bindings:
                 self.queue_bind(queue, one.exchange, one.routing_key)
             if is_plain := self.on_settled is None:
-                from rota.contrib.celery.messaging.receiving import QueueInbox  # noqa: PLC0415 - slow to load
-
                 self.connection.add_inbox(queue, QueueInbox(queue, partial(self._take_for_consumer, queue, no_ack)))
         super().basic_consume(queue, no_ack or not is_plain, callback, consumer_tag, **options)
         self._queue_of[consumer_tag] = queue

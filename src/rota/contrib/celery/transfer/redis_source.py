@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kombu.utils import json as kombu_json
+lazy import redis
 
 from rota.contrib.celery.transfer import rules
 from rota.contrib.celery.transfer.rules import CannotMove, Entry, refusing
@@ -21,8 +22,6 @@ class RedisSource(Source):
     """Keeps the message in transit in a list of its own. kombu would pop it first, and record it afterwards."""
 
     def __init__(self, connection: Any, request: Request) -> None:
-        import redis  # noqa: PLC0415 - only for this broker
-
         super().__init__(connection, request)
         self._channel = connection.channel()
         # kombu's own client adds the key prefix only to some commands.

@@ -33,6 +33,7 @@ from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
 from rota.reflection.introspection import signature_of
 from rota.worker.handlers.job_options import check_names
+lazy from rota.contrib.django.atomic import check_joins
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")
@@ -210,8 +211,6 @@ def _connection(app: App) -> Any:
     name = app._router.default()
     connection = conf.connection(name) if name is None or name in conf.aliases() else None
     if conf.atomic_enqueue() and app._replacement is None:
-        from rota.contrib.django.atomic import check_joins  # noqa: PLC0415 - slow to load
-
         check_joins(connection)
     return connection
 

@@ -22,6 +22,7 @@ from rota.io.native import programs
 from rota.io.posix_only import is_posix
 from rota.io.postgres import framework
 from rota.settings import django_setting
+lazy from rota.io.process.forks.fork_safety import has_threads
 
 
 def split_argv(argv: Sequence[str]) -> tuple[str, list[str]]:
@@ -90,8 +91,6 @@ def _keeps_imports(args: Sequence[str]) -> bool:
     """Returns whether the command runs in this interpreter, which saves a worker the second import of the project."""
     if "worker" not in args[:1] or not is_posix():
         return False
-    from rota.io.process.forks.fork_safety import has_threads  # noqa: PLC0415 - needs POSIX
-
     return (
         # These options change the environment, which the project may have read already.
         not any(arg.startswith(("--env-file", "--dsn", "--schema", "--database")) for arg in args)

@@ -16,6 +16,7 @@ from typing import Final
 
 from rota.io.process.cleanup import own_files
 from rota.io.process.forks.import_watch import watch
+lazy from rota.io.process import exit_hooks
 
 WAIT_S: Final = 60.0
 UNOBSERVED: Final = "began before it could be observed"
@@ -73,7 +74,5 @@ def main(request: str) -> None:
         # The original process has not recorded the seeds, so its forks would lose them.
         json.dump(observed.end() or ("seeded a random generator" if observed.generators.seeded else ""), answer)
     if own_files.owns_any():
-        from rota.io.process import exit_hooks  # noqa: PLC0415 - slow to import, and rarely needed
-
         exit_hooks.exit_after_import()
     os._exit(0)

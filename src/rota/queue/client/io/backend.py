@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from rota.errors import DatabaseError, EnqueueError, RotaError
 from rota.io import sync_bridge
@@ -30,23 +30,15 @@ from rota.queue.io.statements import queue_sql
 from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem, StreamPage
-from rota.reflection.lazy_types import lazy_type
-
-if TYPE_CHECKING:
-    from rota.interfaces.commands import QueuePosition
-    from rota.queue.io.store import Store
-    from rota.queue.monitor.waits import Waiting
-    from rota.queue.pause import Pause, PauseScope
-    from rota.queue.schedules import ScheduleRequest, ScheduleRow
-else:
-    QueuePosition = lazy_type("rota.interfaces.commands", "QueuePosition")
-    Store = lazy_type("rota.queue.io.store", "Store")
-    Waiting = lazy_type("rota.queue.monitor.waits", "Waiting")
-    Pause = lazy_type("rota.queue.pause", "Pause")
-    PauseScope = lazy_type("rota.queue.pause", "PauseScope")
-    ScheduleRequest = lazy_type("rota.queue.schedules", "ScheduleRequest")
-    ScheduleRow = lazy_type("rota.queue.schedules", "ScheduleRow")
-
+lazy from rota.interfaces.commands import QueuePosition
+lazy from rota.io.postgres import migrate
+lazy from rota.queue.io.schedules import schedule_rows, schedule_statement
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.monitor.io.queries import MonitorQueries
+lazy from rota.queue.monitor.io.waits import WaitQueries
+lazy from rota.queue.monitor.waits import Waiting
+lazy from rota.queue.pause import Pause, PauseScope
+lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
 
 READ_STREAM: Final = "async for item in app.stream(…)"
 
@@ -253,8 +245,6 @@ class DatabaseBackend:
     async def start(self) -> None:
         """Opens the database and checks that its schema is compatible with this version of Rota."""
         await self._database()
-        from rota.io.postgres import migrate  # noqa: PLC0415 - slow to load
-
         await migrate.require_current(self._target())
 
     async def stop(self) -> None:
@@ -264,7 +254,7 @@ class DatabaseBackend:
 
     async def asked(self) -> Store:
         """Returns a store on the app's own pool."""
-        return _store_class()(await self._database())
+        return Store(await self._database())
 
     def wait_for[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the coroutine on the event loop that all synchronous callers share."""
@@ -274,16 +264,12 @@ class DatabaseBackend:
 
     async def position(self, job_id: JobId) -> QueuePosition | None:
         """Returns a job's position, computed from the workers' capacity reports and the unclaimed jobs."""
-        from rota.queue.monitor.io.queries import MonitorQueries  # noqa: PLC0415 - slow to load
-
         database = await self._database()
         rows = await (await self.asked()).show(job_id)
         return await MonitorQueries(database).place(rows[0]) if rows else None
 
     async def waits(self, job_id: JobId) -> list[Waiting]:
         """Returns what a queued job waits for."""
-        from rota.queue.monitor.io.waits import WaitQueries  # noqa: PLC0415 - slow to load
-
         return (await WaitQueries(await self._database()).waits_by_id([job_id])).get(job_id, [])
 
     async def steps(self, job_id: JobId) -> list[Step]:
@@ -490,8 +476,6 @@ class DatabaseBackend:
             return await (await self.asked()).schedules.apply(request)
         if adapters.is_sync(conn):
             raise EnqueueError("This connection is synchronous. Use app.sync.schedules with it, without await.")
-        from rota.queue.io.schedules import schedule_rows, schedule_statement  # noqa: PLC0415 - slow to load
-
         name, args = schedule_statement(request)
         return schedule_rows(await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))
 
@@ -501,8 +485,6 @@ class DatabaseBackend:
             return self.wait_for(lambda: self.schedules(request, conn=None))
         if adapters.is_async(conn):
             raise EnqueueError("This connection is asynchronous. Use app.schedules with it, and await the call.")
-        from rota.queue.io.schedules import schedule_rows, schedule_statement  # noqa: PLC0415 - slow to load
-
         name, args = schedule_statement(request)
         return schedule_rows(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema()))
 
@@ -517,12 +499,6 @@ def check_no_running_loop(instead: str = "await app.result(…)") -> None:
 
 
 @cache
-def _store_class() -> type[Store]:
-    from rota.queue.io.store import Store  # noqa: PLC0415 - slow to load, and a synchronous enqueue does not need it
-
-    return Store
-
-
 def _are_celery_tasks(jobs: Sequence[NewJob]) -> bool:
     return bool(jobs) and jobs[0]._execution_id is not None
 

@@ -1,7 +1,6 @@
 """An app's connections to one database."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from rota.io.loop_local import LoopLocal
 from rota.io.posix_only import require_posix
@@ -12,9 +11,7 @@ from rota.queue.client.io.backend import DatabaseBackend
 from rota.queue.client.io.results import Decode
 from rota.settings import Settings, path_of
 from rota.settings.databases import EMBEDDED
-
-if TYPE_CHECKING:
-    from rota.io.postgres.embedded.server import EmbeddedPostgres
+lazy from rota.io.postgres.embedded.server import EmbeddedPostgres
 
 
 class DatabaseClient:
@@ -43,8 +40,6 @@ class DatabaseClient:
         if dsn.startswith(EMBEDDED):
             if self._embedded is None:
                 require_posix("An embedded: database")
-                from rota.io.postgres.embedded.server import EmbeddedPostgres  # noqa: PLC0415 - needs POSIX
-
                 self._embedded = EmbeddedPostgres(path_of(dsn.removeprefix(EMBEDDED)))
             dsn = self._embedded.start()
         if test_dsn:

@@ -6,7 +6,7 @@ import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
 from rota.io import sync_bridge
@@ -23,13 +23,10 @@ from rota.queue.steps import Step
 from rota.queue.streams import StoredItem
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
-
-if TYPE_CHECKING:
-    from rota.interfaces.commands import QueuePosition
-    from rota.queue.io.store import Store
-    from rota.queue.monitor.waits import Waiting
-    from rota.queue.schedules import ScheduleRequest, ScheduleRow
-
+lazy from rota.interfaces.commands import QueuePosition
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.monitor.waits import Waiting
+lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
 
 OTHERS_WAIT_S: Final = 0.25
 """How long a successful search lets the other databases answer. Cancelling a query costs a new connection."""

@@ -2,6 +2,7 @@
 
 from rota.objects.store import ObjectStore
 from rota.settings import Settings
+lazy from rota.objects.io.from_settings import store_of
 
 
 def journal_store_of(settings: Settings) -> ObjectStore | None:
@@ -13,6 +14,4 @@ def journal_store_of(settings: Settings) -> ObjectStore | None:
     """
     if settings.objects is None:
         return None
-    from rota.objects.io.from_settings import store_of  # noqa: PLC0415 - slow to load
-
     return store_of(settings, needs_urls=False)

@@ -12,6 +12,8 @@ from rota.runners.workspaces.image.io.store import find_image
 from rota.runners.workspaces.io.probe import check_runtime
 from rota.runners.workspaces.runtime import ContainerLimits, Image, Runtime, RuntimeName, Unusable
 from rota.settings import Settings
+lazy from rota.runners.workspaces.io.bubblewrap import BubblewrapRuntime
+lazy from rota.runners.workspaces.io.oci import OciRuntime
 
 MIB: Final = 1 << 20
 RUNTIMES: Final[tuple[RuntimeName, ...]] = ("podman", "docker", "bubblewrap")
@@ -72,9 +74,6 @@ async def detect_runtime(settings: Settings, *, scratch: Path) -> Detected:
 
 async def _probed(name: RuntimeName, image: Image, settings: Settings, scratch: Path) -> Runtime:
     # A runner on Windows imports this module too.
-    from rota.runners.workspaces.io.bubblewrap import BubblewrapRuntime  # noqa: PLC0415
-    from rota.runners.workspaces.io.oci import OciRuntime  # noqa: PLC0415
-
     if name != "bubblewrap":
         floor = settings.runner_podman_min if name == "podman" else settings.runner_docker_min
         engine = await OciRuntime.find(name, image, version_min=floor)

@@ -7,7 +7,7 @@ callback. The reader and writer tasks handle the frames that cannot take that pa
 import asyncio
 import contextlib
 import re
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from starlette.types import Receive, Send
 from starlette.websockets import WebSocket, WebSocketDisconnect
@@ -18,9 +18,7 @@ from rota.io.net.send_queue import SendQueue
 from rota.io.net.server import DIRECT_WEBSOCKET, FRAMES_IN_A_ROW
 from rota.slots.messages import Error, Offer, Queued, ServerMessage, encode, from_client
 from rota.slots.server.io.driver import BrokerDriver
-
-if TYPE_CHECKING:
-    from rota.io.net.websocket_server import DirectWebSocket
+lazy from rota.io.net.websocket_server import DirectWebSocket
 
 QUEUED_S: Final = 0.02
 """How long a QUEUED is held back, in case an OFFER makes it unnecessary."""

@@ -2,17 +2,12 @@
 
 from contextvars import ContextVar
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from rota.errors import RotaError
 from rota.io.postgres import shortage
 from rota.queue import outcomes
-from rota.reflection.lazy_types import lazy_type
-
-if TYPE_CHECKING:
-    from rota.worker.io.execution.ctx.context import Context
-else:
-    Context = lazy_type("rota.worker.io.execution.ctx.context", "Context")
+lazy from rota.worker.io.execution.ctx.context import Context
 
 CURRENT: Final[ContextVar["Context | None"]] = outcomes.CONTEXT
 """The context of the job that runs here. Whatever calls a handler sets it in the job's own context variables."""

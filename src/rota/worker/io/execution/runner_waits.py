@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, suppress
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from rota.interfaces.sessions import RunnerWait
 from rota.io.backoff import Backoff
@@ -17,9 +17,7 @@ from rota.queue.job import ClaimedJob
 from rota.worker.claiming import events
 from rota.worker.claiming.held import Wait
 from rota.worker.claiming.planner import Planner
-
-if TYPE_CHECKING:
-    from rota.worker.io.execution.job_run import JobRun
+lazy from rota.worker.io.execution.job_run import JobRun
 
 LEND_AFTER_S: Final = 0.25
 """A free runner accepts a session sooner."""

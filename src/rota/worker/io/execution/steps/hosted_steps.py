@@ -6,7 +6,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
@@ -22,10 +22,7 @@ from rota.worker.completions.step_failures import failed_try_of
 from rota.worker.completions.tracebacks import handler_frames
 from rota.worker.handlers.handler import AROUND
 from rota.worker.io.execution.timeouts.try_timeout import Pause
-
-if TYPE_CHECKING:
-    from rota.worker.io.execution.host import Host
-
+lazy from rota.worker.io.execution.host import Host
 
 log = get_logger("rota.worker")
 

@@ -7,7 +7,7 @@ from contextvars import copy_context
 from dataclasses import dataclass
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec import structs
 
@@ -22,9 +22,7 @@ from rota.worker.claiming import events
 from rota.worker.claiming.capacity import ALL_LIMITS, Slots
 from rota.worker.claiming.held import Wait
 from rota.worker.io.leases.table import LockedLeaseTable
-
-if TYPE_CHECKING:
-    from rota.worker.io.execution.job_run import JobRun
+lazy from rota.worker.io.execution.job_run import JobRun
 
 CHECK_S: Final = 0.2
 QUERY_S: Final = 1.0
