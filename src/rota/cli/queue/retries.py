@@ -23,7 +23,7 @@ from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, listed, plan_of
 from rota.queue.io.store import Store
-from rota.queue.job import Retried, State
+from rota.queue.job import Retried, RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
 from rota.queue.payloads.codec import check_text
@@ -118,12 +118,12 @@ def _print_dependents(plans: Sequence[RetryPlan], *, with_dependents: bool, dry_
 
 
 def _are_all_queued(results: Sequence[Retried], dependents: Sequence[RetryPlan], *, with_dependents: bool) -> bool:
-    outcomes: set[str] = {result.outcome for result in results}
+    outcomes = {result.outcome for result in results}
     if with_dependents and dependents:
         # An earlier command may have retried the job itself.
-        outcomes -= {"leased", "done"}
+        outcomes -= {RetryOutcome.LEASED, RetryOutcome.DONE}
         outcomes |= {plan.outcome for plan in dependents}
-    return outcomes <= {"queued"}
+    return outcomes <= {RetryOutcome.QUEUED}
 
 
 async def _require_step(store: Store, ids: Sequence[JobId], name: str) -> None:
@@ -148,7 +148,7 @@ async def _retry(store: Store, job_id: JobId, choice: StepChoice) -> tuple[Retry
     if not rows:
         return result, _describe(result)
     (row,) = rows
-    if result.outcome == "cancelled":
+    if result.outcome is RetryOutcome.CANCELLED:
         return result, f"was cancelled again: {row.last_error}"
     waits = (await queries.waits(rows)).get(job_id, [])
     if not waits and choice.clears:
@@ -188,7 +188,7 @@ class RetryMatching(FilterCommand):
         return len(ids)
 
     def _print_plan(self) -> None:
-        refused_first = sorted(self.noted, key=lambda plan: plan.outcome == "queued")
+        refused_first = sorted(self.noted, key=lambda plan: plan.outcome is RetryOutcome.QUEUED)
         _print_plans("Jobs to check", refused_first, _predict)
         if self.choice.clears and self.matching:
             start = _starting_point(self.choice)
@@ -202,7 +202,7 @@ class RetryMatching(FilterCommand):
             return
         plans = await JobActions(database).retry_dependents(sorted(self.dependents), actor=actor)
         for plan in plans.values():
-            if plan.outcome == "queued":
+            if plan.outcome is RetryOutcome.QUEUED:
                 outcomes[ActionOutcome.RETRIED] += 1
             else:
                 self.left.append(plan)
@@ -252,7 +252,7 @@ class RetryFailed(RetryMatching):
             if result.outcome is not ActionOutcome.RUNNER_JOB:
                 outcomes[result.outcome] += 1
             if result.outcome is ActionOutcome.KEY_HELD:
-                self.held.append(Retried(result.id, "held", result.holder))
+                self.held.append(Retried(result.id, RetryOutcome.HELD, result.holder))
 
     def _print_counts(self, counts: Counter[State]) -> None:
         for kind, count in sorted(self.failed.items()):
@@ -307,13 +307,13 @@ def _print_plans(title: str, plans: Sequence[RetryPlan], describe: Callable[[Ret
 def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
     if plan is None:
         return
-    if plan.outcome == "queued" and plan.repeats:
+    if plan.outcome is RetryOutcome.QUEUED and plan.repeats:
         _print(f"It continues at {listed('step', plan.repeats)}.", indent)
     if plan.awaited:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
     for note in plan.notes:
         _print(note, indent)
-    if plan.outcome == "needs_choice":
+    if plan.outcome is RetryOutcome.NEEDS_CHOICE:
         _print(CHOOSE, indent)
     if plan.signals:
         _print(KEEP_SIGNALS, indent)
@@ -336,7 +336,7 @@ def _predict(plan: RetryPlan) -> str:
 
 def _as_json(result: Retried) -> dict[str, object]:
     fields = msgspec.structs.asdict(result)
-    if result.outcome == "runner":
+    if result.outcome is RetryOutcome.RUNNER:
         fields["reason"] = RUNNER_REASON
     return fields
 
@@ -344,10 +344,10 @@ def _as_json(result: Retried) -> dict[str, object]:
 def _describe(result: Retried | RetryPlan) -> str:
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
-        "queued": "is queued",
-        "leased": "is running and was not changed",
-        "done": "is done; enqueue a new job to do it again",
-        "held": f"was not retried: {holder} holds its key",
-        "runner": f"was not retried: {RUNNER_REASON}",
-        "needs_choice": "was not retried: later steps may have undone earlier ones",
+        RetryOutcome.QUEUED: "is queued",
+        RetryOutcome.LEASED: "is running and was not changed",
+        RetryOutcome.DONE: "is done; enqueue a new job to do it again",
+        RetryOutcome.HELD: f"was not retried: {holder} holds its key",
+        RetryOutcome.RUNNER: f"was not retried: {RUNNER_REASON}",
+        RetryOutcome.NEEDS_CHOICE: "was not retried: later steps may have undone earlier ones",
     }.get(result.outcome, "was not retried")
