@@ -7,7 +7,7 @@ from msgspec import Meta, Struct
 
 from rota.console.access import Role
 from rota.console.accounts.credentials import LABEL_LENGTH_MAX, NAME_LENGTH_MAX, PASSWORD_LENGTH_MIN
-from rota.console.accounts.io.store import Accounts
+from rota.console.accounts.io.store import UNCHANGED, Accounts
 from rota.console.accounts.io.tokens import Tokens
 from rota.console.accounts.records import Account, Token
 from rota.console.io.call import Call
@@ -118,7 +118,7 @@ async def change_account(call: Call, params: AccountChange) -> Account:
     """Change an account's rights. This applies at once, also to its sessions and tokens."""
     if params.all_tenants is not None and params.all_tenants != (params.tenant is None):
         raise Problem(400, "Either give a tenant or choose all tenants.", field="tenant")
-    tenant = None if params.all_tenants else params.tenant or ...
+    tenant = None if params.all_tenants else params.tenant or UNCHANGED
     return await _accounts(call).change(
         params.name,
         role=params.role,
