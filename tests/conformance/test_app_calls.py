@@ -108,7 +108,7 @@ async def test_a_drain_skips_only_the_given_time_and_a_late_signal_is_refused(ap
 
 
 async def test_a_job_is_in_the_queue_of_its_task_unless_it_names_one(app) -> None:
-    @app.job(role="video")
+    @app.job(queue="video")
     async def encode(ctx) -> None: ...
 
     @app.job

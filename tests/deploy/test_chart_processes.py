@@ -34,7 +34,7 @@ async def count_words(ctx: rota.Context) -> int:
     return int((await ctx.run("count", input=b"word " * 100_000)).output)
 
 
-@app.job(role="media")
+@app.job(queue="media")
 async def copy(ctx: rota.Context) -> str:
     await app.objects.put("note.txt", b"from the store")
     async with ctx.session("video.compile") as session:
@@ -42,7 +42,7 @@ async def copy(ctx: rota.Context) -> str:
         return (await session.read("note.txt")).decode()
 
 
-@app.job("it's \\\\ odd", role="media")
+@app.job("it's \\\\ odd", queue="media")
 async def odd(ctx: rota.Context) -> None: ...
 """
 CELERY_EXAMPLE = ROOT / "deploy" / "example-celery"

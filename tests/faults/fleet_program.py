@@ -76,13 +76,13 @@ async def held_session(ctx: rota.Context) -> None:
     await run(ctx, on_runner=True)
 
 
-@app.job(role="long", lease_s=300, heartbeat_s=1, max_tries=1)
+@app.job(queue="long", lease_s=300, heartbeat_s=1, max_tries=1)
 async def held_long_lease(ctx: rota.Context) -> None:
     """Has the default lease, which outlasts a failover."""
     await run(ctx)
 
 
-@app.job(role="long", isolation="process", lease_s=300, max_tries=3, retry=rota.Fixed(0.1))
+@app.job(queue="long", isolation="process", lease_s=300, max_tries=3, retry=rota.Fixed(0.1))
 def query(ctx: rota.Context) -> None:
     """Connects from a new process, which does not know yet where the primary is."""
     recorder.record(START, ctx.job)

@@ -28,11 +28,11 @@ app = rota.App()
 async def mail(ctx):
     return "mailed"
 
-@app.job(role="builds")
+@app.job(queue="builds")
 async def build(ctx):
     return "built"
 
-@app.every(hours=24, role="builds", priority=10)
+@app.every(hours=24, queue="builds", priority=10)
 async def sweep(ctx, run: rota.PassRun):
     return f"swept {run.due_at:%Y}"
 

@@ -25,7 +25,7 @@ def app(migrated_dsn):
     @app.task(name="mail")
     def mail(): ...
 
-    @app.task(name="transcode", role="video")
+    @app.task(name="transcode", queue="video")
     async def transcode(): ...
 
     return app

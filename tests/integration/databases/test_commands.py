@@ -26,7 +26,7 @@ def home(tenant):
     return {"acme": "eu", "globex": "us"}[tenant]
 
 
-@app.task(role="other")
+@app.task(queue="other")
 def note(origin: str): ...
 
 

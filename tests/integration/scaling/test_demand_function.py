@@ -16,7 +16,7 @@ from tests.pages import ROOT, blocks_of
 
 KINDS = {
     "mail": {},
-    "render": {"role": "media"},
+    "render": {"queue": "media"},
     "export": {"fleet_limit": 7},
     "sync": {"tenant_limit": 2},
     "call": {"rate": rota.Rate(9, per_s=3600)},
@@ -159,14 +159,14 @@ async def test_a_worker_declares_the_roles_of_its_whole_program(queue):
 @pytest.mark.ci
 async def test_the_next_release_replaces_roles_and_limits(queue):
     await queue.declare()
-    await queue.declare({"mail": {}, "export": {"role": "media", "fleet_limit": 2}})
+    await queue.declare({"mail": {}, "export": {"queue": "media", "fleet_limit": 2}})
     queue.add("export", 20)
     assert (queue.demand("role => 'default'"), queue.demand("role => 'media'")) == (0, 2)
 
 
 @pytest.mark.soak
 async def test_a_live_worker_overrides_an_old_release_that_started_later(queue):
-    async with queue.program({**KINDS, "export": {"role": "media"}}, role=("default",)) as new, queue.worker(new):
+    async with queue.program({**KINDS, "export": {"queue": "media"}}, role=("default",)) as new, queue.worker(new):
         async with queue.program() as old, working(old.app):
             await until(lambda: queue.conn.execute("TABLE rota.servers").rowcount == 2, what="both register")
         queue.conn.execute("DELETE FROM rota.servers WHERE role = 'all'")  # in case its exit ran out of time

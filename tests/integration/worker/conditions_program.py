@@ -14,6 +14,6 @@ def in_child(retry_on: str | None = None) -> str:
     return os.environ["WORKER"]
 
 
-@app.task(role="mail", fair=True)
+@app.task(queue="mail", fair=True)
 def mail() -> str:
     return os.environ["WORKER"]

@@ -199,9 +199,9 @@ async def test_leases_are_corrected_when_the_database_clock_is_set_back(bench: B
 
 async def test_a_worker_takes_the_kinds_of_its_role(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, role=("builds", "api"), roles={"api": ("mail",)}) as bench:
-        declare_recording(bench, "build", role="builds")
+        declare_recording(bench, "build", queue="builds")
         declare_recording(bench, "mail", "other")
-        bench.app.every(seconds=1, name="sweep", role="builds", first_after_s=0)(lambda: bench.ran.append("sweep"))
+        bench.app.every(seconds=1, name="sweep", queue="builds", first_after_s=0)(lambda: bench.ran.append("sweep"))
         bench.app.every(seconds=1, name="retention", first_after_s=0)(lambda: bench.ran.append("retention"))
         other = await bench.app.enqueue("other", priority=9)
         async with working(bench.app):
@@ -224,7 +224,7 @@ async def test_an_unknown_role_prevents_the_start(migrated_dsn: str) -> None:
         with pytest.raises(SettingsError, match="'builds'"):
             bench.app.worker()
     with pytest.raises(SettingsError, match="has the queue 'all'"):
-        declare_recording(bench, "more", role="all")
+        declare_recording(bench, "more", queue="all")
         bench.app.handlers  # noqa: B018
 
 

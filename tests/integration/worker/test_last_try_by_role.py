@@ -13,10 +13,10 @@ pytestmark = pytest.mark.ci
 
 
 def declare(app: rota.App) -> None:
-    @app.job(role="worker")
+    @app.job(queue="worker")
     async def build() -> None: ...
 
-    @app.job(role="api")
+    @app.job(queue="api")
     async def mail() -> None: ...
 
 

@@ -60,7 +60,7 @@ class Static:
         ({"payload": {"user_id": int}}, "payload type that cannot be read"),
         ({"keep_s": -1}, "keep_s=-1"),
         ({"keep_failed_s": float("nan")}, "keep_failed_s=nan"),
-        ({"role": ["a"]}, "the queue ['a']"),
+        ({"queue": ["a"]}, "the queue ['a']"),
     ],
 )
 def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):

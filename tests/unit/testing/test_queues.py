@@ -8,7 +8,7 @@ from rota.testing import in_memory
 app = rota.App(settings=rota.Settings(roles={"media": ("encode",)}))
 
 
-@app.task(role="video")
+@app.task(queue="video")
 def encode(name: str):
     return name
 

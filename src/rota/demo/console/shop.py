@@ -208,18 +208,18 @@ def _add_catalogue(app: App, partner: str) -> None:
             ctx.progress(shard / shards, f"shard {shard} of {shards}")
 
     # The demo starts no worker with this role.
-    @app.job(role="gpu")
+    @app.job(queue="gpu")
     async def train_recommendations(ctx: Context) -> None:
         await asyncio.sleep(5)
 
 
 def _add_media(app: App) -> None:
-    @app.job(role="media", exec=["flac"], retry=Fixed(3), **PROMPT)
+    @app.job(queue="media", exec=["flac"], retry=Fixed(3), **PROMPT)
     async def convert_audio(ctx: Context, payload: dict[str, Any]) -> dict[str, int]:
         done = await ctx.run("flac", input=tone(payload["seconds"]))
         return {"bytes": len(done.output)}
 
-    @app.job(role="media", limit=4, retry=Fixed(3), **PROMPT)
+    @app.job(queue="media", limit=4, retry=Fixed(3), **PROMPT)
     async def cut_preview(ctx: Context, clip: Clip) -> dict[str, Any]:
         async with ctx.session("video.compile", target=clip.target) as session:
             await session.stage("in.mp4", source=VIDEO)

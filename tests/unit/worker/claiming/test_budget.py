@@ -42,7 +42,7 @@ def test_the_flag_overrides_the_variable_and_both_override_the_file(tmp_path, en
 
 def test_a_misspelled_role_is_refused():
     app = rota.App(settings=Settings(role_concurrency={"vidoe": 2}))
-    app.job("encode", role="video")(lambda: None)
+    app.job("encode", queue="video")(lambda: None)
     with pytest.raises(rota.SettingsError, match=r"'vidoe'.*Its queues: all, default, video"):
         app.taken()
 
