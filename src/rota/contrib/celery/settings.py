@@ -237,7 +237,7 @@ def kind_options(task: Any) -> dict[str, Any]:
         "at_most_once": not task.acks_late,
         "timeout_s": hard_limit(task),
         "rate": _rate(task),
-        "role": role if _OWN_ROLE.fullmatch(role) else "celery",
+        "queue": role if _OWN_ROLE.fullmatch(role) else "celery",
         **dict.fromkeys(("max_tries", "retry", "retry_on", "fail_on", "lease_s")),
     }
     if not task.acks_late:

@@ -163,7 +163,7 @@ class Sidecar:
         dropped = shared_values(self._settings).keys() - shared_values(app.settings).keys()
         app._uncompared_settings = {*self._setup.ignored_settings, *dropped}
         for kind, role in wanted.roles.items():
-            app.job(kind, role=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
+            app.job(kind, queue=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
         return app
 
     def _drain(self) -> None:

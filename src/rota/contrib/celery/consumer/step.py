@@ -154,7 +154,7 @@ class Rota(bootsteps.StartStopStep):
         order = settings.queue_order(consumer.app)
         self._queues = {queue_name(name): name for name in (order or list)(queues) if not name.endswith(".pidbox")}
         for kind in consumer.strategies.keys() - self._roles.keys():
-            self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["role"]
+            self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["queue"]
         if consumer.app.conf.get("worker_disable_prefetch"):
             window = concurrency
         once = frozenset(kind for kind in self._roles if _starts_once(consumer.app.tasks.get(kind)))
