@@ -25,7 +25,6 @@ from rota.queue.job import (
     ClaimedJob,
     ClaimRequest,
     Enqueued,
-    FailedJob,
     Finish,
     JobFilter,
     JobRow,
@@ -206,8 +205,8 @@ class Queue:
         return result
 
     async def overlap_s(self) -> float:
-        result: float = await self.call("overlap_s", now=self.now)
-        return result
+        """Returns the total seconds for which two holders ran the same job at once."""
+        return sum(one.overlap_s for one in await self.tries(*(row.id for row in await self.rows())))
 
     async def log(self, *lines: LogEntry, clock: float = 0.0) -> None:
         await self.call("log", lines, clock=clock, now=self.now)
@@ -219,14 +218,6 @@ class Queue:
     async def results(self, *ids: JobId) -> dict[JobId, Answer]:
         answers: dict[JobId, Answer] = await self.call("results", ids)
         return {job_id: Answer(result.state, plain(result.result), result.error) for job_id, result in answers.items()}
-
-    async def failed(self, **options: Any) -> list[FailedJob]:
-        result: list[FailedJob] = await self.call("failed", now=self.now, **options)
-        return result
-
-    async def failed_count(self, **options: Any) -> dict[str, int]:
-        result: dict[str, int] = await self.call("failed_count", now=self.now, **options)
-        return result
 
     async def retry_many(self, *ids: JobId) -> list[JobId]:
         plans = await self.call("_retry_jobs", ids, now=self.now)

@@ -239,7 +239,7 @@ async def test_counts_stay_exact_while_jobs_fail_and_are_retried_and_pruned_at_o
 
     async def tidy():
         for _ in range(15):
-            await queue.retry_many(*(job.id for job in await queue.failed(limit=3)))
+            await queue.retry_many(*(job.id for job in await queue.page(states=[State.FAILED], limit=3)))
             await queue.prune(keep_s=-1, limit=2)
             await database.fetch("SELECT rota.roll_up(20)")
 

@@ -319,24 +319,6 @@ async def test_results_report_state_result_and_error(queue: Queue) -> None:
 # Bulk retries
 
 
-async def test_failed_jobs_are_counted_and_listed(queue: Queue) -> None:
-    ids = []
-    for kind in ("a", "b", "a"):
-        job_id = await queue.add(kind, dedupe=open_key("k") if kind == "b" else None)
-        ids.append(job_id)
-        await queue.finish_one(await queue.claim_one(job_id, kind=kind), Outcome.FAILED)
-        queue.advance(100)
-    done = await queue.add("a")
-    await queue.finish_one(await queue.claim_one(done, kind="a"))
-    assert await queue.failed_count() == {"a": 2, "b": 1}
-    assert await queue.failed_count(kinds=["b", "c"]) == {"b": 1}
-    assert await queue.failed_count(since_s=150.0) == {"a": 1}
-    assert [(job.id, job.keyed) for job in await queue.failed()] == [(ids[0], False), (ids[1], True), (ids[2], False)]
-    assert [job.id for job in await queue.failed(kinds=["a"], above=ids[0])] == [ids[2]]
-    assert [job.id for job in await queue.failed(limit=2)] == ids[:2]
-    assert [job.id for job in await queue.failed(since_s=250.0)] == ids[1:]
-
-
 async def test_several_failed_jobs_are_retried_together(queue: Queue) -> None:
     async def failed(**options: object) -> Lease:
         lease = await queue.claim_one(await queue.add(**options))

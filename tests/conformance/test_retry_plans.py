@@ -5,11 +5,10 @@ import json
 import pytest
 
 from rota.queue.history.retry_plan import StepChoice
-from rota.queue.io.store import Store
 from rota.queue.job import Conditions, NewJob, Outcome, State, debounce_key, merge_key, queued_key, replace_key
 from rota.queue.progress import Progress
 from rota.queue.steps import NEVER, Begin, Failed, Sleep, Spawn, Succeeded, Wait
-from tests.conformance.queues import HOLDER, LEASE_S, Queue, empty
+from tests.conformance.queues import HOLDER, LEASE_S
 from tests.conformance.step_calls import load, signal, started, states, write, write_all
 
 DAY_S = 86400.0
@@ -253,16 +252,3 @@ async def test_the_plan_names_a_newer_job_with_the_replace_key(queue, key, is_na
     assert (await plan(queue, old.job_id)).newer == (new.job_id if is_named else None)
     await queue.finish_one(new)
     assert (await plan(queue, old.job_id)).newer == (new.job_id if is_named else None)
-
-
-async def test_retry_many_takes_only_failed_jobs_without_a_key(stored, pool_of):
-    database = await pool_of(stored)
-    await empty(database)
-    queue = Queue(Store(database), dsn=stored.dsn)
-    plain, keyed = await started(queue), await started(queue, dedupe=queued_key("k"))
-    for lease in (plain, keyed):
-        await queue.finish_one(lease, Outcome.FAILED)
-    cancelled, later = await queue.add(), await queue.add(delay_s=60)
-    await queue.cancel(cancelled)
-    assert await queue.inner.retry_many([plain.job_id, keyed.job_id, cancelled, later]) == [plain.job_id]
-    assert (await queue.row(later)).run_after == queue.at(60)

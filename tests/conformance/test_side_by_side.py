@@ -175,8 +175,6 @@ class SideBySide(RuleBasedStateMachine):
         assert [self.plain(row) for row in actual] == [self.plain(row) for row in expected]
         tries = self.runner.run(self.store.tries(self.ids, now=self.now))
         assert tries == self.mirror.tries(self.ids, now=self.now)
-        overlap_s = self.runner.run(self.store.overlap_s(now=self.now))
-        assert overlap_s == self.mirror.overlap_s(now=self.now) == sum(one.overlap_s for one in tries)
 
     def plain(self, row: JobRow) -> JobRow:
         return replace(

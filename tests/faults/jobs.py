@@ -88,10 +88,7 @@ class Jobs:
 
     def overlap_s(self) -> float:
         """Returns the total overlap of runs of the same job, as the workers reported it."""
-        sql = statement("rota.queue.io.sql", "overlap.sql", "rota")
-        row = psycopg.RawCursor(self.conn).execute(sql, (None,)).fetchone()
-        assert row is not None
-        return float(row[0])
+        return reported_overlap_s(self.conn)
 
     def tries(self, job_id: UUID) -> list[str]:
         """Returns how each stored try of a job ended, in order."""
@@ -104,3 +101,12 @@ class Jobs:
         backdate_interrupted_steps(steps, faults.pauses)
         found = faults_of(runs_of(steps), faults)
         assert not found, "\n".join(found)
+
+
+def reported_overlap_s(conn: psycopg.Connection) -> float:
+    """Returns the total seconds for which two workers ran the same job at once, according to the stored tries."""
+    (total_s,) = conn.execute(
+        "SELECT coalesce(sum(rota.overlap_s(job_id, epoch, holder, stopped_at, NULL)), 0) "
+        "FROM rota.tries WHERE stopped_at IS NOT NULL"
+    ).fetchone()
+    return float(total_s)

@@ -17,9 +17,9 @@ import pytest
 
 import rota
 from rota.io.postgres import migrate
-from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from tests.faults.conftest import assert_no_internal_errors
+from tests.faults.jobs import reported_overlap_s
 from tests.faults.processes import WorkerProcess, until, workers
 from tests.faults.proxy import Proxy, proxy
 from tests.faults.records import backdate_interrupted_steps, faults_of, read_steps, runs_of
@@ -153,5 +153,4 @@ def test_each_job_ends_once_on_bad_networks(postgres: EmbeddedPostgres, tmp_path
     assert faults_of(runs, chaos.faults) == []
     with psycopg.connect(dsn) as conn:
         check_table(conn, added, runs, jobs=jobs)
-        overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
-        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"
+        assert reported_overlap_s(conn) == 0, "the workers reported an overlap"

@@ -22,10 +22,10 @@ from msgspec import structs
 
 import rota
 from rota.io.postgres import migrate
-from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults.conftest import assert_no_internal_errors
+from tests.faults.jobs import reported_overlap_s
 from tests.faults.processes import until, was_killed_by_its_watchdog, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
@@ -94,8 +94,7 @@ def test_each_job_finishes_exactly_once_beside_bad_jobs(
         check_table(conn, added, runs, jobs=counts, fail=BAD)
         gave_back = not any(worker.logged("could not be given back") for worker in team.started)
         check_tries(conn, runs, counts, gave_back=gave_back)
-        overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
-        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"
+        assert reported_overlap_s(conn) == 0, "the workers reported an overlap"
     print(dict(bad.counts))
     assert sum(bool(worker.logged("this process ends")) for worker in team.started) >= counts["blocker"] // 2 + 1
 

@@ -1,4 +1,4 @@
-"""Retention, logs, failed jobs and job lists."""
+"""Retention, logs and job lists."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -10,7 +10,7 @@ from rota.model.lease import Lease
 from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 from rota.queue.history.retention import SCAN_ROWS, Keep, Pruned, Rule
 from rota.queue.history.tries import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry
-from rota.queue.job import FailedJob, JobFilter, JobRow, Scope, State
+from rota.queue.job import JobFilter, JobRow, State
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.rows import EPOCH, after
 
@@ -60,11 +60,6 @@ class ReferenceJobs(MemoryJobs):
         """Records when `holder` really stopped the runs whose leases it had lost, and returns the overlap of each."""
         return self._history.stopped(stops, holder=holder, at=self._rows.time(now), running=self._rows.open.values())
 
-    def overlap_s(self, *, now: datetime | None = None) -> float:
-        """Returns the total seconds for which two holders ran the same job at once."""
-        rows, at = list(self._rows.open.values()), self._rows.time(now)
-        return sum(self._history.overlap_s(lease, at=at, running=rows) for lease in self._history.tries)
-
     def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
         """Stores the log records of handlers. Records of jobs that do not exist are dropped."""
         known = [
@@ -79,49 +74,6 @@ class ReferenceJobs(MemoryJobs):
         wanted = sorted(set(ids))
         lines = [entry for _, entry in sorted(self._history.lines.items()) if events is None or entry.event in events]
         return [entry for job_id in wanted for entry in [entry for entry in lines if entry.job_id == job_id][-limit:]]
-
-    # Failed jobs
-
-    def failed_count(
-        self,
-        *,
-        kinds: Sequence[str] | None = None,
-        since_s: float | None = None,
-        runners: bool = False,
-        now: datetime | None = None,
-    ) -> dict[str, int]:
-        """Counts failed jobs by kind. The in-memory store has no runner jobs."""
-        found = [] if runners else [row.kind for row in self._failed(kinds, since_s, self._rows.time(now))]
-        return {kind: found.count(kind) for kind in sorted(set(found))}
-
-    def failed(
-        self,
-        *,
-        kinds: Sequence[str] | None = None,
-        since_s: float | None = None,
-        above: JobId | None = None,
-        limit: int = 1000,
-        now: datetime | None = None,
-    ) -> list[FailedJob]:
-        """Returns one page of failed jobs, ordered by id."""
-        rows = self._failed(kinds, since_s, self._rows.time(now))
-        return [
-            FailedJob(row.id, row.dedupe_scope in (Scope.OPEN, Scope.QUEUED))
-            for row in rows
-            if above is None or row.id > above
-        ][:limit]
-
-    def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
-        ended_since = EPOCH if since_s is None else after(at, -since_s)
-        return sorted(
-            (
-                row
-                for row in self._rows.ended.values()
-                if row.state is State.FAILED and row.finished_at is not None and row.finished_at >= ended_since
-                if kinds is None or row.kind in kinds
-            ),
-            key=lambda row: row.id,
-        )
 
     # Reading jobs
 

@@ -70,11 +70,8 @@ class ReferenceStore(MemoryStore):
         self.keep = jobs.keep
         self.prune = jobs.prune
         self.stopped = jobs.stopped
-        self.overlap_s = jobs.overlap_s
         self.log = jobs.log
         self.logs = jobs.logs
-        self.failed_count = jobs.failed_count
-        self.failed = jobs.failed
         self.page = jobs.page
         self.forever_holder = jobs.forever_holder
         self.unclaimed = jobs.unclaimed

@@ -68,7 +68,8 @@ async def assert_is_gone(app, job):
             await call
     with pytest.raises(rota.JobNotFound):
         await anext(aiter(app.stream(job)))
-    assert not await (await app.store()).retry_many([job])
+    with pytest.raises(rota.JobNotFound):
+        await (await app.store()).retry(job)
 
 
 async def test_a_job_is_gone_at_once_and_its_rows_follow_in_parts(app, conn):

@@ -37,7 +37,6 @@ async def test_an_ended_runner_job_is_not_retried(migrated_dsn: str, outcome: st
         job_id = await ended(replica, engine, outcome)
         (answer,) = await run_json(migrated_dsn, "jobs", "retry", str(job_id))
         assert answer["outcome"] == "runner" and "one terminal state" in answer["reason"]
-        assert await bench.store.retry_many([job_id]) == []
         assert (await bench.row(job_id)).state == outcome
 
 

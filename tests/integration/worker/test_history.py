@@ -38,6 +38,9 @@ class Bench:
     async def tries(self, job: rota.Enqueued) -> list[Try]:
         return await self.store.tries([job.id])
 
+    async def overlap_s(self, job: rota.Enqueued) -> float:
+        return sum(one.overlap_s for one in await self.tries(job))
+
     async def records(self, job: rota.Enqueued) -> list[StoredLogEntry]:
         return await self.store.logs([job.id])
 
@@ -116,7 +119,7 @@ async def test_a_worker_records_how_each_try_ended(bench: Bench) -> None:
         assert ((await bench.tries(job))[2].error or "").startswith("ValueError: no luck (test_history.py:")
         assert dict(worker.ends) == {"snoozed": 1, "yielded": 1}
     assert await bench.tries(simple) == []
-    assert await bench.store.overlap_s() == 0
+    assert await bench.overlap_s(job) == 0
 
 
 async def test_a_coroutine_that_stalls_is_stopped(bench: Bench) -> None:
@@ -204,13 +207,13 @@ async def test_an_overlap_is_measured_if_a_holder_ignores_its_deadline(
     monkeypatch.setattr(LeaseTable, "grant", without_deadline)
     async with taken_over(bench, migrated_dsn, lease_s=1.0) as (job, workers):
         started = (await bench.row(job)).started_at
-        assert await bench.store.overlap_s() == 0, "the first holder has not reported yet"
+        assert await bench.overlap_s(job) == 0, "the first holder has not reported yet"
     assert workers[0].stops.overlap_seconds_total > 0
     assert workers[1].stops.overlap_seconds_total == 0
     lost, done = await bench.tries(job)
     assert (lost.ended, done.ended) == ("lost", "done")
     assert started is not None and lost.stopped_at is not None and lost.stopped_at > started
-    assert await bench.store.overlap_s() == pytest.approx(workers[0].stops.overlap_seconds_total, abs=0.001)
+    assert await bench.overlap_s(job) == pytest.approx(workers[0].stops.overlap_seconds_total, abs=0.001)
 
 
 async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
@@ -238,7 +241,7 @@ async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
             await until(lambda: worker.stops.reported)
             (one,) = await bench.tries(job)
             assert one.ended == "lost" and one.stopped_at is not None
-            assert worker.stops.overlap_seconds_total == await bench.store.overlap_s() == 0
+            assert worker.stops.overlap_seconds_total == await bench.overlap_s(job) == 0
     finally:
         await conn.close()
         await app.stop()

@@ -106,11 +106,6 @@ class History(StorePart):
         )
         return {Lease(JobId(row["id"]), row["epoch"]): row["overlap_s"] for row in rows}
 
-    async def overlap_s(self, *, now: datetime | None = None) -> float:
-        """Returns the total seconds for which two holders ran the same job at once. Anything but 0 is a fault."""
-        overlap_s: float = (await self._sql.fetch("overlap.sql", now))[0]["overlap_s"]
-        return overlap_s
-
     async def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
         """Stores the log records of handlers. `clock` is the current reading of the lease clock."""
         await self._sql.fetch(

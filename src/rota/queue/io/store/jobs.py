@@ -4,11 +4,11 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from rota.model.ids import JobId
-from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, as_retried, plan_of
+from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, as_retried, plan_of
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
-from rota.queue.job import Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, State
+from rota.queue.job import Answer, Dedupe, JobFilter, JobRow, Retried, State
 
 
 class Jobs(StorePart):
@@ -54,40 +54,6 @@ class Jobs(StorePart):
             JobId(row["id"]): Answer(State(row["state"]), result_from_row(row), row["last_error"], row["kind"])
             for row in await self._sql.fetch("results.sql", list(ids))
         }
-
-    async def failed_count(
-        self,
-        *,
-        kinds: Sequence[str] | None = None,
-        since_s: float | None = None,
-        runners: bool = False,
-        now: datetime | None = None,
-    ) -> dict[str, int]:
-        """Counts failed jobs by kind, optionally only those of `kinds` or those of the last `since_s` seconds.
-
-        It counts the jobs of workers or, with `runners`, those of runners, which cannot be retried.
-        """
-        rows = await self._sql.fetch("failed_count.sql", None if kinds is None else list(kinds), since_s, now, runners)
-        return {row["kind"]: row["count"] for row in rows}
-
-    async def failed(
-        self,
-        *,
-        kinds: Sequence[str] | None = None,
-        since_s: float | None = None,
-        above: JobId | None = None,
-        limit: int = 1000,
-        now: datetime | None = None,
-    ) -> list[FailedJob]:
-        """Returns one page of failed jobs, ordered by id. For the next page, pass its last id as `above`."""
-        rows = await self._sql.fetch("failed.sql", None if kinds is None else list(kinds), since_s, above, limit, now)
-        return [FailedJob(JobId(row["id"]), row["keyed"]) for row in rows]
-
-    async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
-        """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
-        rows = await self._sql.fetch("failed_without_key.sql", sorted(ids))
-        plans = await self._retry_jobs([row["id"] for row in rows], now=now)
-        return sorted(plan.id for plan in plans.values() if plan.outcome in APPLIED)
 
     async def _plan_retry(
         self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None
