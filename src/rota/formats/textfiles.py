@@ -1,6 +1,7 @@
 """Reads the text files that people edit, with the same result however an editor saved them."""
 
 import codecs
+import json
 import os
 import re
 import unicodedata
@@ -65,11 +66,11 @@ def decode(data: bytes, *, errors: str = "strict") -> str:
     Raises:
         TextFileError: The data has another encoding. It is not guessed, as that could change a password or a path.
     """
-    encoding = encoding_of(data)
+    encoding = json.detect_encoding(data)
     try:
         text = data.decode(encoding, errors)
     except UnicodeDecodeError as error:
-        line = data[: error.start].decode(encoding, "replace").count("\n") + 1
+        line = error.object[: error.start].decode(encoding, "replace").count("\n") + 1
         raise TextFileError(f"line {line} is not valid {encoding[:6].strip('-').upper()}; save it as UTF-8") from None
     # Files that were joined with `cat` have a mark at the start of each part.
     return re.sub(r"(?m)^\ufeff+", "", re.sub(r"\r+\n|\r", "\n", text))

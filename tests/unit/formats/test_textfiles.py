@@ -19,9 +19,15 @@ def test_utf_32_and_joined_files_are_decoded():
     assert decode(TEXT.encode("utf-8-sig") * 2) == TEXT * 2
 
 
-def test_another_encoding_is_refused_with_the_line():
+@pytest.mark.parametrize("mark", [b"", b"\xef\xbb\xbf"])
+def test_another_encoding_is_refused_with_the_line(mark):
     with pytest.raises(TextFileError, match="line 2 is not valid UTF-8; save it as UTF-8"):
-        decode(f"#\n{TEXT}".encode("cp1252"))
+        decode(mark + f"#\né{TEXT}".encode("cp1252"))
+
+
+def test_truncated_utf_16_is_refused_with_the_line():
+    with pytest.raises(TextFileError, match="line 2 is not valid UTF-16; save it as UTF-8"):
+        decode(TEXT.encode("utf-16")[:-1])
 
 
 def test_a_file_that_is_missing_or_too_large_is_refused(tmp_path):
