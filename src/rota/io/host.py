@@ -43,7 +43,7 @@ def usable_resources(*, own: Path = PROC / "cgroup", cgroups: Path = CGROUPS) ->
         cgroups: Where control groups are assumed to be mounted if there is no `mountinfo`.
     """
     # The affinity includes the cpuset controller.
-    cpus = [len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1]
+    cpus = [os.process_cpu_count() or 1]
     memory = [_machine_memory_bytes()]
     for folder in cgroup_folders(_VERSION_2, own, cgroups):
         cpus += _quota(_read(folder / "cpu.max"))

@@ -93,4 +93,5 @@ def _signature(secret: bytes, grant: Grant) -> str:
     text = "\n".join(
         ["rota-object-v1", grant.method, grant.key, str(grant.date_s), str(grant.expires_s), grant.content_type]
     )
-    return urlsafe_b64encode(hmac.digest(secret, text.encode(errors="surrogatepass"), "sha256")).decode().rstrip("=")
+    mac = hmac.digest(secret, text.encode(errors="surrogatepass"), "sha256")
+    return urlsafe_b64encode(mac, padded=False).decode()

@@ -31,7 +31,7 @@ def key_of(secret: object) -> bytes:
     if isinstance(secret, str):
         encoded = stripped(secret).removeprefix(PREFIX).rstrip("=")
         with contextlib.suppress(ValueError):
-            key = base64.b64decode(encoded + "=" * (-len(encoded) % 4), validate=True)
+            key = base64.b64decode(encoded, validate=True, padded=False)
             if 24 <= len(key) <= 64:
                 return key
     raise WebhookError(

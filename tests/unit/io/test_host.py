@@ -22,7 +22,7 @@ V1_UNLIMITED = 9223372036854771712
 @pytest.fixture
 def usable(tmp_path, monkeypatch):
     """Returns the resources of a process with these groups, mounts and files, on a machine with 16 CPUs."""
-    monkeypatch.setattr(os, "sched_getaffinity", lambda _pid: set(range(CPUS)), raising=False)
+    monkeypatch.setattr(os, "process_cpu_count", lambda: CPUS)
     top = tmp_path / "with space"
 
     def read(groups, mounts, files, *, root="/"):

@@ -94,13 +94,13 @@ class Attempt:
 
     def to_cookie(self) -> str:
         """Returns the cookie's value."""
-        return base64.urlsafe_b64encode(msgspec.json.encode(self)).decode().rstrip("=")
+        return base64.urlsafe_b64encode(msgspec.json.encode(self), padded=False).decode()
 
     @classmethod
     def resume(cls, cookie: str, state: str) -> "Attempt":
         """Returns the attempt in the cookie, or raises `AccountError` unless the provider has answered that one."""
         with contextlib.suppress(ValueError, msgspec.DecodeError):
-            attempt = msgspec.json.decode(base64.urlsafe_b64decode(cookie + "=="), type=cls)
+            attempt = msgspec.json.decode(base64.urlsafe_b64decode(cookie), type=cls)
             if attempt.nonce and state and hmac.compare_digest(digest(attempt.state), digest(state)):
                 return attempt
         raise AccountError("This login has expired, or was started in another browser. Log in again.")

@@ -7,6 +7,7 @@ those that nobody waits for.
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
+from itertools import batched
 from typing import Any, Final
 
 import msgspec
@@ -122,8 +123,7 @@ class Results:
 
     async def _poll_once(self) -> None:
         wanted = list(self._waiters)
-        for first in range(0, len(wanted), QUERY_JOBS_MAX):
-            part = wanted[first : first + QUERY_JOBS_MAX]
+        for part in batched(wanted, QUERY_JOBS_MAX, strict=False):
             try:
                 found = await self._fetch(part)
             except DatabaseAway:

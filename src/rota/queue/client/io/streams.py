@@ -9,6 +9,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextvars import Context
 from dataclasses import dataclass
+from itertools import batched
 from random import SystemRandom
 from typing import Any, Final
 from uuid import UUID
@@ -113,9 +114,7 @@ class StreamReaders:
             # Before the query, so that a notification that arrives during it causes another.
             reader.due_at, reader.pause_s = now + reader.pause_s, min(PAUSE_MAX_S, reader.pause_s * PAUSE_GROWTH)
             by_start.setdefault((reader.job_id, reader.offset), []).append(reader)
-        starts = list(by_start)
-        for first in range(0, len(starts), QUERY_PAGES_MAX):
-            part = starts[first : first + QUERY_PAGES_MAX]
+        for part in batched(by_start, QUERY_PAGES_MAX, strict=False):
             with contextlib.suppress(DatabaseAway):
                 for start, page in zip(part, await self._fetch(part), strict=True):
                     for reader in by_start[start]:

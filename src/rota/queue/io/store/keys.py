@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterable
 from datetime import datetime
+from itertools import batched
 from typing import Final
 
 from rota.errors import DatabaseAway
@@ -40,10 +41,8 @@ class Keys(StorePart):
         changed, waits_s = 0, iter(LOCK_WAITS_S)
         while ids := [row["id"] for row in await self._sql.fetch("other_limits.sql", *values, FOUND_MAX, began)]:
             before = changed
-            for start in range(0, len(ids), CHANGED_MAX):
-                changed += len(
-                    await self._sql.fetch("set_key_limit.sql", *values, ids[start : start + CHANGED_MAX], now)
-                )
+            for part in batched(ids, CHANGED_MAX, strict=False):
+                changed += len(await self._sql.fetch("set_key_limit.sql", *values, list(part), now))
             if changed == before:
                 if (wait_s := next(waits_s, None)) is None:
                     raise DatabaseAway(

@@ -161,7 +161,7 @@ class DefaultExecutor(ThreadPoolExecutor):
     def __init__(self) -> None:
         super().__init__()
         self._loop_thread = threading.get_ident()
-        self._handler_threads = HandlerThreads(min(32, (os.cpu_count() or 1) + 4))
+        self._handler_threads = HandlerThreads(min(32, (os.process_cpu_count() or 1) + 4))
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Calls a function in a thread."""
