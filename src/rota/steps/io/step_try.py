@@ -155,10 +155,10 @@ class StepCall(Struct):
     name: str
     function: Callable[..., Any]
     args: tuple[Any, ...]
-    max_tries: int | None
-    retry: RetryWaits | None
-    conn: Any
-    type: Any
+    max_tries: int | None = None
+    retry: RetryWaits | None = None
+    conn: Any = None
+    type: Any = None
     timeout_s: Any = None
     raises: Any = ()
     read_only: bool = False
