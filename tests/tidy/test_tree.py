@@ -104,21 +104,37 @@ def test_the_plain_claim_has_only_one_level_of_fragments() -> None:
     assert_none("Fragments of claim.sql contain further fragments", nested)
 
 
+def documented_parameters(path: Path) -> set[str]:
+    """Returns those that a statement's comments mention, and those that it inherits with "those of other.sql"."""
+    comments = "\n".join(re.findall(r"^--.*$", path.read_text(), flags=re.MULTILINE))
+    documented = set(re.findall(r"\$(\w+)", comments))
+    for other in re.findall(r"^-- Parameters: those of (\w+\.sql)", comments, flags=re.MULTILINE):
+        documented |= documented_parameters(path.with_name(other))
+    for last in re.findall(r"\$1 to \$(\d+) as in", comments):
+        documented.update(map(str, range(1, int(last))))
+    return documented
+
+
+def used_parameters(path: Path) -> set[str]:
+    return set(re.findall(r"\$(\w+)", re.sub(r"--.*", "", expand(path.read_text()))))
+
+
 def test_each_statement_documents_exactly_the_parameters_it_uses() -> None:
-    comment = re.compile(r"^--.*$", flags=re.MULTILINE)
+    offenders = [
+        f"{name_of(path)}: {sorted(difference)}"
+        for path in files(STATEMENTS)
+        if (difference := used_parameters(path) ^ documented_parameters(path))
+    ]
+    assert_none("Parameters differ from the header", offenders)
+
+
+def test_the_parameters_of_a_statement_are_all_named_or_numbered_without_gaps() -> None:
     offenders = []
     for path in files(STATEMENTS):
-        # The claims and the poll use their numbered parameters through fragments.
-        text = expand(path.read_text()) if path.parent.name == "claims" or path.name == "poll.sql" else path.read_text()
-        used, documented = (
-            {int(number) for number in re.findall(r"\$(\d+)", part)}
-            for part in (comment.sub("", text), "\n".join(comment.findall(text)))
-        )
-        for last in re.findall(r"\$1 to \$(\d+) as in", text):
-            documented.update(range(1, int(last)))
-        if not used == documented == set(range(1, len(used) + 1)):
-            offenders.append(f"{name_of(path)} uses {sorted(used)} and documents {sorted(documented)}")
-    assert_none("Parameters differ from the header, or have gaps", offenders)
+        used = used_parameters(path)
+        if any(map(str.isdigit, used)) and used != {str(number + 1) for number in range(len(used))}:
+            offenders.append(f"{name_of(path)}: {sorted(used)}")
+    assert_none("Mixed parameters, or gaps", offenders)
 
 
 def test_the_statements_of_a_package_have_distinct_names() -> None:

@@ -31,13 +31,13 @@ class Contended(Store):
         super().__init__(database)
         self._real_fetch, self._sql.fetch = self._sql.fetch, self._fetch
 
-    async def _fetch(self, name, *args, conn=None):
+    async def _fetch(self, name, /, *args, **named):
         if name not in ("release.sql", "sweep.sql"):
-            return await self._real_fetch(name, *args, conn=conn)
+            return await self._real_fetch(name, *args, **named)
         await self.claim([ClaimRequest("work", 1, 1e6, 3)], holder=HOLDER, now=LATER)
         async with self.producer.transaction():
             await self.enqueue(NewJob("work", dedupe=self.key), conn=self.producer)
-            attempt = asyncio.create_task(self._real_fetch(name, *args, conn=conn))
+            attempt = asyncio.create_task(self._real_fetch(name, *args, **named))
 
             async def waits_or_ended() -> bool:
                 return attempt.done() or (await self.database.fetch(BLOCKED))[0][0] > 0

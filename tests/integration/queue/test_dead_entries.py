@@ -16,6 +16,7 @@ from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Po
 from rota.worker.claiming.io import claimer as claims_module
 from rota.worker.claiming.io.claimer import Claimer
 from tests.claims import AS_WORKER
+from tests.statements import arguments
 
 pytestmark = pytest.mark.ci
 
@@ -43,16 +44,17 @@ class Measured(Store):
         self.none_expired_s = options.get("none_expired_s")
         return await super().poll(kinds, marks=marks, **options)  # type: ignore[arg-type]
 
-    async def _fetch(self, name: str, *args: object, conn: Connection | None = None) -> list[object]:
+    async def _fetch(self, name: str, /, *args: object, conn: Connection | None = None, **named) -> list[object]:
         async with self.database.acquire() as own:
             if name in ("claim.sql", "poll.sql"):
                 transaction = own.transaction()
                 await transaction.start()
-                explained = await own.fetchval("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql.text(name), *args)
+                explain = "EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql.text(name)
+                explained = await own.fetchval(explain, *arguments(name, **named))
                 await transaction.rollback()
                 (plan,) = json.loads(explained)
                 self.pages = plan["Plan"]["Shared Hit Blocks"] + plan["Plan"]["Shared Read Blocks"]
-            return await self._real_fetch(name, *args, conn=own)
+            return await self._real_fetch(name, *args, conn=own, **named)
 
 
 @pytest.fixture

@@ -21,6 +21,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.steps import NEVER, Join, Spawn, StepState, Succeeded
 from tests.conformance.queues import empty
+from tests.statements import run_on
 
 HOLDER = Holder("here:1:aa")
 # Of dependency_changes, only live rows count. Any open transaction on the shared server preserves its dead ones.
@@ -85,8 +86,8 @@ class Jobs:
             if committing:
                 await conn.execute("SET CONSTRAINTS ALL IMMEDIATE")
             other = Jobs(self.database)
-            other.conn, sql = conn, other.store._sql
-            sql.fetch = lambda name, *args, **_: conn.fetch(sql.text(name), *args)
+            other.conn = conn
+            run_on(other.store._sql, conn)
             yield other
             await conn.execute("COMMIT")
         finally:

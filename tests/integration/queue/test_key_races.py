@@ -13,6 +13,7 @@ from rota.io.postgres.database import statement
 from rota.model.ids import Holder
 from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.job import Dedupe, NewJob, debounce_key, merge_key, replace_key, throttle_key
+from tests.statements import arguments
 
 pytestmark = pytest.mark.ci
 
@@ -97,10 +98,8 @@ async def test_duplicate_that_is_being_claimed_keeps_its_payload(conns: list[asy
     await caller.execute("UPDATE rota.open_jobs SET run_after = now()")
     transaction = claimer.transaction()
     await transaction.start()
-    no_marks = [None] * 5
-    (taken,) = await claimer.fetch(
-        CLAIM, ["work"], [1], [300.0], [3], [None], *no_marks, Holder("here:1:aa"), None, None, None
-    )
+    request = {"kinds": ["work"], "free": [1], "lease_s": [300.0], "max_tries": [3]}
+    (taken,) = await claimer.fetch(CLAIM, *arguments("claim.sql", **request, holder=Holder("here:1:aa")))
     adding = asyncio.create_task(add(caller, MODES[word], 2))
     await waiting(watcher, 1)
     await transaction.commit()

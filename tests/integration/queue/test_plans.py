@@ -15,6 +15,7 @@ import pytest
 from rota.io.postgres.database import Connection, Database, Target, statement
 from rota.io.postgres.migrate import up
 from tests.postgres_servers import Server
+from tests.statements import arguments
 
 BATCHES = (1, 50, 1000)
 FUTURE = 200_000
@@ -24,11 +25,12 @@ LEASE_ALL = (
     "lease_until = now() + interval '1 hour' WHERE (SELECT set_config('rota.program', '9999', true)) <> ''"
 )
 
+NO_CURSORS = dict.fromkeys(["cursors", "cursor_priorities", "cursor_run_afters", "cursor_ids", "cursor_ages"], "'{{}}'")
+WORKER = NO_CURSORS | {"kinds": "ARRAY['k', 'l']", "holder": "'h'", "queues": "ARRAY['q']", "guests": "ARRAY['l']"}
+CLAIM = WORKER | {"free": "ARRAY[{n}, 1]", "lease_s": "ARRAY[300.0, 300.0]", "max_tries": "ARRAY[3, 3]"}
 ARGUMENTS = {
-    "claim": "ARRAY['k', 'l'], ARRAY[{n}, 1], ARRAY[300.0, 300.0], ARRAY[3, 3], ARRAY[NULL, 1], {marks}, 'h', NULL, "
-    "ARRAY['q'], ARRAY['l']",
-    "claim_shared": "ARRAY['k', 'l'], ARRAY[{n}, 1], ARRAY[300.0, 300.0], ARRAY[3, 3], NULL, {marks}, 'h', NULL, "
-    "ARRAY['q'], ARRAY['l'], '{{}}', " + "NULL, " * 10 + "{n}, false, NULL, NULL, NULL",
+    "claim": CLAIM | {"lowest": "ARRAY[NULL, 1]"},
+    "claim_shared": CLAIM | {"limited_kinds": "'{{}}'", "places": "{n}", "in_order": "false"},
     "admit": "NULL",
     "expire": "NULL",
     "renew": "{ids}, {ones}, {floats}, {nulls}::jsonb[], NULL, 'nobody', NULL",
@@ -46,8 +48,9 @@ ARGUMENTS = {
     "cancel": "{ids}, 'reason', NULL, false",
     "disown": "'h', {ids}, now(), NULL, NULL",
     "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], 6.0, false",
-    "poll": "ARRAY['k', 'l'], 'h', 30.0, ARRAY['k'], ARRAY[-1], ARRAY[10], {marks}, NULL, NULL, ARRAY['k'], "
-    "ARRAY['q'], ARRAY['l'], 60.0",
+    "poll": WORKER
+    | {"full_kinds": "ARRAY['k']", "full_lowest": "ARRAY[-1]", "full_running": "ARRAY[10]"}
+    | {"grace_s": "30.0", "takes": "ARRAY['k']", "within_s": "60.0"},
     "set_back": "5.0, NULL",
     "unstart": "{ids}, {ones}, 60.0, 'nobody'",
     "move": "{ids}, 1, NULL, NULL, NULL, NULL",
@@ -65,7 +68,6 @@ ARGUMENTS = {
     "run_pass": "'p', NULL",
 }
 TABLES = ("open_jobs", "tries", "job_logs")
-NO_MARKS = "'{}', '{}', '{}', '{}', '{}'"
 KEYS = {"open_jobs_pkey", "open_jobs_queued_key", "open_jobs_open_key"}
 INDEXES = {
     "claim": {"open_jobs_next", "open_jobs_pkey", "open_jobs_queue"},
@@ -153,20 +155,22 @@ async def prepare(conn: Connection, mode: str) -> None:
         await conn.execute(f"PREPARE {name}_{mode} AS " + statement("rota.queue.io.sql", f"{name}.sql", "rota"))
 
 
-def call(name: str, mode: str, count: int, *, marks: str = NO_MARKS) -> str:
+def call(name: str, mode: str, count: int) -> str:
     def all_of(value: str) -> str:
         return f"array_fill({value}, ARRAY[{count}])"
 
     ids = ", ".join(ID % number for number in range(1, count + 1))
-    arguments = ARGUMENTS[name].format(
+    template = ARGUMENTS[name]
+    if isinstance(template, dict):
+        template = ", ".join(value or "NULL" for value in arguments(f"{name}.sql", **template))
+    values = template.format(
         n=count,
         ids=f"ARRAY[{ids}]::uuid[]",
         ones=all_of("1::bigint"),
         floats=all_of("1.0::float8"),
         nulls=all_of("NULL::text"),
-        marks=marks,
     )
-    return f"EXECUTE {name}_{mode} ({arguments})"
+    return f"EXECUTE {name}_{mode} ({values})"
 
 
 @asynccontextmanager

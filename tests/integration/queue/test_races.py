@@ -5,6 +5,7 @@ modified copy of each statement, which waits for an advisory lock held by the te
 """
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -22,6 +23,7 @@ from rota.queue.job import ClaimRequest, Finish, JobRow, NewJob, Outcome, Releas
 from rota.queue.limits import Limits
 from tests.conformance.queues import empty
 from tests.postgres_servers import Server
+from tests.statements import number_of
 
 LOCK = 42
 LEASE_S = 300.0
@@ -33,7 +35,7 @@ GATE = f"(SELECT true FROM pg_advisory_xact_lock_shared({LOCK}))"
 FIRST = {
     "cancel.sql": ("WHERE o.id = given.id FOR UPDATE", f"WHERE o.id = given.id AND {GATE} FOR UPDATE"),
     **dict.fromkeys(
-        ("claim.sql", "claim_turns.sql"), ("unnest($1::text[],", f"unnest((SELECT $1::text[] WHERE {GATE}),")
+        ("claim.sql", "claim_turns.sql"), ("unnest($kinds::text[],", f"unnest((SELECT $kinds::text[] WHERE {GATE}),")
     ),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
     "finish.sql": ("undo_jobs)\n)", f"undo_jobs)\n    WHERE {GATE}\n)"),
@@ -56,7 +58,10 @@ class Held(Store):
         text = self._real_text(name)
         if name == "apply_dependency_changes.sql":  # It precedes sweep.sql, and these jobs have no dependencies.
             return text
-        held = text.replace(*FIRST.get(name, CLOCK), 1)
+        old, new = (
+            re.sub(r"\$([a-z]\w*)", lambda use: number_of(name, use[1]), part) for part in FIRST.get(name, CLOCK)
+        )
+        held = text.replace(old, new, 1)
         assert held != text or name in ("retry_facts.sql", "cancelled_again.sql"), f"{name} cannot be held"
         return held
 

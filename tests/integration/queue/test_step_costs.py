@@ -6,6 +6,7 @@ from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, Release
 from rota.queue.steps import Failed, Sleep, Succeeded, Wait
+from tests.statements import run_on
 
 ROWS_READ = """
     SELECT sum(pg_stat_get_xact_tuples_returned(oid))::bigint FROM pg_class WHERE relnamespace = 'rota'::regnamespace"""
@@ -23,7 +24,7 @@ async def test_the_rows_read_do_not_grow_with_the_steps_of_a_job(any_migrated_ds
         writes += [Sleep(job.lease, "x", 3, 0), Wait(job.lease, "y", 4, 0), Wait(job.lease, "z", 5)]
         # The counters are reliable only within a transaction.
         async with database.transaction() as conn:
-            store._sql.fetch = lambda name, *args, **_: conn.fetch(store._sql.text(name), *args)
+            run_on(store._sql, conn)
             before = await conn.fetchval(ROWS_READ)
             await conn.execute("SET CONSTRAINTS ALL IMMEDIATE")
             await store.steps.write(writes * 2)

@@ -21,6 +21,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.steps import NEVER, Failed, Rejected, Sleep, Succeeded, Wait
 from tests.conformance.queues import empty
+from tests.statements import run_on
 
 HOLDER = Holder("here:1:aa")
 LEASE_S = 3600.0
@@ -79,7 +80,7 @@ class Scene:
     async def uncommitted(self):
         """Runs the store's statements in one transaction, which commits at the end of the block."""
         conn, sql = await self.connect("READ COMMITTED"), self.store._sql
-        sql.fetch = lambda name, *args, **_: conn.fetch(sql.text(name), *args)
+        run_on(sql, conn)
         yield
         del sql.fetch
         await conn.execute("COMMIT")

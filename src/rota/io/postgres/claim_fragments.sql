@@ -1,32 +1,41 @@
--- The parts of the claim statements, in the syntax of fragments.sql. They use the parameters $1 to $14 of claim.sql,
--- and $15 to $22 of claim_turns.sql. The request k for one kind has the columns of all_requests.
+-- The parts of the claim statements, in the syntax of fragments.sql. They use the parameters that claim.sql,
+-- claim_turns.sql and claim_shared.sql describe. The request k for one kind has the columns of all_requests.
 
 :claim_time =
-    coalesce($12::timestamptz, now())
+    coalesce($now::timestamptz, now())
 
--- The value for the kind at this position in $1. An array of one value applies to all kinds.
+-- The time up to which poll.sql looks for the next job.
+:poll_horizon =
+    coalesce(:claim_time + make_interval(secs => $within_s::double precision), 'infinity')
+
+-- The value for the kind at this position in $kinds. An array of one value applies to all kinds.
 :of_kind(values, number) =
     coalesce(({values})[{number}], ({values})[1])
 
 -- The requests of a claim whose kinds do not compete.
 :all_requests =
-    SELECT a.kind, a.span, a.number, :of_kind($2::integer[], a.number) AS free,
-           coalesce(($5::integer[])[a.number], -2147483648) AS lowest, :state_program
-    FROM unnest($1::text[], :served_spans($1, $13, $14, :claim_time, :claim_time)) WITH ORDINALITY AS a(kind, span, number)
+    SELECT a.kind, a.span, a.number, :of_kind($free::integer[], a.number) AS free,
+           coalesce(($lowest::integer[])[a.number], -2147483648) AS lowest, :state_program
+    FROM unnest($kinds::text[], :served_spans($kinds, $queues, $guests, :claim_time, :claim_time))
+        WITH ORDINALITY AS a(kind, span, number)
     WHERE a.span IS NOT NULL
+
+-- Whether o is a job of the kind k at this level, after the level's cursor, that the worker may claim.
+:claimable_at_level(now) =
+    :queued_at_level($cursor_run_afters, $cursor_ids, $cursor_ages, $queues, $guests, {now})
 
 -- The priority of the first job that a claim of the kind k would take, or null. k.span comes from served_spans. Usually
 -- the first index entry is that job, or there is none, and one probe is enough. For a kind with cursors, that probe
 -- would be slow.
-:first_priority(range, priorities, run_afters, ids, ages, queues, guests, now) =
+:first_priority(range, now) =
     CASE WHEN k.span IS NOT NULL THEN (coalesce(
         CASE WHEN {range} IS NULL THEN nullif(ARRAY(
-            SELECT CASE WHEN o.run_after <= {now} AND :may_claim({queues}, {guests}, {now}) THEN o.priority END
+            SELECT CASE WHEN o.run_after <= {now} AND :may_claim($queues, $guests, {now}) THEN o.priority END
             FROM :"schema".open_jobs AS o WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
             ORDER BY o.priority DESC, o.run_after LIMIT 1), '{NULL}') END,
-        ARRAY(SELECT level.priority FROM :priority_levels({range}, {priorities}, -2147483648) CROSS JOIN LATERAL (
+        ARRAY(SELECT level.priority FROM :priority_levels({range}, $cursor_priorities, -2147483648) CROSS JOIN LATERAL (
             SELECT FROM :"schema".open_jobs AS o
-            WHERE :queued_at_level({run_afters}, {ids}, {ages}, {queues}, {guests}, {now})
+            WHERE :claimable_at_level({now})
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS due LIMIT 1)))[1] END
 
@@ -66,22 +75,22 @@
 
 -- The turns of the queues of the kind k, or null. They apply at the priority of its only cursor.
 :queue_turns =
-    ($6::jsonb -> k.kind -> 2)
+    ($cursors::jsonb -> k.kind -> 2)
 
 -- The first jobs of those turns at this level. `function` is one of those in schema/queue_turns.sql.
 :turns_at_level(function, count) =
-    :"schema".{function}(k.kind, level.priority, :queue_turns, {count}, :claim_time, $13, $14) AS o
+    :"schema".{function}(k.kind, level.priority, :queue_turns, {count}, :claim_time, $queues, $guests) AS o
     WHERE level.mark IS NOT NULL AND :queue_turns IS NOT NULL
 
 -- Whether the request k may take the job o at this level, after the jobs of the queues that have a turn.
 :due_at_level =
-    :queued_at_level($8, $9, $10, $13, $14, :claim_time)
-    AND CASE WHEN level.mark IS NULL THEN true ELSE ($6::jsonb -> k.kind -> 3 ? coalesce(o.queue, '')) IS NOT TRUE END
+    :claimable_at_level(:claim_time)
+    AND CASE WHEN level.mark IS NULL THEN true ELSE ($cursors::jsonb -> k.kind -> 3 ? coalesce(o.queue, '')) IS NOT TRUE END
 
 -- Locks the next `count` due jobs o of the request k, and returns these columns in the order of the claim.
 :lock_next(count, columns) =
     SELECT due.*
-    FROM :priority_levels($6::jsonb -> k.kind, $7, k.lowest) CROSS JOIN LATERAL (
+    FROM :priority_levels($cursors::jsonb -> k.kind, $cursor_priorities, k.lowest) CROSS JOIN LATERAL (
         SELECT {columns} FROM :turns_at_level(lock_in_turn, {count})
         UNION ALL
         SELECT * FROM (SELECT {columns} FROM :"schema".open_jobs AS o
@@ -99,7 +108,7 @@
 -- Whether the job o of the request k must not be prefetched. A job that was claimed before is among these, so that it
 -- gets at most one uncounted try.
 :needs_slot =
-    (o.lease_epoch > 0 OR o.tries > 0 OR coalesce(o.max_tries, :of_kind($4::integer[], k.number)) < 2
+    (o.lease_epoch > 0 OR o.tries > 0 OR coalesce(o.max_tries, :of_kind($max_tries::integer[], k.number)) < 2
      OR o.expires_at IS NOT NULL OR o.key_rate_s IS NOT NULL OR o.dedupe_scope IS NOT DISTINCT FROM 'queued')
 
 -- For a table named found: the ids of the jobs to lease for each request k, and the prefetched ones among them.
@@ -136,37 +145,41 @@
 
 -- Like of_kind, for the kind of the job j.
 :of_job(values) =
-    coalesce(({values})[array_position($1, j.kind)], ({values})[1])
+    coalesce(({values})[array_position($kinds, j.kind)], ({values})[1])
 
 -- Leases the jobs in the table found.
 :lease_found =
     UPDATE :"schema".open_jobs AS j
-    SET :lease_terms($11, :claim_time, :of_job($3::double precision[])), tries = j.tries + 1, counted = false,
-        max_tries = coalesce(j.max_tries, :of_job($4::integer[])),
+    SET :lease_terms($holder, :claim_time, :of_job($lease_s::double precision[])), tries = j.tries + 1, counted = false,
+        max_tries = coalesce(j.max_tries, :of_job($max_tries::integer[])),
         heartbeat_at = CASE WHEN j.id = ANY (ARRAY(SELECT unnest(found.prefetched) FROM found))
                             THEN :claim_time - interval '1 microsecond' ELSE :claim_time END
     WHERE j.id = ANY (ARRAY(SELECT unnest(found.ids) FROM found WHERE found.fits))
     RETURNING :claimed_columns
 
--- Claims for those requests in the table asked that have fleet-wide limits. The order of $15 is that of their locks.
+-- Claims for those requests in the table asked that have fleet-wide limits, and locks in the order of $limited_kinds.
 :claim_limited =
     SELECT :claimed_columns
-    FROM (SELECT asked.*, array_position($15::text[], asked.kind) AS n, ($6::jsonb -> asked.kind -> 0)::integer AS first,
-                 ($6::jsonb -> asked.kind -> 1)::integer AS last
-          FROM asked WHERE asked.kind = ANY ($15::text[]) ORDER BY n OFFSET 0) AS k
+    FROM (SELECT asked.*, array_position($limited_kinds::text[], asked.kind) AS n,
+                 ($cursors::jsonb -> asked.kind -> 0)::integer AS first,
+                 ($cursors::jsonb -> asked.kind -> 1)::integer AS last
+          FROM asked WHERE asked.kind = ANY ($limited_kinds::text[]) ORDER BY n OFFSET 0) AS k
     CROSS JOIN LATERAL :"schema".claim_turns_within_limits(
-        k.kind, k.free, :of_kind($3::double precision[], k.number), :of_kind($4::integer[], k.number), k.lowest,
-        ($16::integer[])[k.n], ($17::integer[])[k.n], ($18::boolean[])[k.n], ($19::text[])[k.n], ($20::integer[])[k.n],
-        ($21::double precision[])[k.n], $11, $12::timestamptz,
-        ($22::text[])[k.first:k.last], ($7::integer[])[k.first:k.last],
-        ARRAY(SELECT :"schema".cursor_time(($8::timestamptz[])[mark], ($10::double precision[])[mark], :claim_time)
+        k.kind, k.free, :of_kind($lease_s::double precision[], k.number), :of_kind($max_tries::integer[], k.number),
+        k.lowest, ($fleet_limits::integer[])[k.n], ($tenant_limits::integer[])[k.n], ($round_robin::boolean[])[k.n],
+        ($last_tenants::text[])[k.n], ($rate_counts::integer[])[k.n], ($rate_windows_s::double precision[])[k.n],
+        $holder, $now::timestamptz,
+        ($cursor_tenants::text[])[k.first:k.last], ($cursor_priorities::integer[])[k.first:k.last],
+        ARRAY(SELECT :"schema".cursor_time(($cursor_run_afters::timestamptz[])[mark],
+                                           ($cursor_ages::double precision[])[mark], :claim_time)
               FROM generate_series(k.first, k.last) AS mark),
-        ($9::uuid[])[k.first:k.last], $13::text[], coalesce($14::text[], '{}'), :queue_turns) AS j
+        ($cursor_ids::uuid[])[k.first:k.last], $queues::text[], coalesce($guests::text[], '{}'), :queue_turns) AS j
 
 -- In refill(): the position of the options for the job j.
 :kind_group =
     width_bucket(array_position(kinds, j.kind), groups)
 
 -- The last two fields of a SharedClaim. The table arrived has the row of arrivals().
-:arrived_and_ended(ids, results, holder) =
-    (SELECT coalesce(kinds, '{}') FROM arrived), coalesce(:"schema".succeed_with_claim({ids}, {results}, {holder}), '{}')
+:arrived_and_ended =
+    (SELECT coalesce(kinds, '{}') FROM arrived),
+    coalesce(:"schema".succeed_with_claim($success_ids, $success_results, $holder), '{}')

@@ -84,8 +84,29 @@ def check_schema_name(schema: str) -> str:
 
 @functools.cache
 def statement(package: str, name: str, schema: str) -> str:
-    """Returns a .sql file of a package with its fragments expanded and the schema filled in."""
-    return fill_in(fragments.expand(_texts(package)[name]), schema=schema)
+    """Returns a .sql file of a package with its fragments expanded, its parameters numbered and its schema set."""
+    text, _ = _resolved(package, name)
+    return fill_in(text, schema=schema)
+
+
+@functools.cache
+def parameter_order(package: str, name: str, *given: str) -> tuple[str, ...]:
+    """Returns the named parameters of a .sql file in the order of their numbers.
+
+    Raises:
+        TypeError: They are not exactly the `given` ones. The cache makes this check free after a caller's first call.
+    """
+    _, names = _resolved(package, name)
+    if missing := set(names).difference(given):
+        raise TypeError(f"{name} needs a value for {', '.join(sorted(missing))}")
+    if unknown := set(given).difference(names):
+        raise TypeError(f"{name} has no parameter named {', '.join(sorted(unknown))}")
+    return names
+
+
+@functools.cache
+def _resolved(package: str, name: str) -> tuple[str, tuple[str, ...]]:
+    return fragments.number_parameters(fragments.expand(_texts(package)[name]))
 
 
 @functools.cache

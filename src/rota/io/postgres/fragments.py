@@ -1,4 +1,7 @@
-"""Expands the named pieces of SQL that statements share. `fragments.sql` defines them and describes the syntax."""
+"""Resolves the names in SQL text: the fragments that statements share, and parameters.
+
+`fragments.sql` defines the fragments and describes their syntax. A parameter is written as `$name`.
+"""
 
 import importlib.resources
 import re
@@ -20,6 +23,8 @@ _COLUMN_LISTS: Final = {
 _ARGUMENTS: Final = r"(?:[^()]|\((?:[^()]|\(\))*\))*"
 """Text with one level of calls, as in `coalesce($1, now())`."""
 _USE: Final = re.compile(rf"(?<![:\w]):({'|'.join([*_COLUMN_LISTS, *_FRAGMENTS])})\b(?:\(({_ARGUMENTS})\))?")
+_TOKEN: Final = re.compile(r"(--.*|'[^']*'|\$[a-z]\w*)")
+"""A named parameter, or a comment or a string, which may contain something like one."""
 
 
 def expand(statement: str) -> str:
@@ -36,3 +41,12 @@ def expand(statement: str) -> str:
         return _USE.sub(text_of, body)
 
     return _USE.sub(text_of, statement)
+
+
+def number_parameters(statement: str) -> tuple[str, tuple[str, ...]]:
+    """Returns a statement with PostgreSQL's `$1`, `$2` and so on for its named parameters, and their names in order."""
+    pieces = _TOKEN.split(statement)
+    parameters = dict.fromkeys([token for token in pieces[1::2] if token.startswith("$")])
+    numbers = {parameter: f"${number}" for number, parameter in enumerate(parameters, 1)}
+    text = "".join([numbers.get(piece, piece) for piece in pieces])
+    return text, tuple([parameter.removeprefix("$") for parameter in parameters])

@@ -3,7 +3,7 @@
 from collections.abc import Coroutine
 from typing import Any
 
-from rota.io.postgres.database import Connection, Database, statement
+from rota.io.postgres.database import Connection, Database, parameter_order, statement
 
 
 class Statements:
@@ -23,7 +23,16 @@ class Statements:
         """Returns the text of the file `name`, with the schema filled in."""
         return statement(self._package, name, self._schema)
 
-    def fetch(self, name: str, *args: Any, conn: Connection | None = None) -> Coroutine[Any, Any, list[Any]]:
-        """Runs the file `name` on `conn`, or on a pooled connection, and returns its rows. Await the result."""
+    def fetch(
+        self, name: str, /, *args: Any, conn: Connection | None = None, **named: Any
+    ) -> Coroutine[Any, Any, list[Any]]:
+        """Runs the file `name` on `conn`, or on a pooled connection, and returns its rows. Await the result.
+
+        The file has either numbered parameters, for `args`, or named ones.
+
+        Raises:
+            TypeError: A named parameter is missing or unknown.
+        """
         # Not an `async def`: that would add a coroutine to every statement.
-        return self.database.fetch(self.text(name), *args, conn=conn)
+        values = [named[parameter] for parameter in parameter_order(self._package, name, *named)]
+        return self.database.fetch(self.text(name), *args, *values, conn=conn)

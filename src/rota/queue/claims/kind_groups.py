@@ -11,7 +11,7 @@ class KindGroups:
     """Kinds without fleet-wide limits, grouped by the options that a claim needs.
 
     Attributes:
-        parameters: $3 to $7 of refill.sql.
+        parameters: The parameters of refill_only.sql that describe the kinds.
     """
 
     def __init__(self, kinds: Iterable[KindSettings]) -> None:
@@ -21,6 +21,10 @@ class KindGroups:
         for name, kind in self.by_name.items():
             escaped = name.replace("\\", "\\\\").replace('"', '\\"')
             groups[kind.lease_s, kind.max_tries, kind.at_most_once].append(f'"{escaped}"')
-        literal = "{" + ",".join(name for names in groups.values() for name in names) + "}"
-        positions = list(accumulate(map(len, groups.values()), initial=1))
-        self.parameters = (literal, positions, *([options[n] for options in groups] for n in range(3)))
+        self.parameters = {
+            "kinds": "{" + ",".join([name for names in groups.values() for name in names]) + "}",
+            "group_starts": list(accumulate(map(len, groups.values()), initial=1)),
+            "lease_s": [lease_s for lease_s, _, _ in groups],
+            "max_tries": [max_tries for _, max_tries, _ in groups],
+            "at_most_once": [at_most_once for _, _, at_most_once in groups],
+        }

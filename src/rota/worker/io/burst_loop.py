@@ -103,7 +103,7 @@ class BurstLoop:
             return True
         if kind is None or (rate := kind.limits.rate) is None or rate.per_s <= RATE_WINDOW_S_MAX:
             return False
-        (window,) = await self._sql.fetch("why_rate.sql", name, rate.per_s, None)
+        (window,) = await self._sql.fetch("why_rate.sql", kind=name, window_s=rate.per_s, now=None)
         return bool(window["started"] >= rate.count)
 
 

@@ -36,6 +36,9 @@ from rota.queue.prospects import Prospects
 
 RESULT_LENGTH_MAX: Final = 10_000
 """A longer result would delay the claim that writes it."""
+_NO_CURSORS: Final = frozendict.fromkeys(
+    ["cursors", "cursor_priorities", "cursor_run_afters", "cursor_ids", "cursor_ages"]
+)
 _CURSOR_ORDER: Final = attrgetter("kind", "tenant", "priority")
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 _SUMMARY: Final = msgspec.json.Decoder(tuple[dict[str, int], dict[str, int], dict[str, int], list[JobId]])
@@ -65,8 +68,8 @@ class Claims(StorePart):
         prefetch = [request.prefetch for request in asks]
         has_queue_turns = any(map(attrgetter("turns"), marks))
         if any(prefetch) or has_queue_turns:
-            return claimed_jobs(await self._sql.fetch("prefetch.sql", *parameters, prefetch))
-        return claimed_jobs(await self._sql.fetch("claim.sql", *parameters))
+            return claimed_jobs(await self._sql.fetch("prefetch.sql", **parameters, prefetch=prefetch))
+        return claimed_jobs(await self._sql.fetch("claim.sql", **parameters))
 
     async def claim_turns(
         self,
@@ -78,7 +81,7 @@ class Claims(StorePart):
     ) -> list[ClaimedJob]:
         """Like `claim`, for kinds with a fleet limit, a tenant limit, a rate limit or round-robin among tenants."""
         parameters = self._claim_parameters(asks, marks, holder, now)
-        return claimed_jobs(await self._sql.fetch("claim_turns.sql", *parameters, *_limit_columns(asks, marks)))
+        return claimed_jobs(await self._sql.fetch("claim_turns.sql", **parameters, **_limit_columns(asks, marks)))
 
     async def claim_shared(
         self,
@@ -103,15 +106,18 @@ class Claims(StorePart):
             arrivals_s: No job overtakes a more urgent one, of any kind, that was added within so many seconds.
             successes: Completions to write in the same commit, if possible. Each must pass `fits_claim`.
         """
-        parameters = (*self._shared_parameters(requests, marks, holder, now), places, in_order, arrivals_s)
-        jobs, summary = _split(await self._sql.fetch("claim_shared.sql", *parameters, *success_columns(successes)))
+        ids, results = success_columns(successes)
+        rows = await self._sql.fetch(
+            "claim_shared.sql",
+            **self._shared_parameters(requests, marks, holder, now),
+            places=places,
+            in_order=in_order,
+            arrivals_s=arrivals_s,
+            success_ids=ids,
+            success_results=results,
+        )
+        jobs, summary = _split(rows)
         return SharedClaim(jobs, *_SUMMARY.decode(summary))
-
-    async def claim_in_order(
-        self, requests: Sequence[ClaimRequest], *, places: int, holder: Holder, marks: Sequence[ClaimCursor] = ()
-    ) -> SharedClaim:
-        """Runs `claim_shared` with `in_order`."""
-        return await self.claim_shared(requests, places=places, holder=holder, marks=marks, in_order=True)
 
     async def _refill(
         self,
@@ -134,19 +140,30 @@ class Claims(StorePart):
             number: Identifies this call to `disown`, in case it raises.
             queues: The worker's queues. At equal priority, an earlier one comes first.
         """
-        lowest = [PRIORITY_MIN if one.lowest is None else one.lowest for one in requests]
-        wanted = (*kinds.parameters, [one.kind for one in requests], [one.free for one in requests], lowest, places)
-        served = self._served if requests else (queues, None)
-        parameters = (*served, *wanted, holder, number)
+        parameters: dict[str, Any] = {
+            **(self._served if requests else {"queues": queues, "guests": None}),
+            **kinds.parameters,
+            "request_kinds": [one.kind for one in requests],
+            "request_free": [one.free for one in requests],
+            "request_lowest": [PRIORITY_MIN if one.lowest is None else one.lowest for one in requests],
+            "places": places,
+            "holder": holder,
+            "number": number,
+        }
         if arrivals_s is None and not successes:
-            return SharedClaim(claimed_jobs(await self._sql.fetch("refill_only.sql", *parameters)), {}, {}, {}, [])
-        rows = await self._sql.fetch("refill.sql", *parameters, arrivals_s, *success_columns(successes))
+            return SharedClaim(claimed_jobs(await self._sql.fetch("refill_only.sql", **parameters)), {}, {}, {}, [])
+        ids, results = success_columns(successes)
+        rows = await self._sql.fetch(
+            "refill.sql", **parameters, arrivals_s=arrivals_s, success_ids=ids, success_results=results
+        )
         jobs, summary = _split(rows)
         return SharedClaim(jobs, {}, {}, *_REFILL_SUMMARY.decode(summary))
 
     async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> Prospects:
         """Returns due jobs for which a runner may be free. See look_ahead.sql."""
-        rows = await self._sql.fetch("look_ahead.sql", kind, most, skip, *self._served, None)
+        rows = await self._sql.fetch(
+            "look_ahead.sql", kind=kind, most=most, tenants_with_line=skip, now=None, **self._served
+        )
         return Prospects(
             job_ids=[row["id"] for row in rows],
             can_start={row["id"] for row in rows if row["can_start"]},
@@ -157,9 +174,22 @@ class Claims(StorePart):
     async def _claim_chosen(self, request: ClaimRequest, ids: Sequence[JobId], *, holder: Holder) -> list[ClaimedJob]:
         """Like `claim_turns`, for those of these jobs that may start."""
         limits = request.limits
-        rate = (None, None) if limits.rate is None else (limits.rate.count, limits.rate.per_s)
-        terms = (request.kind, request.free, request.lease_s, request.max_tries, limits.fleet, limits.tenant, *rate)
-        return claimed_jobs(await self._sql.fetch("claim_chosen.sql", *terms, holder, ids, *self._served, None))
+        rows = await self._sql.fetch(
+            "claim_chosen.sql",
+            kind=request.kind,
+            free=request.free,
+            lease_s=request.lease_s,
+            max_tries=request.max_tries,
+            fleet_limit=limits.fleet,
+            tenant_limit=limits.tenant,
+            rate_count=limits.rate and limits.rate.count,
+            rate_window_s=limits.rate and limits.rate.per_s,
+            holder=holder,
+            ids=ids,
+            now=None,
+            **self._served,
+        )
+        return claimed_jobs(rows)
 
     async def _queue_heads(
         self,
@@ -171,43 +201,53 @@ class Claims(StorePart):
         marks: Sequence[ClaimCursor] = (),
     ) -> list[QueueHead]:
         """Runs queue_heads.sql, which describes the arguments."""
-        queues, guests = self._served
-        kinds = (list(default_queues), list(default_queues.values()), of_all)
-        served = (queues and sorted(queues), guests)
-        rows = await self._sql.fetch("queue_heads.sql", *kinds, *cursor_columns(marks), *served, after, most)
+        rows = await self._sql.fetch(
+            "queue_heads.sql",
+            kinds=list(default_queues),
+            default_queues=list(default_queues.values()),
+            of_all=of_all,
+            after=after,
+            most=most,
+            queues=self.served.queues and sorted(self.served.queues),
+            guests=self.served.guests,
+            **cursor_columns(marks),
+        )
         return [QueueHead(*row) for row in rows]
 
     def _claim_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
-    ) -> tuple[object, ...]:
-        return (
-            [request.kind for request in requests],
-            _one_if_equal([request.free for request in requests]),
-            _one_if_equal([request.lease_s for request in requests]),
-            _one_if_equal([request.max_tries for request in requests]),
-            null_if_all([request.lowest for request in requests], None),
-            *cursor_columns(marks),
-            holder,
-            now,
-            *self._served,
-        )
+    ) -> dict[str, Any]:
+        return {
+            "kinds": [request.kind for request in requests],
+            "free": _one_if_equal([request.free for request in requests]),
+            "lease_s": _one_if_equal([request.lease_s for request in requests]),
+            "max_tries": _one_if_equal([request.max_tries for request in requests]),
+            "lowest": null_if_all([request.lowest for request in requests], None),
+            "holder": holder,
+            "now": now,
+            **cursor_columns(marks),
+            **self._served,
+        }
 
     def _shared_parameters(
         self, requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor], holder: Holder, now: datetime | None
-    ) -> tuple[object, ...]:
-        return (
-            *self._claim_parameters(requests, marks, holder, now),
-            *_limit_columns([one for one in requests if one.limits is not NO_LIMITS and one.limits], marks),
-            null_if_all([request.prefetch for request in requests], 0),
-            null_if_all([request.running for request in requests], 0),
-            null_if_all([request.ceiling for request in requests], None),
-        )
+    ) -> dict[str, Any]:
+        return {
+            **self._claim_parameters(requests, marks, holder, now),
+            **_limit_columns([one for one in requests if one.limits is not NO_LIMITS and one.limits], marks),
+            "prefetch": null_if_all([request.prefetch for request in requests], 0),
+            "running": null_if_all([request.running for request in requests], 0),
+            "ceilings": null_if_all([request.ceiling for request in requests], None),
+        }
 
     async def next_priorities(
         self, kinds: Sequence[str], *, marks: Sequence[ClaimCursor] = (), now: datetime | None = None
     ) -> dict[str, int]:
         """Returns the priority of the job that `claim` would take next, for each of these kinds that has one."""
-        return dict(await self._sql.fetch("next_priorities.sql", kinds, *cursor_columns(marks), now, *self._served))
+        rows = await self._sql.fetch(
+            "next_priorities.sql", kinds=kinds, now=now, **cursor_columns(marks), **self._served
+        )
+        return dict(rows)
 
     async def warm(self, holder: Holder, *, connections: int) -> None:
         """Opens `connections` connections and prepares on each the statements that run for every job.
@@ -224,9 +264,18 @@ class Claims(StorePart):
 
     async def _warm_one(self, holder: Holder) -> None:
         async with self.database.acquire() as conn:
-            await self._sql.fetch("claim.sql", *self._claim_parameters((), (), holder, None), conn=conn)
-            shared = (*self._shared_parameters((), (), holder, None), 0, False, None, [], [])
-            await self._sql.fetch("claim_shared.sql", *shared, conn=conn)
+            await self._sql.fetch("claim.sql", **self._claim_parameters((), (), holder, None), conn=conn)
+            shared = self._shared_parameters((), (), holder, None)
+            await self._sql.fetch(
+                "claim_shared.sql",
+                **shared,
+                places=0,
+                in_order=False,
+                arrivals_s=None,
+                success_ids=[],
+                success_results=[],
+                conn=conn,
+            )
             await self._sql.fetch("finish.sql", *finish_parameters([], holder=self.holder), conn=conn)
             await self._sql.fetch("succeed.sql", [], holder, None, conn=conn)
             # The procedure plans its two statements when it first reaches them. A nonexistent job reaches both.
@@ -250,31 +299,39 @@ class Claims(StorePart):
         A job is ahead if it has a higher priority or, while this job is queued, the same priority and an earlier due
         time. Counting stops at `UNCLAIMED_MAX`. Kinds without such jobs are omitted.
         """
-        rows = await self._sql.fetch("unclaimed.sql", job_id, list(kinds), UNCLAIMED_MAX, now)
+        rows = await self._sql.fetch("unclaimed.sql", job_id=job_id, kinds=list(kinds), most=UNCLAIMED_MAX, now=now)
         return {row["kind"]: row["unclaimed"] for row in rows}
 
     async def unclaimed_above(self, priority: int, *, kinds: Sequence[str], now: datetime | None = None) -> int:
         """Counts the due and unclaimed jobs of these kinds with a higher priority, up to `UNCLAIMED_MAX`."""
-        (row,) = await self._sql.fetch("unclaimed_above.sql", priority, list(kinds), UNCLAIMED_MAX, now)
+        (row,) = await self._sql.fetch(
+            "unclaimed_above.sql", priority=priority, kinds=list(kinds), most=UNCLAIMED_MAX, now=now
+        )
         return int(row["unclaimed"])
 
 
-def _limit_columns(requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
+def _limit_columns(requests: Sequence[ClaimRequest], marks: Sequence[ClaimCursor]) -> dict[str, Any]:
     """Returns the parameters that claim_turns.sql adds to those of claim.sql."""
+    requests = sorted(requests, key=attrgetter("kind"))
+    limits = [request.limits for request in requests]
+    columns = {
+        "limited_kinds": [request.kind for request in requests],
+        "fleet_limits": [one.fleet for one in limits],
+        "tenant_limits": [one.tenant for one in limits],
+        "round_robin": [one.by_turns for one in limits],
+        "last_tenants": [request.after for request in requests],
+        "rate_counts": [one.rate and one.rate.count for one in limits],
+        "rate_windows_s": [one.rate and one.rate.per_s for one in limits],
+    }
     if not requests:
-        return (None,) * 8
-    rows = []
-    for request in sorted(requests, key=attrgetter("kind")):
-        limits = request.limits
-        rate = (None, None) if limits.rate is None else (limits.rate.count, limits.rate.per_s)
-        rows.append((request.kind, limits.fleet, limits.tenant, limits.by_turns, request.after, *rate))
-    return (*zip(*rows, strict=True), [mark.tenant for mark in sorted(marks, key=_CURSOR_ORDER)])
+        return dict.fromkeys([*columns, "cursor_tenants"])
+    return {**columns, "cursor_tenants": [mark.tenant for mark in sorted(marks, key=_CURSOR_ORDER)]}
 
 
-def cursor_columns(marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
-    """Returns claim cursors as the five parameters that claim.sql describes."""
+def cursor_columns(marks: Sequence[ClaimCursor]) -> Mapping[str, Any]:
+    """Returns claim cursors as the parameters that claim.sql describes."""
     if not marks:
-        return (None,) * 5
+        return _NO_CURSORS
     marks = sorted(marks, key=_CURSOR_ORDER)
     positions: dict[str, list[object]] = {}
     for number, mark in enumerate(marks, 1):
@@ -282,8 +339,13 @@ def cursor_columns(marks: Sequence[ClaimCursor]) -> tuple[object, ...]:
         if mark.turns:
             queues = [turn.queue for turn in mark.turns] + ["" for turn in mark.turns if turn.is_default]
             positions[mark.kind] += [mark.turns, queues]
-    columns = zip(*map(attrgetter("priority", "run_after", "job_id", "age_s"), marks), strict=True)
-    return (_ENCODER.encode(positions).decode(), *[null_if_all(list(column), None) for column in columns])
+    return {
+        "cursors": _ENCODER.encode(positions).decode(),
+        "cursor_priorities": [mark.priority for mark in marks],
+        "cursor_run_afters": null_if_all([mark.run_after for mark in marks], None),
+        "cursor_ids": null_if_all([mark.job_id for mark in marks], None),
+        "cursor_ages": null_if_all([mark.age_s for mark in marks], None),
+    }
 
 
 def _one_if_equal(values: list[float]) -> list[float]:

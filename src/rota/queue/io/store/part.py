@@ -1,5 +1,7 @@
 """The state that the parts of `Store` share."""
 
+from typing import Any
+
 from rota.io.postgres.database import Database
 from rota.model.ids import Holder
 from rota.queue.conditions import ALL_QUEUES, Served
@@ -35,5 +37,5 @@ class StorePart:
         return SqlStreams(self._sql, self.holder)
 
     @property
-    def _served(self) -> tuple[tuple[str, ...] | None, tuple[str, ...] | None]:
-        return self.served.queues, self.served.guests
+    def _served(self) -> dict[str, Any]:
+        return {"queues": self.served.queues, "guests": self.served.guests}

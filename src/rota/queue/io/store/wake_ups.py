@@ -41,23 +41,21 @@ class WakeUps(StorePart):
             within_s: Makes `next_due_s` cheap: it ignores the jobs that are due later, and stops at any due job.
             now: For tests.
         """
-        row = (
-            await self._sql.fetch(
-                "poll.sql",
-                list(kinds),
-                holder,
-                grace_s,
-                [one.kind for one in full],
-                [one.lowest for one in full],
-                [one.running for one in full],
-                *cursor_columns(marks),
-                none_expired_s,
-                now,
-                None if takes is None else list(takes),
-                *self._served,
-                within_s,
-            )
-        )[0]
+        (row,) = await self._sql.fetch(
+            "poll.sql",
+            kinds=list(kinds),
+            holder=holder,
+            grace_s=grace_s,
+            full_kinds=[one.kind for one in full],
+            full_lowest=[one.lowest for one in full],
+            full_running=[one.running for one in full],
+            none_expired_s=none_expired_s,
+            takes=None if takes is None else list(takes),
+            within_s=within_s,
+            now=now,
+            **cursor_columns(marks),
+            **self._served,
+        )
         urgent: dict[str, list[int]] = {}
         for kind, priority in zip(row["urgent_kinds"], row["urgent_priorities"], strict=True):
             urgent.setdefault(kind, []).append(priority)
@@ -78,7 +76,7 @@ class WakeUps(StorePart):
 
     async def _place_delayed(self, *, limit: int) -> list[str]:
         """Gives Celery's delayed tasks that are due the place of their send. Returns the kind of each."""
-        return [row["kind"] for row in await self._sql.fetch("place_delayed.sql", limit)]
+        return [row["kind"] for row in await self._sql.fetch("place_delayed.sql", limit=limit)]
 
     async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
         """Registers an idle worker, so that enqueueing one of `kinds` notifies. Returns the number of idle workers."""
@@ -93,9 +91,17 @@ class WakeUps(StorePart):
             no_slot: The kinds for which it cannot be named. With None, notifications of its kinds name no worker.
             has_jobs: Whether workers that run nothing are named first.
         """
-        queues = self.served.queues and sorted(self.served.queues)
-        state = queues, no_slot, has_jobs, self.database.target.listens
-        return int((await self._sql.fetch("wait.sql", holder, list(kinds), seconds, *state))[0]["workers"])
+        (row,) = await self._sql.fetch(
+            "wait.sql",
+            holder=holder,
+            kinds=list(kinds),
+            seconds=seconds,
+            queues=self.served.queues and sorted(self.served.queues),
+            no_slot=no_slot,
+            has_jobs=has_jobs,
+            listens=self.database.target.listens,
+        )
+        return int(row["workers"])
 
     async def _may_prefetch(self, holder: Holder) -> bool:
         """Returns whether no other worker has a free slot for the next job of one of this worker's queues."""

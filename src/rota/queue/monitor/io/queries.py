@@ -15,7 +15,7 @@ from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.fleet.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
 from rota.queue.fleet.servers import LIVE_S
-from rota.queue.io.statements import queue_sql
+from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.limits import Override
@@ -65,9 +65,7 @@ class MonitorQueries:
     def __init__(self, database: Database, *, spawn: Spawn | None = None, primary: Database | None = None) -> None:
         self.database = database
         self._statistics = Statistics(database, spawn=spawn, primary=primary)
-
-    async def _fetch(self, name: str, *args: Any) -> list[Any]:
-        return await self.database.fetch(queue_sql(name, self.database.target.schema), *args)
+        self._fetch = queue_statements(database).fetch
 
     async def counts(self, *, ended: bool, viewer: Viewer = EVERYTHING, now: datetime | None = None) -> list[JobCount]:
         """Counts jobs by kind and state, the largest count first. `ended` includes ended jobs."""
@@ -139,7 +137,15 @@ class MonitorQueries:
     async def facts(self, job: JobRow, *, now: datetime | None = None) -> Facts:
         """Reads the facts that explain a job: the workers of its kind, pauses, limits, and the jobs ahead of it."""
         place, calls = await self._exec_position_and_calls(job, now)
-        rows = await self._fetch("why.sql", job.id, LIVE_S, AHEAD_MAX, PACE_MAX, RIVALS_MAX, now)
+        rows = await self._fetch(
+            "why.sql",
+            job_id=job.id,
+            live_s=LIVE_S,
+            ahead_max=AHEAD_MAX,
+            pace_max=PACE_MAX,
+            rivals_max=RIVALS_MAX,
+            now=now,
+        )
         if not rows:
             # The job has ended and been deleted since it was read.
             return Facts(job)
@@ -192,7 +198,7 @@ class MonitorQueries:
         )
         if fleet.rate_count is None:
             return fleet
-        rates = await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now)
+        rates = await self._fetch("why_rate.sql", kind=job.kind, window_s=limits["rate_s"], now=now)
         return replace(fleet, started=rates[0]["started"], rate_opens_in_s=rates[0]["opens_in_s"])
 
     async def place(self, job: JobRow, *, now: datetime | None = None) -> QueuePosition | None:

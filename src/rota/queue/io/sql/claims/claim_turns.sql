@@ -3,10 +3,11 @@
 -- in a time window. Round-robin takes one job from each tenant that has due jobs and spare capacity, in byte order from
 -- the tenant after the one served last, and then divides the remaining slots equally. Within a tenant, or without
 -- round-robin, the order is that of claim.sql.
--- Parameters: $1 to $14 as in claim.sql. Per kind with limits, in ascending order: $15 kinds text[] and, each null for
---   none, $16 fleet limit integer[], $17 tenant limit integer[], $18 round-robin boolean[], $19 tenant served last
---   text[], $20 starts per window integer[], $21 window in seconds float8[]. Per cursor: $22 tenants text[]
---   ('' for none). The cursors of a kind are sorted by tenant first.
+-- Parameters: those of claim.sql.
+--   Per kind with limits, in ascending order: $limited_kinds text[] and, each null for none, $fleet_limits integer[],
+--   $tenant_limits integer[], $round_robin boolean[], $last_tenants text[] (the tenant served last), $rate_counts
+--   integer[] (starts per window), $rate_windows_s float8[].
+--   Per cursor: $cursor_tenants text[] ('' for none). The cursors of a kind are sorted by tenant first.
 -- Rows: the claimed jobs, unordered.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. Claims of a kind that needs counting are serialised by an advisory
 --   lock, taken in kind order.

@@ -6,8 +6,8 @@
 --   tenant's cap, or 20 that wait for an absent runner.
 -- - If jobs like it are stuck, it is assumed to get stuck too, and only samples are found. The rest of that backlog is
 --   found once a job of the kind has passed them.
--- Parameters: $1 kind text, $2 limit integer, $3 further tenants that have a line text[], $4 queues and $5 guests as
---   in claim.sql, $6 now timestamptz or null.
+-- Parameters: $kind text, $most jobs integer, $tenants_with_line text[] (further tenants that have a line).
+--   As in claim.sql: $queues, $guests and $now.
 -- Rows: id, can_start (whether an idle runner is known to suit it or jobs like it), is_backlog, and in each row the
 --   kind's jobs whose sessions fit no connected runner, without_runner uuid[]. The backlog comes last. Tenants take
 --   turns, and those without waiting sessions go first. The newest job of the others is tried early, because it takes
@@ -15,7 +15,7 @@
 -- Locks: none.
 -- Index: open_jobs_next, open_jobs_lease, open_jobs_runner_next, and those of the view session_callers.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($6::timestamptz, now()) AS now
+    SELECT coalesce($now::timestamptz, now()) AS now
 ), idle AS MATERIALIZED (
     :idle_runners((SELECT now FROM clock))
 ), waits AS MATERIALIZED (
@@ -28,10 +28,11 @@ WITH clock AS MATERIALIZED (
            j.state = 'queued' AND EXISTS (
                SELECT FROM :"schema".connected_runners AS c WHERE c.takes_work AND :runner_fits(c, j, j)) AS has_runner
     FROM :"schema".session_callers AS j CROSS JOIN clock
-    WHERE j.task = $1 AND j.state <> 'leased'
+    WHERE j.task = $kind AND j.state <> 'leased'
 ), tenants AS MATERIALIZED (
     SELECT caller_tenant, max(caller_priority) AS priority, bool_and(is_for_tenant) AS is_for_tenant,
-           bool_and(is_for_tenant) AND (bool_or(has_runner) OR count(*) >= 20 OR caller_tenant = ANY ($3::text[])) AS has_line
+           bool_and(is_for_tenant)
+               AND (bool_or(has_runner) OR count(*) >= 20 OR caller_tenant = ANY ($tenants_with_line::text[])) AS has_line
     FROM waits WHERE is_typical GROUP BY caller_tenant
 ), pool AS MATERIALIZED (
     SELECT EXISTS (SELECT FROM idle WHERE target = 'CloudPool') AS is_idle,
@@ -40,14 +41,14 @@ WITH clock AS MATERIALIZED (
     SELECT job_id, caller_tenant, place FROM waits WHERE is_stuck
 ), kind AS MATERIALIZED (
     SELECT :"schema".has_session_since(
-        $1, (SELECT job_id FROM stuck ORDER BY job_id LIMIT 1), ARRAY(SELECT runner_id FROM idle)) AS has_passed
+        $kind, (SELECT job_id FROM stuck ORDER BY job_id LIMIT 1), ARRAY(SELECT runner_id FROM idle)) AS has_passed
 ), started AS MATERIALIZED (
     SELECT jsonb_object_agg(tenant, newest) AS newest, jsonb_object_agg(tenant, priority) AS priority
     FROM (SELECT tenant, max(id::text COLLATE "C") AS newest, max(priority) AS priority
           FROM (SELECT caller_tenant, caller_id, caller_priority FROM waits
                 UNION ALL
                 SELECT coalesce(tenant, ''), id, priority FROM :"schema".open_jobs
-                WHERE state = 'leased' AND place = 'worker' AND :unindexed(kind) = $1) AS jobs(tenant, id, priority)
+                WHERE state = 'leased' AND place = 'worker' AND :unindexed(kind) = $kind) AS jobs(tenant, id, priority)
           GROUP BY tenant) AS of_tenant
 ), candidates AS (
     SELECT o.id, coalesce(o.tenant, '') AS tenant, o.priority, o.run_after, o.lease_epoch, job.*,
@@ -72,10 +73,10 @@ WITH clock AS MATERIALIZED (
     -- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
     WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
       AND (EXISTS (SELECT FROM idle) OR NOT (SELECT is_awaited FROM pool))
-      AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $1 AND o.run_after <= (SELECT now FROM clock)
+      AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $kind AND o.run_after <= (SELECT now FROM clock)
       AND (job.session_can_start
            OR NOT job.has_asked AND NOT job.is_behind_line AND (job.has_idle_runner OR job.may_start_pool))
-      AND :may_claim($4, $5, (SELECT now FROM clock))
+      AND :may_claim($queues, $guests, (SELECT now FROM clock))
 )
 SELECT c.id, job.can_start, job.is_backlog,
        ARRAY(SELECT caller_id FROM waits WHERE state = 'queued' AND NOT has_runner) AS without_runner
@@ -88,8 +89,10 @@ FROM candidates AS c CROSS JOIN LATERAL (
                OR c.has_idle_runner AND (NOT c.is_like_stuck_jobs OR (SELECT has_passed FROM kind)) AS can_start,
            c.is_like_stuck_jobs AND NOT c.session_can_start AND NOT sample.is_sample AS is_backlog,
            c.tenant IN (SELECT caller_tenant FROM waits) AS tenant_waits
-) AS job
+) AS job CROSS JOIN LATERAL (
+    SELECT c.is_newest AND c.lease_epoch = 0 AND job.tenant_waits AS is_tried_early
+) AS line
 WHERE NOT job.is_backlog OR (SELECT has_passed FROM kind)
-ORDER BY job.is_backlog, CASE WHEN c.is_newest AND c.lease_epoch = 0 AND job.tenant_waits THEN 1 ELSE c.turn END,
+ORDER BY job.is_backlog, CASE WHEN line.is_tried_early THEN 1 ELSE c.turn END,
          job.tenant_waits, c.priority DESC, c.run_after, c.id
-LIMIT $2
+LIMIT $most

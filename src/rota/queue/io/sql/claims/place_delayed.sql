@@ -2,7 +2,7 @@
 -- task keeps the place of its send. Claims order by run_after alone, so this statement sets it back, as little as it can.
 -- The head is the oldest job of the same queue and priority that had no delay. A task that was sent after it gets the
 -- time of its send. The others line up directly before the head, in the order in which they became due.
--- Parameters: $1 limit integer.
+-- Parameters: $limit integer.
 -- Rows: the kind of each examined job.
 -- Locks: the rows, FOR NO KEY UPDATE SKIP LOCKED.
 -- Index: open_jobs_delayed, open_jobs_queue_next, tries_pkey, open_jobs_pkey (for BETWEEN, see finish.sql).
@@ -11,7 +11,7 @@ WITH due AS MATERIALIZED (
     SELECT o.id, o.queue, o.priority, o.run_after,
            coalesce((SELECT max(t.ended_at) FROM :"schema".tries AS t WHERE t.job_id = o.id), o.created_at) AS sent_at
     FROM :"schema".open_jobs AS o WHERE :needs_placing(now())
-    ORDER BY o.run_after LIMIT $1 FOR NO KEY UPDATE SKIP LOCKED
+    ORDER BY o.run_after LIMIT $limit FOR NO KEY UPDATE SKIP LOCKED
 ), line AS MATERIALIZED (
     SELECT q.queue, q.priority, head.run_after AS head_at, greatest(head.run_after - interval '1 second', (
         SELECT o.run_after FROM :"schema".open_jobs AS o

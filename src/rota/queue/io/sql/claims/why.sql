@@ -1,7 +1,7 @@
 -- Collects, in one snapshot, the facts that explain why a job is not running. See rota.queue.monitor.explain.
--- Parameters: $1 job uuid, $2 live_s float8 (a worker is live if seen within this many seconds), $3 most jobs ahead to
---   count integer, $4 most ended jobs to read for the throughput integer, $5 most jobs of each other kind to count
---   integer, $6 now timestamptz or null.
+-- Parameters: $job_id uuid, $live_s float8 (a worker is live if seen within this many seconds), $ahead_max integer (the
+--   most jobs ahead to count), $pace_max integer (the most ended jobs to read for the throughput), $rivals_max integer
+--   (the most jobs of each other kind to count), $now timestamptz or null.
 -- Rows: one if the job exists: takers jsonb (the live workers that run the kind, with their running jobs of it, their
 --   capacity reports, and any other jobs that use the same slots), roles text[] and kinds text[] (of all live workers),
 --   is_unknown boolean (see unknown_tasks), pauses jsonb, limits jsonb (the kind's fleet-wide limits, from the worker seen last, with the override),
@@ -13,18 +13,18 @@
 -- Locks: none.
 -- Index: the primary keys, open_jobs_next, open_jobs_lease, open_jobs_turn, ended_jobs_age, ended_jobs_kind.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($6::timestamptz, now()) AS now
+    SELECT coalesce($now::timestamptz, now()) AS now
 ), job AS MATERIALIZED (
     SELECT o.id, o.kind, o.tenant, o.priority, o.run_after, o.state, o.leased_by, o.queue,
            :"schema".passes_pause(o.id, o.tenant_from, (SELECT :"schema".pausing_jobs())) AS passes
-    FROM :"schema".open_jobs AS o WHERE o.id = $1
+    FROM :"schema".open_jobs AS o WHERE o.id = $job_id
     UNION ALL
     SELECT e.id, e.kind, e.tenant, e.priority, e.run_after, e.state, e.leased_by, e.queue, false
-    FROM :"schema".ended_jobs AS e WHERE e.id = $1
+    FROM :"schema".ended_jobs AS e WHERE e.id = $job_id
 ), live AS MATERIALIZED (
     SELECT s.holder, s.role, s.kinds, s.limits, s.draining, s.seen_at, s.facts
     FROM :"schema".servers AS s CROSS JOIN clock
-    WHERE s.seen_at >= clock.now - make_interval(secs => $2)
+    WHERE s.seen_at >= clock.now - make_interval(secs => $live_s)
 ), leased AS MATERIALIZED (
     SELECT o.id, o.leased_by, o.tenant, o.started_at, o.heartbeat_at, o.lease_until
     FROM :"schema".open_jobs AS o CROSS JOIN clock
@@ -49,9 +49,9 @@ WITH clock AS MATERIALIZED (
              SELECT o.priority, o.tenant, o.queue FROM :"schema".open_jobs AS o
              WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = other.kind
                AND o.priority > (SELECT job.priority FROM job) AND o.run_after <= (SELECT clock.now FROM clock)
-             ORDER BY o.priority DESC LIMIT $5) AS due
+             ORDER BY o.priority DESC LIMIT $rivals_max) AS due
     WHERE NOT EXISTS (SELECT FROM paused WHERE paused.scope = 'tenant' AND paused.name = due.tenant)
-      AND NOT :"schema".in_paused_queue(other.kind, due.queue, :paused_queues(coalesce($6::timestamptz, now())))
+      AND NOT :"schema".in_paused_queue(other.kind, due.queue, :paused_queues(coalesce($now::timestamptz, now())))
     GROUP BY other.kind
 ), held AS MATERIALIZED (
     SELECT o.id, o.kind, o.leased_by, o.started_at, o.heartbeat_at
@@ -79,15 +79,15 @@ WITH clock AS MATERIALIZED (
          ORDER BY o.run_after, o.id)
         OFFSET 0) AS ahead
     WHERE job.state = 'queued' AND ahead.queue IS NOT DISTINCT FROM job.queue
-    LIMIT $3
+    LIMIT $ahead_max
 ), recent AS MATERIALIZED (
     SELECT e.kind = (SELECT job.kind FROM job) AND e.started_at IS NOT NULL AS alike, e.started_at
     FROM :"schema".ended_jobs AS e
     WHERE e.finished_at > (SELECT clock.now FROM clock) - interval '1 hour'
-    ORDER BY e.finished_at DESC LIMIT $4
+    ORDER BY e.finished_at DESC LIMIT $pace_max
 ), crowded_out AS MATERIALIZED (
     -- If other kinds fill the recent jobs, the kind's own last 100 successes give the throughput.
-    SELECT count(*) = $4 AND count(*) FILTER (WHERE recent.alike) < 100 AS yes FROM recent
+    SELECT count(*) = $pace_max AND count(*) FILTER (WHERE recent.alike) < 100 AS yes FROM recent
 ), pace AS MATERIALIZED (
     SELECT recent.started_at FROM recent WHERE recent.alike AND NOT (SELECT yes FROM crowded_out)
     UNION ALL
@@ -128,7 +128,7 @@ SELECT coalesce((
        ARRAY(SELECT live.role FROM live ORDER BY live.role) AS roles,
        ARRAY(SELECT DISTINCT kind.name FROM live CROSS JOIN jsonb_object_keys(live.kinds) AS kind(name)
              WHERE :claims_from(live, kind.name, NULL) ORDER BY kind.name) AS kinds,
-       EXISTS (SELECT FROM :"schema".unknown_tasks(ARRAY[job.kind], clock.now - make_interval(secs => $2)) AS unknown
+       EXISTS (SELECT FROM :"schema".unknown_tasks(ARRAY[job.kind], clock.now - make_interval(secs => $live_s)) AS unknown
                WHERE unknown.queue IS NOT DISTINCT FROM job.queue) AS is_unknown,
        coalesce((
            SELECT jsonb_agg(jsonb_build_object(
