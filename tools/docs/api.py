@@ -23,10 +23,11 @@ from tools.docs.markup import table
 CODE_COLUMNS: Final = 88
 TEXT_COLUMNS: Final = 120
 OPTION_TABLES: Final = {
-    "rota.App.job": "[task options](#task-options)",
-    "rota.App.enqueue": "[enqueue options](#enqueue-options)",
+    **dict.fromkeys(("HandlerOptions", "KindOptions"), "[task options](#task-options)"),
+    **dict.fromkeys(("JobOptions", "EnqueueOptions", "RunOptions"), "[enqueue options](#enqueue-options)"),
+    "StepOptions": "[step options](#step-options)",
 }
-"""The functions whose keyword arguments are described in a table of their own."""
+"""The TypedDicts whose keys are described in a table of their own."""
 
 
 def entry(path: str) -> Iterator[str]:
@@ -36,7 +37,7 @@ def entry(path: str) -> Iterator[str]:
     title = path if path.startswith("rota.contrib.") else path.rpartition(".")[2]
     yield f"{_anchor(path)}\n\n### `{title}`"
     if isinstance(definition.node, Function):
-        yield from _function(path, definition)
+        yield from _function(definition)
     elif isinstance(definition.node, ast.ClassDef | ast.Module):
         yield from _namespace(path, title, definition)
     else:
@@ -44,17 +45,19 @@ def entry(path: str) -> Iterator[str]:
         yield _prose(definition.description)
 
 
-def options_table(path: str) -> str:
-    """Returns a table of a function's keyword-only arguments, each of which its docstring must describe."""
-    function = find(path)
-    described = function.entries("Args")
-    rows = [
+def options_table(path: str, defaults: Mapping[str, object]) -> str:
+    """Returns a table of the keys of a TypedDict, each of which needs a docstring. A missing default is None."""
+    rows = []
+    for name, key in members(find(path)).items():
+        assert key.docstring, f"{path}.{name} has no docstring"
         # A bar in a cell's code has no spelling that both GitHub and the site render.
-        (f"`{one.name}`", f"`{one.annotation}`".replace(" | ", "`, `"), f"`{one.default}`", _prose(described[one.name]))
-        for one in parameters(function.node)
-        if one.name in _keywords(function.node)
-    ]
+        types = f"`{annotation(key.node.annotation)}`".replace(" | ", "`, `")
+        rows.append((f"`{name}`", types, f"`{_literal(defaults.get(name))}`", _prose(" ".join(key.docstring.split()))))
     return table(("Option", "Types", "Default", "Description"), rows)
+
+
+def _literal(value: object) -> str:
+    return value.__name__ if isinstance(value, type) else repr(value).replace("'", '"')
 
 
 def _namespace(path: str, title: str, definition: Definition) -> Iterator[str]:
@@ -76,7 +79,7 @@ def _namespace(path: str, title: str, definition: Definition) -> Iterator[str]:
     for name, method in methods.items():
         if method.docstring:
             yield f"{_anchor(f'{path}.{name}')}\n\n#### `{title}.{name}`"
-            yield from _function(f"{path}.{name}", method)
+            yield from _function(method)
 
 
 def _class_header(definition: Definition, constructor: Definition | None) -> str:
@@ -84,9 +87,11 @@ def _class_header(definition: Definition, constructor: Definition | None) -> str
     node = definition.node
     internal = {base.node.name for base in bases(definition) if not find(f"rota.{base.node.name}")}
     parents = [name for name in map(source, node.bases) if name.partition("[")[0] not in internal]
+    if not parents and any(keyword.arg == "total" for keyword in node.keywords):
+        parents = ["TypedDict"]
     parents += [source(keyword) for keyword in node.keywords if keyword.arg in ("total", "kw_only")]
     header = "".join(f"@{name}\n" for name in decorators(node) if name.startswith("dataclass"))
-    header += f"class {node.name}({', '.join(parents)}):".replace("()", "")
+    header += f"class {node.name}{_type_parameters(node)}({', '.join(parents)}):".replace("()", "")
     return f"{header}\n{textwrap.indent(_signature(constructor.node), '    ')}" if constructor else f"{header} ..."
 
 
@@ -123,16 +128,18 @@ def _default(value: ast.expr | None) -> str:
     return source(value)
 
 
-def _function(path: str, function: Definition) -> Iterator[str]:
+def _function(function: Definition) -> Iterator[str]:
     yield _code(_signature(function.node))
     yield _prose(function.description)
-    if path in OPTION_TABLES:
-        yield f"The keyword arguments are the {OPTION_TABLES[path]}."
-    yield from _sections(function, omit=_keywords(function.node) if path in OPTION_TABLES else ())
+    kwarg = function.node.args.kwarg
+    options = annotation(kwarg and kwarg.annotation).removeprefix("Unpack[").removesuffix("]")
+    if options in OPTION_TABLES:
+        yield f"The keys of `{options}` are described under {OPTION_TABLES[options]}."
+    yield from _sections(function)
 
 
-def _sections(definition: Definition, omit: tuple[str, ...] = ()) -> Iterator[str]:
-    yield _list("Arguments", [_item(*one) for one in definition.entries("Args").items() if one[0] not in omit])
+def _sections(definition: Definition) -> Iterator[str]:
+    yield _list("Arguments", [_item(*one) for one in definition.entries("Args").items()])
     for title in ("Returns", "Yields"):
         if text := definition.section(title):
             yield f"**{title}:** {_prose(text)}"
@@ -142,7 +149,7 @@ def _sections(definition: Definition, omit: tuple[str, ...] = ()) -> Iterator[st
 def _signature(function: Function) -> str:
     shown = ("classmethod", "staticmethod", "contextmanager", "fixture")
     above = "".join(f"@{name}\n" for name in decorators(function) if name.endswith(shown))
-    start = f"{'async ' if isinstance(function, ast.AsyncFunctionDef) else ''}def {function.name}("
+    start = f"{'async ' if isinstance(function, ast.AsyncFunctionDef) else ''}def {function.name}{_type_parameters(function)}("
     end = f") -> {annotation(function.returns)}: ..."
     inside = ", ".join(map(str, parameters(function)))
     if len(start + inside + end) > CODE_COLUMNS:
@@ -150,8 +157,8 @@ def _signature(function: Function) -> str:
     return above + start + inside + end
 
 
-def _keywords(function: Function) -> tuple[str, ...]:
-    return tuple(argument.arg for argument in function.args.kwonlyargs)
+def _type_parameters(node: ast.ClassDef | Function) -> str:
+    return f"[{', '.join(map(source, node.type_params))}]" if node.type_params else ""
 
 
 def _is_method(node: ast.AST) -> bool:

@@ -9,16 +9,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
+import msgspec
 import typer.main
 
 import rota
 import rota.testing
 from rota.cli.main import app as rota_command
 from rota.model.metrics import Metric
+from rota.model.stored_options import OPTIONS
 from rota.queue.monitor.io import metrics as worker_metrics
 from rota.runners.gateway.io import metrics as gateway_metrics
 from rota.settings.fields import DATABASE_TABLES, LIMIT_TABLES
 from rota.slots.server.io import metrics as exec_server_metrics
+from rota.steps.io.step_try import StepCall
+from rota.worker.handlers.job_options import TASK_DEFAULTS
 from tools.docs import api
 from tools.docs.markup import anchor_of, escaped, table
 
@@ -81,17 +85,20 @@ def _api_sections() -> Iterator[str]:
     yield (
         "Pass these to [`@app.task`](#apptask) or [`@app.job`](#appjob): `@app.task(max_tries=5)`. Only `@app.job` "
         "takes `payload`.\nA `Duration` is a number of seconds or a `timedelta`. An argument or attribute named "
-        "`kind` is a task or its name.\n"
-        "The defaults of `limit`, `lease_s`, `heartbeat_s` and `max_tries` are the "
-        "[settings](settings.md) of the same names."
+        "`kind` is a task or its name."
     )
-    yield api.options_table("rota.App.job")
+    yield api.options_table("rota.worker.handlers.job_options.HandlerOptions", TASK_DEFAULTS)
     yield "## Enqueue options"
     yield (
         "Pass these to a task's [`using`](#taskusing) or to [`app.enqueue`](#appenqueue): "
-        "`send_email.using(priority=5).enqueue(7)`."
+        "`send_email.using(priority=5).enqueue(7)`.\nOnly `using` takes `database`."
     )
-    yield api.options_table("rota.App.enqueue")
+    enqueue_defaults = {option.name: option.default for option in OPTIONS}
+    yield api.options_table("rota.worker.handlers.job_options.EnqueueOptions", enqueue_defaults)
+    yield "## Step options"
+    yield 'Pass these to [`ctx.step`](#contextstep): `await ctx.step("charge", charge, card, max_tries=5)`.'
+    step_defaults = {field.name: field.default for field in msgspec.structs.fields(StepCall)}
+    yield api.options_table("rota.worker.io.execution.ctx.step_options.StepOptions", step_defaults)
     listed = {name for names in API_SECTIONS.values() for name in names.split()}
     others = [name for name in rota.__all__ if name not in listed and not _is_error(name) and name != "__version__"]
     for heading, names in {**API_SECTIONS, "Other names": " ".join(others)}.items():

@@ -20,14 +20,15 @@ from rota.formats.durations import Duration, to_seconds
 from rota.io import at_exit, tracing  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import framework, served
 from rota.model.ids import BatchId, JobId
-from rota.queue.arguments.after import After, IfFailed
+from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
 from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
-from rota.queue.conditions import KeyLimit, checked_hold
+from rota.queue.conditions import checked_hold
 from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.new_job import (
     NO_TENANT,
+    JobOptions,
     batch_id_of,
     checked,
     checked_start,
@@ -43,7 +44,7 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
-from rota.worker.handlers.job_options import KindOptions, check_names
+from rota.worker.handlers.job_options import KindOptions
 from rota.worker.io.execution.current import CURRENT, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.app.compute_clients import ComputeClients
@@ -516,21 +517,7 @@ class App(Declarations):
         payload: PayloadFor[PayloadT] = None,
         *,
         conn: Any = None,
-        priority: int = 0,
-        tenant: str | None = None,
-        dedupe: Dedupe | None = None,
-        run_after: datetime | timedelta | None = None,
-        delay_s: Duration | None = None,
-        max_tries: int | None = None,
-        timeout_s: Duration | None = None,
-        parent: JobId | None = None,
-        after: After = None,
-        if_failed: IfFailed = "cancel",
-        metadata: dict[str, Any] | None = None,
-        queue: str | None = None,
-        expires: datetime | Duration | None = None,
-        order_key: str | None = None,
-        key_limit: KeyLimit | None = None,
+        **options: Unpack[JobOptions],
     ) -> Enqueued:
         """Adds one job to the queue.
 
@@ -542,28 +529,7 @@ class App(Declarations):
             conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
                 only if that commits. Without `conn`, the job is committed when this call returns, unless the Django
                 setting `ROTA_ATOMIC_ENQUEUE` applies.
-            priority: A 32-bit integer. Jobs with a higher priority run first.
-            tenant: The customer or organisation that the job belongs to, in at most 200 characters. Inside a running
-                job, None means that job's tenant, and `rota.NO_TENANT` means none.
-            dedupe: A uniqueness (deduplication) key, from `rota.open_key` or another of the `*_key` functions. See
-                docs/guide/unique-jobs.md.
-            run_after: The earliest time at which the job may run: a `datetime` with a time zone, or a `timedelta`.
-            delay_s: The same as a delay, from 0 seconds to a hundred years, by the database's clock. It cannot be
-                combined with `run_after`.
-            max_tries: The number of tries (attempts) before the job fails, 1 to 1,000. The default is the task's.
-            timeout_s: The time limit of each try, from a millisecond to a year. The default is the task's.
-            parent: Makes the job a child of this job, so that `cancel(parent, children=True)` cancels it too.
-            after: Up to 10,000 jobs of the same database that must have ended before this one starts (dependencies):
-                the results of their enqueues, or their IDs. A duplicate does not change those of the existing job.
-            if_failed: What happens if one of them fails, is cancelled or expires. `"cancel"` cancels this job at once,
-                and `"run"` runs it when all have ended.
-            metadata: Up to 8 KiB of JSON values, such as a request ID, which each try reads as `ctx.metadata`.
-            queue: The queue whose workers (`rota worker --queue`) run the job. The default is the task's.
-            expires: A deadline: a `datetime` with a time zone, or a duration from the job's start time. A job that has
-                not started by then ends as expired.
-            order_key: Jobs with this key run one at a time, in the order of their enqueues, across tasks and through
-                retries. A failed job blocks the key until it is retried or deleted.
-            key_limit: A `rota.KeyLimit`, which limits the concurrency or the rate of all jobs with its key.
+            **options: The keys of `JobOptions`, such as `priority`, `delay_s`, `dedupe` and `queue`.
 
         Returns:
             The job's `id`, and `created`. If another job holds the key, `created` is False and `id` is that job's.
@@ -574,25 +540,7 @@ class App(Declarations):
             SchemaError: Rota's schema is missing from the database.
             DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
         """
-        job = self.new(
-            kind,
-            payload,
-            priority=priority,
-            tenant=tenant,
-            dedupe=dedupe,
-            run_after=run_after,
-            delay_s=delay_s,
-            max_tries=max_tries,
-            timeout_s=timeout_s,
-            parent=parent,
-            after=after,
-            if_failed=if_failed,
-            metadata=metadata,
-            queue=queue,
-            expires=expires,
-            order_key=order_key,
-            key_limit=key_limit,
-        )
+        job = self.new(kind, payload, **options)
         backend, (job,) = self._prepare([job])
         return await backend.enqueue(job, conn=conn)
 
@@ -1236,42 +1184,10 @@ class SyncApp:
         payload: PayloadFor[PayloadT] = None,
         *,
         conn: Any = None,
-        priority: int = 0,
-        tenant: str | None = None,
-        dedupe: Dedupe | None = None,
-        run_after: datetime | timedelta | None = None,
-        delay_s: Duration | None = None,
-        max_tries: int | None = None,
-        timeout_s: Duration | None = None,
-        parent: JobId | None = None,
-        after: After = None,
-        if_failed: IfFailed = "cancel",
-        metadata: dict[str, Any] | None = None,
-        queue: str | None = None,
-        expires: datetime | Duration | None = None,
-        order_key: str | None = None,
-        key_limit: KeyLimit | None = None,
+        **options: Unpack[JobOptions],
     ) -> Enqueued:
         """Adds one job to the queue. See `App.enqueue`."""
-        job = self._app.new(
-            kind,
-            payload,
-            priority=priority,
-            tenant=tenant,
-            dedupe=dedupe,
-            run_after=run_after,
-            delay_s=delay_s,
-            max_tries=max_tries,
-            timeout_s=timeout_s,
-            parent=parent,
-            after=after,
-            if_failed=if_failed,
-            metadata=metadata,
-            queue=queue,
-            expires=expires,
-            order_key=order_key,
-            key_limit=key_limit,
-        )
+        job = self._app.new(kind, payload, **options)
         backend, (job,) = self._app._prepare([job])
         return backend.enqueue_sync(job, conn=conn)
 

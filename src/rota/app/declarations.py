@@ -7,13 +7,12 @@ handlers can be imported without any settings. This module opens no connections:
 import sys
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime, timedelta
-from functools import cache, cached_property, partial, wraps
+from functools import cache, cached_property, partial
 from math import inf
-from typing import Any, Final, Literal, Self, Unpack, cast, overload
+from typing import Any, Final, Self, Unpack, overload
 from weakref import WeakValueDictionary
 
 from msgspec import structs
@@ -22,18 +21,16 @@ from rota import settings as settings_module
 from rota.errors import EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
 from rota.io import tracing
-from rota.model.ids import JobId
-from rota.queue.arguments.after import After, IfFailed
+from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import PRIORITY_MAX, is_number
-from rota.queue.conditions import KeyLimit, Served
-from rota.queue.declarations.error_rules import ErrorClasses, as_tuple
-from rota.queue.declarations.kind_settings import EXEC_LIMIT, LIMIT, MAX_TRIES, Isolation, KindSettings
+from rota.queue.conditions import Served
+from rota.queue.declarations.kind_settings import EXEC_LIMIT, LIMIT, MAX_TRIES, KindSettings
 from rota.queue.declarations.queues import kinds_of, served_by
 from rota.queue.declarations.registry import Registry
 from rota.queue.failures import JobFailure
-from rota.queue.job import Dedupe, NewJob
-from rota.queue.limits import Limits, Rate
+from rota.queue.job import NewJob
 from rota.queue.new_job import (
+    JobOptions,
     KindRules,
     build_job,
     checked_follow_up,
@@ -41,14 +38,14 @@ from rota.queue.new_job import (
 from rota.queue.pass_run import PassRun
 from rota.queue.payloads.codec import CustomPayload, check_text, decoder
 from rota.queue.payloads.round_trip import PayloadType
-from rota.queue.retry import Fixed, RetryWaits
-from rota.reflection.introspection import program_stacklevel, signature_of
+from rota.queue.retry import Fixed
+from rota.reflection.introspection import program_stacklevel
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 from rota.worker.handlers.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
-from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names, with_defaults
+from rota.worker.handlers.job_options import RETRY_OPTIONS, HandlerOptions, KindOptions, kind_fields, with_defaults
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
@@ -62,28 +59,6 @@ KindOrHandler = str | Callable[..., Any]
 
 DECLARERS: Final["WeakValueDictionary[int, TaskDecorators]"] = WeakValueDictionary()
 """The apps and blueprints of this process, by `id`, because a program's subclass need not be hashable."""
-
-
-def _with_app_defaults[Function: Callable[..., Any]](job: Function) -> Function:
-    """Wraps `TaskDecorators.job`, whose own parameters cannot tell a default that is written out from an omission."""
-    signature = signature_of(job)
-
-    @wraps(job)
-    def declare_job(app: "TaskDecorators", name: Any = None, /, **options: Any) -> Any:
-        signature.bind(app, name, **options)
-
-        def register(function: Any) -> Any:
-            if not callable(function):
-                raise SettingsError(f"@app.job takes the task's name as a string, or a function; not {function!r}.")
-            kind = name if name and isinstance(name, str) else app._default_name(function)
-            written = with_defaults(options, app._defaults, name=kind)
-            job(app, kind, **{"at_most_once": None, **written})(function)
-            app._job_added(kind, options)
-            return function
-
-        return register if name is None or isinstance(name, str) else register(name)
-
-    return cast(Function, declare_job)
 
 
 class TaskDecorators:
@@ -103,152 +78,58 @@ class TaskDecorators:
 
     @overload
     def job[Function: Callable[..., Any]](
-        self, name: str | None = None, /, *, payload: Any = Any, **options: Unpack[KindOptions]
+        self, name: str | None = None, /, **options: Unpack[HandlerOptions]
     ) -> Callable[[Function], Function]: ...
 
-    @_with_app_defaults
-    def job(
-        self,
-        name: str | Callable[..., Any] | None = None,
-        /,
-        *,
-        limit: int | Literal["cpu"] | None = None,
-        fleet_limit: int | None = None,
-        tenant_limit: int | None = None,
-        fair: bool = False,
-        rate: Rate | None = None,
-        urgent_priority: int | None = None,
-        lease_s: Duration | None = None,
-        heartbeat_s: Duration | None = None,
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        retry_on: ErrorClasses | None = None,
-        fail_on: ErrorClasses | None = None,
-        isolation: Isolation = "auto",
-        exec: Sequence[str] = (),
-        ends_alone: bool = False,
-        payload: Any = Any,
-        keep_s: Duration | None = None,
-        keep_failed_s: Duration | None = None,
-        queue: str | None = None,
-        role: str | None = None,
-        on_failure: KindOrHandler | None = None,
-        timeout_s: Duration | None = None,
-        at_most_once: bool = False,
-        compensate: bool = False,
-        step_threads: int | None = None,
-    ) -> Any:
+    def job(self, name: str | Callable[..., Any] | None = None, /, **options: Unpack[HandlerOptions]) -> Any:
         """Registers a function that takes `(ctx, payload)`, `(ctx)` or nothing as a task, and returns it unchanged.
 
-        Use it as `@app.job`, or with options as `@app.job("send_email", max_tries=5)`. The defaults of `limit`,
-        `lease_s`, `heartbeat_s` and `max_tries` are the settings of the same names.
+        Use it as `@app.job`, or with options as `@app.job("send_email", max_tries=5)`.
 
         Args:
             name: The name of the task, 1 to 200 characters. The default is the function's name.
-            limit: The concurrency limit in one worker process, 0 to 100,000; 0 turns the task off. `"cpu"` allows one
-                job per CPU that the process may use, shared with the other tasks that have `limit="cpu"`.
-                `ROTA_LIMIT_<TASK>` overrides it.
-            fleet_limit: The concurrency limit across all workers, 1 to 100,000. `ROTA_FLEET_LIMIT_<TASK>` overrides it.
-            tenant_limit: The concurrency limit of each tenant across all workers, 1 to 100,000. It implies `fair`.
-            fair: Serves tenants round-robin, one job each. Priority then orders the jobs within each tenant.
-            rate: A rate limit across all workers: `rota.Rate(100, per_s=60)` starts at most 100 jobs in any 60 seconds.
-            urgent_priority: With `limit="cpu"`, reserves a quarter of the CPUs for jobs of at least this priority.
-            lease_s: How long a job may run without reporting progress before it is stopped, 1 to 86,400 seconds.
-            heartbeat_s: How often a job's lease is renewed, from 0.1 seconds to half of the lease.
-            max_tries: The number of tries (attempts) before a job fails, 1 to 1,000.
-            retry: The backoff after a failed try: `rota.Fixed(...)` or `rota.Exponential(...)`. The default is a fixed
-                30 seconds.
-            retry_on: An exception class, or a tuple or list of them. Only these and their subclasses are retried: any
-                other exception fails the job at once. By default, every exception is retried.
-            fail_on: The exception classes that fail the job at once, even if they also match `retry_on`.
-            isolation: Where the task runs. `"auto"` runs an async function on the event loop and a plain function in
-                a thread. `"process"` runs either in a child process, which can be killed.
-            exec: The exec server services that the jobs need. A worker claims these jobs only while every service is
-                offered, and only up to its share of their slots.
-            ends_alone: Commits each job's outcome in its own transaction instead of batching outcomes. The outcome is
-                durable sooner, at a higher cost per job.
-            payload: The type that the payload is decoded into. The default is the annotation of the function's second
-                parameter.
-            keep_s: How long ended jobs are kept, from 0 seconds to ten years. The default is the setting `keep_days`.
-            keep_failed_s: How long failed jobs are kept. They are never deleted sooner than other jobs. The default is
-                the setting `keep_failed_days`.
-            queue: The queue of the task's jobs, unless an enqueue names another. The default is `default`.
-            role: Another name for `queue`.
-            on_failure: Another task, or its name, to enqueue in the transaction that fails a job of this task
-                for good. Its payload is a `JobFailure`. A cancelled job does not count as failed.
-            timeout_s: The time limit of one try, from a millisecond to a year. A try that runs longer is stopped and
-                counts as failed. A plain function with a timeout runs in a child process, because a thread cannot be
-                stopped. The time in which a job only waits for an exec server or a runner does not count. See
-                docs/guide/timeouts-and-cancellation.md.
-            at_most_once: Never starts a job again once its function has started, even after a crash or a shutdown. The
-                job fails instead. If you write out False, a job with `max_tries=1` runs again after a crash that
-                another job may have caused. See docs/guide/delivery-guarantees.md.
-            compensate: Cancelling a job that has begun its steps does not stop it. Its steps raise `JobCancelled`, and
-                it can run further steps to undo its work. See docs/guide/steps.md.
-            step_threads: How many steps with plain functions one job runs at once, 1 to 1,000. The default is 32, and
-                more if they block or would miss an asyncio timeout. See docs/guide/steps.md.
+            **options: The keys of `HandlerOptions`, such as `queue`, `limit`, `max_tries`, `retry` and `timeout_s`.
 
         Raises:
             SettingsError: An option is invalid, or another task has this name. A function that does not fit its
                 options, or a conflict with the settings, is reported when a worker starts.
         """
+        check_names(options, known=HandlerOptions, where="@app.job", error=TypeError)
 
-        def register[Function: Callable[..., Any]](function: Function) -> Function:
-            kind = str(name)
-            check_text("The name of a task", kind)
-            if not kind or len(kind) > 200:
-                raise SettingsError(f"Invalid task name {kind[:50]!r}: use 1 to 200 characters.")
-            if kind in self._functions and not self._definitions[kind].is_replaced_by(Definition.of(function)):
-                raise _two_handlers(kind, self._functions[kind][0], function, is_periodic=kind in self._passes)
-            if None not in (queue, role) and queue != role:
-                raise SettingsError(f"Task {kind!r} has queue={queue!r} and role={role!r}: give only queue.")
-            exec_services: object = exec
-            if isinstance(exec, str):
-                exec_services = (exec,)
-            elif isinstance(exec, Iterable):
-                exec_services = tuple(exec)
-            options = {
-                "limit": limit,
-                "max_tries": max_tries,
-                "lease_s": to_seconds(lease_s),
-                "heartbeat_s": to_seconds(heartbeat_s),
-                "retry": retry,
-                "isolation": isolation,
-                "ends_alone": ends_alone,
-                "payload_type": payload,
-                "keep_s": to_seconds(keep_s),
-                "keep_failed_s": to_seconds(keep_failed_s),
-                "retry_on": as_tuple(retry_on),
-                "fail_on": as_tuple(fail_on),
-                "limits": Limits(fleet_limit, tenant_limit, fair, rate),
-                "urgent_priority": urgent_priority,
-                "exec": exec_services,
-                "queue": role if queue is None else queue,
-                "on_failure": self._on_failure_kind(kind, on_failure),
-                "timeout_s": to_seconds(timeout_s),
-                "at_most_once": at_most_once,
-                "compensate": compensate,
-                "step_threads": step_threads,
-            }
-            _check_options(kind, options)
-            if at_most_once:
-                options["max_tries"] = None  # The start sets it to 1. Until then, a lost claim may be repeated.
-            if (warning := signature_warning(function, kind=kind)) is not None:
-                warnings.warn(warning, stacklevel=program_stacklevel())
-            self._functions[kind] = (function, options)
-            self._definitions[kind] = Definition.of(function)
-            self._passes.pop(kind, None)
-            payload_type = cache(partial(_payload_type, function, kind, _given_type(options)))
-            no_timeout = why_no_timeout(function, isolation=isolation)
-            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout)
-            self._registry.add(function, rules)
-            if payload is not Any:
-                with suppress(AttributeError, TypeError):
-                    setattr(getattr(function, "__func__", function), PAYLOAD_TYPE, payload)
-            self._declared(function)
+        def register(function: Any) -> Any:
+            if not callable(function):
+                raise SettingsError(f"@app.job takes the task's name as a string, or a function; not {function!r}.")
+            kind = str(name) if name and isinstance(name, str) else self._default_name(function)
+            self._add_job(kind, function, with_defaults(options, self._defaults, name=kind))
+            self._job_added(kind, options)
             return function
 
-        return register
+        return register if name is None or isinstance(name, str) else register(name)
+
+    def _add_job(self, kind: str, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
+        check_text("The name of a task", kind)
+        if not kind or len(kind) > 200:
+            raise SettingsError(f"Invalid task name {kind[:50]!r}: use 1 to 200 characters.")
+        if kind in self._functions and not self._definitions[kind].is_replaced_by(Definition.of(function)):
+            raise _two_handlers(kind, self._functions[kind][0], function, is_periodic=kind in self._passes)
+        fields = kind_fields(options)
+        fields["on_failure"] = self._on_failure_kind(kind, fields["on_failure"])
+        _check_options(kind, fields)
+        at_most_once = bool(fields["at_most_once"])
+        if at_most_once:
+            fields["max_tries"] = None  # The start sets it to 1. Until then, a lost claim may be repeated.
+        if (warning := signature_warning(function, kind=kind)) is not None:
+            warnings.warn(warning, stacklevel=program_stacklevel())
+        self._functions[kind] = (function, fields)
+        self._definitions[kind] = Definition.of(function)
+        self._passes.pop(kind, None)
+        payload_type = cache(partial(_payload_type, function, kind, _given_type(fields)))
+        no_timeout = why_no_timeout(function, isolation=fields["isolation"])
+        self._registry.add(function, KindRules(kind, payload_type, fields["max_tries"], at_most_once, no_timeout))
+        if fields["payload_type"] is not Any:
+            with suppress(AttributeError, TypeError):
+                setattr(getattr(function, "__func__", function), PAYLOAD_TYPE, fields["payload_type"])
+        self._declared(function)
 
     @overload
     def task[**P, T](
@@ -326,7 +207,7 @@ class TaskDecorators:
         priority: int = 0,
         first_after_s: Duration | None = None,
         expires: Duration | None = None,
-        **options: Any,
+        **options: Unpack[HandlerOptions],
     ) -> Callable[[Function], Function]:
         """Schedules a task or a function to run once per interval, across all workers.
 
@@ -372,7 +253,7 @@ class TaskDecorators:
         name: str | None = None,
         priority: int = 0,
         expires: Duration | None = None,
-        **options: Any,
+        **options: Unpack[HandlerOptions],
     ) -> Callable[[Function], Function]:
         """Schedules a task or a function to run at the times of a cron expression, once across all workers.
 
@@ -388,8 +269,9 @@ class TaskDecorators:
         Raises:
             SettingsError: The cron expression, the time zone or an option is invalid.
         """
-        for option in options.keys() & {"timezone", "time_zone", "tzinfo"}:
-            raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(options[option])!r}.")
+        for option, value in options.items():
+            if option in ("timezone", "time_zone", "tzinfo"):
+                raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(value)!r}.")
         return self._pass(cron_schedule(line, tz), name, options, priority=priority, expires=expires)
 
     def _pass[Function: Callable[..., Any]](
@@ -573,47 +455,14 @@ class Declarations(TaskDecorators, HookDecorators):
         self,
         kind: KindFor[PayloadT],
         payload: PayloadFor[PayloadT] = None,
-        *,
-        priority: int = 0,
-        tenant: str | None = None,
-        dedupe: Dedupe | None = None,
-        run_after: datetime | timedelta | None = None,
-        delay_s: Duration | None = None,
-        max_tries: int | None = None,
-        timeout_s: Duration | None = None,
-        parent: JobId | None = None,
-        after: After = None,
-        if_failed: IfFailed = "cancel",
-        metadata: dict[str, Any] | None = None,
-        queue: str | None = None,
-        expires: datetime | Duration | None = None,
-        order_key: str | None = None,
-        key_limit: KeyLimit | None = None,
+        **options: Unpack[JobOptions],
     ) -> NewJob:
         """Builds and validates a job without enqueueing it, for `enqueue_many` and batches.
 
         The arguments are those of `enqueue`.
         """
-        return build_job(
-            self._registry.resolve(kind),
-            payload,
-            priority=priority,
-            tenant=tenant,
-            dedupe=dedupe,
-            run_after=run_after,
-            delay_s=delay_s,
-            max_tries=max_tries,
-            timeout_s=timeout_s,
-            parent=parent,
-            after=after,
-            if_failed=if_failed,
-            metadata=metadata,
-            queue=queue,
-            expires=expires,
-            order_key=order_key,
-            key_limit=key_limit,
-            trace=tracing.current() if tracing.API in sys.modules else None,
-        )
+        trace = tracing.current() if tracing.API in sys.modules else None
+        return build_job(self._registry.resolve(kind), payload, trace, **options)
 
     def _follow_up(self, then: NewJob | tuple[KindOrHandler, Any]) -> NewJob:
         if not isinstance(then, NewJob) and not (isinstance(then, tuple | list) and len(then) in (1, 2)):

@@ -38,45 +38,46 @@ def org_of(target: str) -> str:
     return NO_ORG
 
 
-class SessionOptions(TypedDict, total=False):
-    """The optional keyword arguments of `ctx.session` and `App.session`.
+class RunnerOptions(TypedDict, total=False):
+    """The options that sessions and workspaces share."""
 
-    Attributes:
-        name: Identifies the session within its execution. Two clients that use the same name refer to the same session.
-            By default, sessions are numbered in the order in which the try (attempt) opens them.
-        spec: Information about the job for the runner, as plain JSON. It must not contain secrets.
-        priority: Sessions with a higher priority get a runner first. Defaults to the job's priority, or 0 outside a
-            job.
-        timeout_s: The maximum lifetime of the session in seconds. The default, 14,400, is also the upper limit.
-        deadline: When the execution's time budget ends, with a time zone. The session's lifetime is at most the time
-            that remains when it is requested. Unlike the job's timeout, it also limits the wait for a runner.
-        idle_s: The session expires after this many seconds without an op. Defaults to 1,800.
-        wait_s: How many seconds to wait for a runner. Defaults to the setting `gateway_wait_s`.
-        output_bytes_max: The size limit for each published file. Runners with a lower limit are not assigned the
-            session. The default depends on the job type.
-        fontset: The minimum font set version that the runner must have.
-        mode: For `video.compile`: `Reencode` (the default) or `StreamCopy`. It becomes the `mode` of the spec.
-        prefix: The project's folder in the object store, such as `projects/acme`. Staging or publishing a key outside
-            it raises `ObjectError`. By default, any key is allowed.
-        spot_checks: At how many random places to decode a second of each audio or video output. Defaults to 0.
-        require_labels: The labels that the runner must have, such as `{"region": "eu"}` or `["region=eu", "gpu"]`.
-        prefer_labels: The free runner with the most of these labels gets the session, which never waits for a busy one.
-    """
+    spec: Mapping[str, Any]
+    """Information about the job for the runner, as plain JSON. It must not contain secrets."""
+    priority: int
+    """Sessions with a higher priority get a runner first. Defaults to the job's priority, or 0 outside a job."""
+    timeout_s: int | timedelta
+    """The maximum lifetime of the session in seconds. The default, 14,400, is also the upper limit."""
+    idle_s: int | timedelta
+    """The session expires after this many seconds without an op. Defaults to 1,800."""
+    wait_s: Duration | None
+    """How many seconds to wait for a runner. Defaults to the setting `gateway_wait_s`."""
+    output_bytes_max: int | None
+    """The size limit for each published file. Runners with a lower limit are not assigned the session. The default
+    depends on the job type."""
+    deadline: datetime | None
+    """When the execution's time budget ends, with a time zone. The session's lifetime is at most the time that remains
+    when it is requested. Unlike the job's timeout, it also limits the wait for a runner."""
+    prefix: str | None
+    """The project's folder in the object store, such as `projects/acme`. Staging or publishing a key outside it raises
+    `ObjectError`. By default, any key is allowed."""
+    spot_checks: int
+    """At how many random places to decode a second of each audio or video output. Defaults to 0."""
+    require_labels: GivenLabels
+    """The labels that the runner must have, such as `{"region": "eu"}` or `["region=eu", "gpu"]`."""
+    prefer_labels: GivenLabels
+    """The free runner with the most of these labels gets the session, which never waits for a busy one."""
+
+
+class SessionOptions(RunnerOptions, total=False):
+    """The optional keyword arguments of `ctx.session` and `App.session`."""
 
     name: str | None
-    spec: Mapping[str, Any]
-    priority: int
-    timeout_s: int | timedelta
-    idle_s: int | timedelta
-    wait_s: Duration | None
-    output_bytes_max: int | None
+    """Identifies the session within its execution. Two clients that use the same name refer to the same session. By
+    default, sessions are numbered in the order in which the try (attempt) opens them."""
     fontset: str | None
+    """The minimum font set version that the runner must have."""
     mode: CompileMode | None
-    deadline: datetime | None
-    prefix: str | None
-    spot_checks: int
-    require_labels: GivenLabels
-    prefer_labels: GivenLabels
+    """For `video.compile`: `Reencode` (the default) or `StreamCopy`. It becomes the `mode` of the spec."""
 
 
 def _no_op() -> None:

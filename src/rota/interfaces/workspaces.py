@@ -5,50 +5,35 @@
 
 import builtins
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from datetime import datetime, timedelta
-from typing import Any, Final, Protocol, TypedDict, runtime_checkable
+from datetime import timedelta
+from typing import Any, Final, Protocol, runtime_checkable
 
-from rota.formats.durations import Duration
 from rota.interfaces.command_owners import JobRecords, Owners
 from rota.interfaces.sessions import (
     READ_BYTES_MAX,
     CommandProgress,
     OpResult,
     Published,
+    RunnerOptions,
     SessionRequest,
     Transferred,
     WorkspaceEntry,
 )
-from rota.model.runner_labels import GivenLabels
 
 WORKSPACE_JOB_TYPE: Final = "remotion.workspace-session"
 
 
-class WorkspaceOptions(TypedDict, total=False):
-    """The optional keyword arguments of `ctx.workspace` and `App.workspace`, as described at `SessionOptions`.
-
-    Attributes:
-        on_progress: A plain function that receives a `CommandProgress` about once a second during `exec` and `render`.
-        journal_commands: With `False`, a rebuild restores only writes, stages and deletes, and not what `exec` and
-            `render` changed. It then also works on runners that cannot report those changes.
-    """
+class WorkspaceOptions(RunnerOptions, total=False):
+    """The optional keyword arguments of `ctx.workspace` and `App.workspace`."""
 
     on_progress: Callable[[CommandProgress], object] | None
-    spec: Mapping[str, Any]
-    priority: int
-    timeout_s: int | timedelta
-    idle_s: int | timedelta
-    wait_s: Duration | None
-    output_bytes_max: int | None
-    deadline: datetime | None
-    prefix: str | None
-    spot_checks: int
+    """A plain function that receives a `CommandProgress` about once a second during `exec` and `render`."""
     journal_commands: bool
-    require_labels: GivenLabels
-    prefer_labels: GivenLabels
+    """With `False`, a rebuild restores only writes, stages and deletes, and not what `exec` and `render` changed. It
+    then also works on runners that cannot report those changes."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import lru_cache
-from typing import Any, Final, TypedDict
+from typing import Any, Final, TypedDict, Unpack
 
 from msgspec import Struct, structs
 
@@ -18,6 +18,7 @@ from rota.model.ids import BatchId, JobId
 from rota.model.stored_options import LEFT_OUT, OPTIONS, refused_by
 from rota.queue.arguments.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.arguments.metadata import with_metadata
+from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
@@ -40,24 +41,51 @@ NO_TENANT: Final[str] = _NoTenant.NO_TENANT
 """As the `tenant` of an enqueue, keeps the new job from inheriting the tenant of the running job."""
 
 
-class JobOptions(TypedDict, total=False):
-    """The options that every way to enqueue takes. `App.enqueue` documents them."""
+class RepeatableOptions(TypedDict, total=False):
+    """The options of an enqueue that a stored schedule takes in the same form, for each of its runs."""
 
     priority: int
-    tenant: str | None
-    dedupe: Dedupe | None
-    run_after: datetime | timedelta | None
-    delay_s: Duration | None
-    max_tries: int | None
-    timeout_s: Duration | None
-    parent: JobId | None
-    after: After
-    if_failed: IfFailed
-    metadata: dict[str, Any] | None
+    """A 32-bit integer. Jobs with a higher priority run first."""
     queue: str | None
-    expires: datetime | Duration | None
+    """The queue whose workers (`rota worker --queue`) run the job. The default is the task's."""
+    max_tries: int | None
+    """The number of tries (attempts) before the job fails, 1 to 1,000. The default is the task's."""
+    timeout_s: Duration | None
+    """The time limit of each try, from a millisecond to a year. The default is the task's."""
+    metadata: dict[str, Any] | None
+    """Up to 8 KiB of JSON values, such as a request ID, which each try reads as `ctx.metadata`."""
     order_key: str | None
+    """Jobs with this key run one at a time, in the order of their enqueues, across tasks and through retries. A failed
+    job blocks the key until it is retried or deleted."""
     key_limit: KeyLimit | None
+    """A `rota.KeyLimit`, which limits the concurrency or the rate of all jobs with its key."""
+
+
+class JobOptions(RepeatableOptions, total=False):
+    """The options that every way to enqueue takes."""
+
+    tenant: str | None
+    """The customer or organisation that the job belongs to, in at most 200 characters. Inside a running job, None means
+    that job's tenant, and `rota.NO_TENANT` means none."""
+    dedupe: Dedupe | None
+    """A uniqueness (deduplication) key, from `rota.open_key` or another of the `*_key` functions. See
+    docs/guide/unique-jobs.md."""
+    run_after: datetime | timedelta | None
+    """The earliest time at which the job may run: a `datetime` with a time zone, or a `timedelta`."""
+    delay_s: Duration | None
+    """The same as a delay, from 0 seconds to a hundred years, by the database's clock. It cannot be combined with
+    `run_after`."""
+    parent: JobId | None
+    """Makes the job a child of this job, so that `cancel(parent, children=True)` cancels it too."""
+    after: After
+    """Up to 10,000 jobs of the same database that must have ended before this one starts (dependencies): the results of
+    their enqueues, or their IDs. A duplicate does not change those of the existing job."""
+    if_failed: IfFailed
+    """What happens if one of them fails, is cancelled or expires. `"cancel"` cancels this job at once, and `"run"` runs
+    it when all have ended."""
+    expires: datetime | Duration | None
+    """A deadline: a `datetime` with a time zone, or a duration from the job's start time. A job that has not started by
+    then ends as expired."""
 
 
 class KindRules(Struct, frozen=True):
@@ -95,27 +123,9 @@ def _refuse_expired(job: NewJob) -> None:
 
 
 def build_job(
-    target: KindRules | NewJob | str,
-    payload: Any = None,
-    *,
-    priority: int = 0,
-    tenant: str | None = None,
-    dedupe: Dedupe | None = None,
-    run_after: datetime | timedelta | None = None,
-    delay_s: Duration | None = None,
-    max_tries: int | None = None,
-    timeout_s: Duration | None = None,
-    parent: JobId | None = None,
-    after: After = None,
-    if_failed: IfFailed = "cancel",
-    metadata: dict[str, Any] | None = None,
-    queue: str | None = None,
-    expires: datetime | Duration | None = None,
-    order_key: str | None = None,
-    key_limit: KeyLimit | None = None,
-    trace: str | None = None,
+    target: KindRules | NewJob | str, payload: Any = None, trace: str | None = None, /, **options: Unpack[JobOptions]
 ) -> NewJob:
-    """Validates the arguments and returns a `NewJob`. `App.enqueue` documents those not listed here.
+    """Validates the arguments and returns a `NewJob`. `App.enqueue` documents the payload.
 
     Args:
         target: The kind, usually from `Registry.resolve`. A job that is already built is returned unchanged.
@@ -124,39 +134,49 @@ def build_job(
     Raises:
         PayloadError: The payload is invalid. The error has the path of the field.
         EnqueueError: Another argument is invalid.
+        TypeError: An option is unknown.
     """
+    if not options.keys() <= JobOptions.__optional_keys__:
+        check_names(options, known=JobOptions, where="An enqueue", error=TypeError)
     if not isinstance(target, KindRules):
         if isinstance(target, NewJob):
-            return _unchanged(target, locals())
+            return _unchanged(target, payload, options)
         target = KindRules(target)
     kind = _checked_kind(target.name)
     # Skip the checks for default values. In a bulk enqueue, the database is idle while this runs for each job.
+    tenant = options.get("tenant")
     if tenant is not None and tenant is not NO_TENANT:
         tenant = to_builtin(tenant)
         check_tenant(tenant)
+    priority = options.get("priority", 0)
     if type(priority) is not int or priority:
         priority = checked_option("priority", priority)
+    run_after, delay_s = options.get("run_after"), options.get("delay_s")
     start, seconds = (None, None) if run_after is None and delay_s is None else checked_start(run_after, delay_s)
-    if dedupe is not None:
+    if (dedupe := options.get("dedupe")) is not None:
         dedupe = _checked_dedupe(dedupe)
-        if dedupe.wait_s is not None:
-            if run_after is not None or delay_s is not None:
-                raise EnqueueError("A debounce key sets the job's delay itself: leave out run_after and delay_s.")
-            seconds = dedupe.wait_s
-    if max_tries is None:
+        if dedupe.wait_s is not None and (run_after is not None or delay_s is not None):
+            raise EnqueueError("A debounce key sets the job's delay itself: leave out run_after and delay_s.")
+        seconds = seconds if dedupe.wait_s is None else dedupe.wait_s
+    if (max_tries := options.get("max_tries")) is None:
         max_tries = target.max_tries
     elif (max_tries := checked_option("max_tries", max_tries)) != 1 and target.at_most_once:
         raise EnqueueError(f"A job of task {target.name!r} cannot have max_tries={max_tries!r}: it runs at most once.")
+    timeout_s = options.get("timeout_s")
     if timeout_s is not None and target.why_no_timeout is not None:
         raise EnqueueError(f"A job of task {target.name!r} cannot have timeout_s: {target.why_no_timeout}")
     limit_s = None if timeout_s is None else checked_option("timeout_s", timeout_s)
+    parent = options.get("parent")
     parent_id = None if parent is None else _parent_id(parent)
     payload_type = target.payload_type()
     text = encode_for_unknown_handler(payload) if payload_type is None else payload_type.encode(payload)
+    after, if_failed = options.get("after"), options.get("if_failed", "cancel")
     awaited = () if after is None else checked_after(after)
     runs_anyway = if_failed != "cancel" and runs_after_failure(if_failed)
-    if metadata is not None:
+    if (metadata := options.get("metadata")) is not None:
         trace = with_metadata(trace, metadata)
+    queue, expires = options.get("queue"), options.get("expires")
+    order_key, key_limit = options.get("order_key"), options.get("key_limit")
     is_plain = queue is None and expires is None and order_key is None and key_limit is None
     job = NewJob(
         kind,
@@ -199,10 +219,10 @@ def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any
     return with_payload(job, noted(job.payload, structs.replace(parse_notes(job._payload_notes), merge_rules=rules)))
 
 
-def _unchanged(job: NewJob, given: dict[str, Any]) -> NewJob:
+def _unchanged(job: NewJob, payload: Any, options: Mapping[str, Any]) -> NewJob:
     """Returns a job that was passed instead of a kind. Raises `EnqueueError` if another argument is given."""
     _refuse_expired(job)
-    if given["payload"] is not None or any(given[option.name] not in (None, option.default) for option in OPTIONS):
+    if payload is not None or any(options.get(option.name) not in (None, option.default) for option in OPTIONS):
         raise EnqueueError(
             f"The job of task {job.kind!r} is already built, so it takes no payload and no options. "
             "Give them to app.new(…), or to the task's .using(…).new(…)."

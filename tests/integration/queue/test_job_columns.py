@@ -25,7 +25,7 @@ from tests.integration.queue.job_paths import ENDINGS, HOLDER, ONLY_OPEN, PATHS,
 from tests.pages import SOURCE
 
 GIVEN = {name: check.type(number) for number, (name, check) in enumerate(CHECKS.items(), 60)}
-JOB = build_job("work", {"a": 1}, tenant="acme", trace="trace", **GIVEN)
+JOB = build_job("work", {"a": 1}, "trace", tenant="acme", **GIVEN)
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ A new option fails here until `samples` has it.
 
 import asyncio
 import dataclasses
-import inspect
 from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
@@ -92,16 +91,10 @@ REFUSED = {
 }
 
 
-def test_every_option_has_a_sample_and_is_in_every_signature():
+def test_every_option_has_a_sample_and_is_in_every_type():
     assert {name for options, _ in samples(None) for name in options} == OPTIONS.keys()
-    app, types = rota.App(), JobOptions.__annotations__
-    assert types.keys() == OPTIONS.keys()
-    for method in (app.new, app.enqueue, app.sync.enqueue, rota.Context.enqueue, build_job):
-        keywords = [one for one in inspect.signature(method).parameters.values() if one.kind is one.KEYWORD_ONLY]
-        found = {
-            one.name: (one.annotation, one.default) for one in keywords if one.name not in ("conn", "child", "trace")
-        }
-        assert found == {name: (types[name], option.default) for name, option in OPTIONS.items()}, method
+    assert JobOptions.__optional_keys__ == OPTIONS.keys()
+    assert build_job("work", **{name: option.default for name, option in OPTIONS.items()}) == build_job("work")
     fields = {field.name for field in dataclasses.fields(rota.PendingJob)}
     assert fields - {"kind", "payload"} == OPTIONS.keys() - {"parent"}
     assert RunOptions.__optional_keys__ | {"tenant"} == OPTIONS.keys() - stored_options.LEFT_OUT["schedule"].keys()

@@ -145,3 +145,31 @@ def steps_in_a_plain_function(ctx: rota.Context) -> None:
     assert_type(ctx.step_sync("pages", count_pages, "a.pdf", 1), int)
     assert_type(ctx.wait_sync("approval", type=Size), Size)
     assert_type(ctx.join_sync("all", [ctx.spawn_sync("mail", "mail")]), list[Any])
+
+
+async def options(ctx: rota.Context) -> None:
+    app.job(payload=Size, queue="images")
+    app.every(60, payload=rota.PassRun, max_tries=2)
+    await app.enqueue("mail", conn=object(), queue="bulk", if_failed="run")
+    await app.schedules.set("digest", "mail", every_s=60, queue="bulk", expires=5)
+    assert_type(await ctx.step("size", fetch_size, "a.png", raises=KeyError, read_only=True), Size)
+    ctx.enqueue("mail", child=True, order_key="a")
+    ctx.session("video.compile", wait_s=5, mode="StreamCopy")
+    ctx.workspace(wait_s=5, journal_commands=False)
+
+    app.job(role="images")  # rejected
+    app.task(payload=Size)  # rejected
+    app.every(60, max_tries="2")  # rejected
+    app.cron("@daily", max_trys=2)  # rejected
+    app.new("mail", conn=object())  # rejected
+    app.sync.enqueue("mail", priority="high")  # rejected
+    await app.enqueue("mail", if_failed="skip")  # rejected
+    await app.enqueue("mail", priorty=1)  # rejected
+    await app.schedules.set("digest", "mail", every_s=60, delay_s=5)  # rejected
+    await ctx.step("size", fetch_size, "a.png", max_tries="2")  # rejected
+    await ctx.step("size", fetch_size, "a.png", max_trys=2)  # rejected
+    ctx.step_sync("size", fetch_size, "a.png", read_only="yes")  # rejected
+    ctx.enqueue("mail", conn=object())  # rejected
+    ctx.workspace(mode="StreamCopy")  # rejected
+    async with app.batch() as batch:
+        batch.add("mail", priorty=1)  # rejected

@@ -50,7 +50,7 @@ def running(tenant, pausing_job=None):
             {"parent": str(A), "after": B, "if_failed": "run"},
             {"parent_id": A, "after": (B,), "runs_after_failure": True},
         ),
-        ({"trace": "span", "metadata": {"user": 7}}, {"trace": 'span\n{"user":7}'}),
+        ({"metadata": {"user": 7}}, {"trace": '\n{"user":7}'}),
         ({"queue": "q"}, {"conditions": Conditions(queue="q")}),
         ({"expires": 5}, {"conditions": Conditions(expires_s=5)}),
         ({"order_key": "k"}, {"conditions": Conditions(order_key="k")}),
@@ -59,6 +59,10 @@ def running(tenant, pausing_job=None):
 )
 def test_each_option_sets_only_its_own_fields(options, fields):
     assert build_job("mail", {"to": 7}, **options) == NewJob("mail", '{"to":7}', **{"priority": 0, **fields})
+
+
+def test_metadata_is_stored_after_the_trace():
+    assert build_job("mail", None, "span", metadata={"user": 7}).trace == 'span\n{"user":7}'
 
 
 def test_enums_are_stored_as_plain_strings():
@@ -116,12 +120,14 @@ def test_a_task_that_cannot_be_stopped_takes_no_timeout():
         build_job(rules, timeout_s=5)
 
 
-@pytest.mark.parametrize("given", [{"payload": {}}, {"priority": 1}, {"delay_s": 0}, {"if_failed": "run"}])
-def test_a_built_job_takes_no_further_arguments(given):
+@pytest.mark.parametrize(
+    ("payload", "options"), [({}, {}), (None, {"priority": 1}), (None, {"delay_s": 0}), (None, {"if_failed": "run"})]
+)
+def test_a_built_job_takes_no_further_arguments(payload, options):
     job = build_job("mail")
     assert build_job(job) is job
     with pytest.raises(EnqueueError, match="already built"):
-        build_job(job, **given)
+        build_job(job, payload, **options)
 
 
 def test_the_values_of_a_job_have_the_names_of_the_columns_and_leave_out_defaults():

@@ -62,15 +62,12 @@ def test_a_script_has_the_names_that_its_worker_has(tmp_path):
         assert subprocess.check_output([sys.executable, *arguments], cwd=tmp_path, text=True).strip() == name
 
 
-@pytest.mark.parametrize(("default", "own"), [("queue", "role"), ("role", "queue"), ("queue", "queue")])
-def test_queue_and_role_are_one_option(default, own):
-    app = make_app(defaults={default: "bulk"})
+def test_a_task_overrides_or_clears_the_default_queue():
+    app = make_app(defaults={"queue": "bulk"})
     app.task(work, name="plain")
-    app.task(work, name="cleared", **{own: None})
-    app.every(60, name="scheduled", **{own: "mail"})(lambda: None)
+    app.task(work, name="cleared", queue=None)
+    app.every(60, name="scheduled", queue="mail")(lambda: None)
     assert [handler.kind.queue for handler in app.handlers.values()] == ["bulk", "default", "mail"]
     with in_memory(app, schedules=True) as queue:
         (run,) = queue.sync.drain(queues=["mail"], for_s=61)
         assert run.job.task == app.sync.status(run.job.id).task == "scheduled"
-    with pytest.raises(rota.SettingsError, match="give only queue"):
-        app.task(work, queue="mail", role="bulk")

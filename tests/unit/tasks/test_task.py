@@ -19,7 +19,6 @@ import pytest
 import rota
 from rota.queue.payloads.changes import warn_once
 from rota.testing import in_memory
-from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 
 NOON = datetime(2030, 1, 2, 12, tzinfo=UTC)
 
@@ -401,16 +400,6 @@ def test_wrong_options_are_refused_with_advice(app):
     ]:
         with pytest.raises(rota.SettingsError, match=message):
             app.task("other", **options)(send_email)
-
-
-@pytest.mark.parametrize(
-    ("method", "options", "own"), [("job", KindOptions, {"payload"}), ("enqueue", EnqueueOptions, set())]
-)
-def test_the_option_types_list_every_option(method, options, own):
-    parameters = inspect.signature(getattr(rota.App, method)).parameters.values()
-    keywords = {each.name for each in parameters if each.kind is each.KEYWORD_ONLY}
-    # `database` stands for `App.on`.
-    assert keywords == options.__annotations__.keys() - {"database"} | own
 
 
 # Declaring

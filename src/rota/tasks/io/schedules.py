@@ -3,17 +3,17 @@
 import builtins
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Protocol, TypedDict, Unpack
+from typing import Any, Protocol, Unpack
 from zoneinfo import ZoneInfo
 
 from rota.errors import EnqueueError
 from rota.formats.durations import Duration
+from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import is_number
 from rota.queue.client.io.backend import Backend
-from rota.queue.conditions import KeyLimit
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
-from rota.queue.new_job import build_job, check_tenant, payload_of, with_tenant
+from rota.queue.new_job import RepeatableOptions, build_job, check_tenant, payload_of, with_tenant
 from rota.queue.payloads.codec import check_text, decoder
 from rota.queue.schedules import (
     DeleteSchedule,
@@ -28,23 +28,16 @@ from rota.queue.schedules import (
     describe,
 )
 from rota.worker.handlers.handler import Handler
-from rota.worker.handlers.job_options import check_names
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import enqueueing
 from rota.worker.io.hooks.registry import Hooks
 
 
-class RunOptions(TypedDict, total=False):
+class RunOptions(RepeatableOptions, total=False):
     """The options of `App.enqueue` that a schedule keeps for its runs."""
 
-    priority: int
-    queue: str | None
     expires: Duration | None
-    max_tries: int | None
-    timeout_s: Duration | None
-    metadata: dict[str, Any] | None
-    order_key: str | None
-    key_limit: KeyLimit | None
+    """A run that has not started this long after its due time ends as expired."""
 
 
 class _App(Protocol):

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, overload
 import msgspec
 
 from rota.errors import EnqueueError, PayloadError, SettingsError
+from rota.queue.arguments.option_names import check_names
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
@@ -20,7 +21,7 @@ from rota.queue.payloads.expiry import has_expired
 from rota.queue.payloads.noted import json_values
 from rota.reflection.introspection import as_quoted
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
-from rota.worker.handlers.job_options import EnqueueOptions, KindOptions, check_names
+from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.task_handler import HANDLER, task_handler

@@ -1,88 +1,108 @@
-"""The keyword options of a kind and of an enqueue as types, and the check of their names. Pure."""
+"""The keyword options of a kind and of an enqueue as types, and the defaults of a kind's options. Pure."""
 
-import difflib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, TypedDict
 
-from rota.errors import RotaError
-from rota.formats.durations import Duration
-from rota.queue.declarations.error_rules import ErrorClasses
+from rota.formats.durations import Duration, to_seconds
+from rota.queue.declarations.error_rules import ErrorClasses, as_tuple
 from rota.queue.declarations.kind_settings import Isolation
-from rota.queue.limits import Rate
+from rota.queue.limits import Limits, Rate
 from rota.queue.new_job import JobOptions
 from rota.queue.retry import RetryWaits
-
-_FROM_OTHER_QUEUES: Final = {
-    "acks_late": "Leave it out: a job always stays in the queue until it has ended. For False, use at_most_once.",
-    "autoretry_for": "Use retry_on.",
-    "base": "Share options with rota.App(defaults=…), and behaviour with @app.middleware.",
-    "bind": "Leave it out, and call rota.current() for the job's context.",
-    "countdown": "Use delay_s.",
-    "default_retry_delay": "Use retry=rota.Fixed(…).",
-    "dont_autoretry_for": "Use fail_on.",
-    "eta": "Use run_after.",
-    "expires": "A deadline belongs to a job: set it with .using(expires=…).",
-    "headers": "Use .using(metadata=…).",
-    "ignore_result": "Leave it out, and return None to store no result.",
-    "link": "Call rota.current().enqueue(…) in the task.",
-    "link_error": "Use the task's option on_failure.",
-    "lock": "Use .using(order_key=…).",
-    "max_retries": "Use max_tries, which also counts the first try.",
-    "pass_context": "Leave it out, and call rota.current() for the job's context.",
-    "priority": "A priority belongs to a job: set it with .using(priority=…).",
-    "queue_name": "Use queue.",
-    "queueing_lock": "Use .using(dedupe=rota.queued_key(…)).",
-    "rate_limit": "Use rate=rota.Rate(…).",
-    "retry_backoff": "Use retry=rota.Exponential(…).",
-    "retry_backoff_max": "Use retry=rota.Exponential(cap_s=…).",
-    "retry_jitter": "Use retry=rota.Exponential(jitter=…).",
-    "retry_kwargs": "Use max_tries and retry.",
-    "soft_time_limit": "Use timeout_s.",
-    "takes_context": "Leave it out, and call rota.current() for the job's context.",
-    "task_id": "Rota chooses the ID. To prevent duplicates, use .using(dedupe=rota.open_key(…)).",
-    "time_limit": "Use timeout_s.",
-    "track_started": "Leave it out: Rota always records that a job is running.",
-}
-"""Advice for the option names of Celery, Procrastinate and Django's tasks."""
 
 RETRY_OPTIONS: Final = ("max_tries", "retry", "retry_on")
 """The options that contradict `at_most_once`, except for `max_tries=1`."""
 
 
 class KindOptions(TypedDict, total=False):
-    """The options that `App.job` and `App.task` share. `App.job` documents them."""
+    """The options that `App.job` and `App.task` share."""
 
     limit: int | Literal["cpu"] | None
+    """The concurrency limit in one worker process, 0 to 100,000; 0 turns the task off. `"cpu"` allows one job per CPU
+    that the process may use, shared with the other tasks that have `limit="cpu"`. `ROTA_LIMIT_<TASK>` overrides it. The
+    default is the setting `limit`."""
     fleet_limit: int | None
+    """The concurrency limit across all workers, 1 to 100,000. `ROTA_FLEET_LIMIT_<TASK>` overrides it."""
     tenant_limit: int | None
+    """The concurrency limit of each tenant across all workers, 1 to 100,000. It implies `fair`."""
     fair: bool
+    """Serves tenants round-robin, one job each. Priority then orders the jobs within each tenant."""
     rate: Rate | None
+    """A rate limit across all workers: `rota.Rate(100, per_s=60)` starts at most 100 jobs in any 60 seconds."""
     urgent_priority: int | None
+    """With `limit="cpu"`, reserves a quarter of the CPUs for jobs of at least this priority."""
     lease_s: Duration | None
+    """How long a job may run without reporting progress before it is stopped, 1 to 86,400 seconds. The default is the
+    setting `lease_s`."""
     heartbeat_s: Duration | None
+    """How often a job's lease is renewed, from 0.1 seconds to half of the lease. The default is the setting
+    `heartbeat_s`."""
     max_tries: int | None
+    """The number of tries (attempts) before a job fails, 1 to 1,000. The default is the setting `max_tries`."""
     retry: RetryWaits | None
+    """The backoff after a failed try: `rota.Fixed(...)` or `rota.Exponential(...)`. The default is a fixed 30
+    seconds."""
     retry_on: ErrorClasses | None
+    """An exception class, or a tuple or list of them. Only these and their subclasses are retried: any other exception
+    fails the job at once. By default, every exception is retried."""
     fail_on: ErrorClasses | None
+    """The exception classes that fail the job at once, even if they also match `retry_on`."""
     isolation: Isolation
+    """Where the task runs. `"auto"` runs an async function on the event loop and a plain function in a thread.
+    `"process"` runs either in a child process, which can be killed."""
     exec: Sequence[str]
+    """The exec server services that the jobs need. A worker claims these jobs only while every service is offered, and
+    only up to its share of their slots."""
     ends_alone: bool
+    """Commits each job's outcome in its own transaction instead of batching outcomes. The outcome is durable sooner, at
+    a higher cost per job."""
     keep_s: Duration | None
+    """How long ended jobs are kept, from 0 seconds to ten years. The default is the setting `keep_days`."""
     keep_failed_s: Duration | None
+    """How long failed jobs are kept. They are never deleted sooner than other jobs. The default is the setting
+    `keep_failed_days`."""
     queue: str | None
-    role: str | None
+    """The queue of the task's jobs, unless an enqueue names another. The default is `default`."""
     on_failure: str | Callable[..., Any] | None
+    """Another task, or its name, to enqueue in the transaction that fails a job of this task for good. Its payload is a
+    `JobFailure`. A cancelled job does not count as failed."""
     timeout_s: Duration | None
+    """The time limit of one try, from a millisecond to a year. A try that runs longer is stopped and counts as failed.
+    A plain function with a timeout runs in a child process, because a thread cannot be stopped. The time in which a job
+    only waits for an exec server or a runner does not count. See docs/guide/timeouts-and-cancellation.md."""
     at_most_once: bool
+    """Never starts a job again once its function has started, even after a crash or a shutdown. The job fails instead.
+    If you write out False, a job with `max_tries=1` runs again after a crash that another job may have caused. See
+    docs/guide/delivery-guarantees.md."""
     compensate: bool
+    """Cancelling a job that has begun its steps does not stop it. Its steps raise `JobCancelled`, and it can run
+    further steps to undo its work. See docs/guide/steps.md."""
     step_threads: int | None
+    """How many steps with plain functions one job runs at once, 1 to 1,000. The default is 32, and more if they block
+    or would miss an asyncio timeout. See docs/guide/steps.md."""
+
+
+class HandlerOptions(KindOptions, total=False):
+    """The options of `App.job`."""
+
+    payload: Any
+    """The type that the payload is decoded into. The default is the annotation of the function's second parameter."""
+
+
+TASK_DEFAULTS: Final = frozendict(
+    fair=False, isolation="auto", exec=(), ends_alone=False, at_most_once=False, compensate=False, payload=Any
+)
+"""The defaults of `HandlerOptions` other than None."""
 
 
 class EnqueueOptions(JobOptions, total=False):
-    """The options of `Task.using`. `App.enqueue` documents them, and `database` is a name for `App.on`."""
+    """The options of `Task.using`."""
 
     conn: Any
+    """Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists only if
+    that commits."""
     database: str | None
+    """The name of one of several databases, as for `App.on`."""
 
 
 def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, name: object) -> dict[str, Any]:
@@ -94,7 +114,6 @@ def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, na
         *(["at_most_once"] if runs_again and defaults.get("at_most_once") else ()),
         *(["timeout_s"] if options.get("isolation") == "thread" else ()),
         *(["isolation"] if options.get("timeout_s") and merged.get("isolation") == "thread" else ()),
-        *(("queue", "role") if options.keys() & {"queue", "role"} else ()),
         *(["heartbeat_s"] if "lease_s" in options else ()),
         *(["urgent_priority"] if merged.get("limit") != "cpu" else ()),
         *(["on_failure"] if defaults.get("on_failure") == name else ()),
@@ -102,11 +121,19 @@ def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, na
     return {option: value for option, value in merged.items() if option in options or option not in contradicted}
 
 
-def check_names(given: Iterable[str], *, known: type, where: str, error: type[RotaError]) -> None:
-    """Raises `error`, with advice, for the first name that is not a key of the TypedDict `known`."""
-    names = list(known.__annotations__)
-    for name in given:
-        if name not in names:
-            close = difflib.get_close_matches(name, names, n=1)
-            guess = f"Did you mean {close[0]}?" if close else f"Its options: {', '.join(names)}."
-            raise error(f"{where} has no option {name!r}. {_FROM_OTHER_QUEUES.get(name, guess)}")
+def kind_fields(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns a kind's options as the fields of `KindSettings`, without validating them. None leaves a field open."""
+    fields: dict[str, Any] = {**dict.fromkeys(HandlerOptions.__annotations__), **TASK_DEFAULTS, **options}
+    for name in ("lease_s", "heartbeat_s", "keep_s", "keep_failed_s", "timeout_s"):
+        fields[name] = to_seconds(fields[name])
+    for name in ("retry_on", "fail_on"):
+        fields[name] = as_tuple(fields[name])
+    if isinstance(fields["exec"], str):
+        fields["exec"] = (fields["exec"],)
+    elif isinstance(fields["exec"], Iterable):
+        fields["exec"] = tuple(fields["exec"])
+    fields["limits"] = Limits(*map(fields.pop, ("fleet_limit", "tenant_limit", "fair", "rate")))
+    fields["payload_type"] = fields.pop("payload")
+    # A False that is written out differs from the default.
+    fields["at_most_once"] = options.get("at_most_once")
+    return fields

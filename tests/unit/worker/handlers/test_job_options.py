@@ -1,9 +1,8 @@
-"""Which of an app's defaults a task keeps, and the advice for an unknown option."""
+"""Which of an app's defaults a task keeps."""
 
 import pytest
 
-from rota.errors import SettingsError
-from rota.worker.handlers.job_options import KindOptions, check_names, with_defaults
+from rota.worker.handlers.job_options import with_defaults
 
 
 @pytest.mark.parametrize(
@@ -15,7 +14,6 @@ from rota.worker.handlers.job_options import KindOptions, check_names, with_defa
         ({"compensate": True}, {"at_most_once": True}),
         ({"isolation": "thread"}, {"timeout_s": 60}),
         ({"timeout_s": 60}, {"isolation": "thread"}),
-        ({"queue": "mail"}, {"role": "bulk"}),
         ({"lease_s": 10}, {"heartbeat_s": 30}),
         ({"limit": 4}, {"limit": "cpu", "urgent_priority": 5}),
         ({}, {"on_failure": "alert"}),
@@ -45,13 +43,3 @@ def test_a_default_that_fits_is_kept(options, defaults):
 def test_a_tasks_own_options_stay_even_if_they_contradict_each_other():
     options = {"at_most_once": True, "max_tries": 5, "urgent_priority": 1}
     assert with_defaults(options, {"max_tries": 2}, name="mail") == options
-
-
-@pytest.mark.parametrize(
-    ("name", "advice"),
-    [("max_retries", "Use max_tries, which"), ("timeout", "Did you mean timeout_s?"), ("zzz", "Its options: limit, ")],
-)
-def test_the_first_unknown_option_gets_the_best_advice(name, advice):
-    with pytest.raises(SettingsError) as caught:
-        check_names(["limit", name, "other"], known=KindOptions, where="@app.task", error=SettingsError)
-    assert str(caught.value).startswith(f"@app.task has no option {name!r}. {advice}")

@@ -28,11 +28,11 @@ from rota.errors import EnqueueError, SettingsError
 from rota.io import waiting
 from rota.io.postgres import framework
 from rota.model.ids import JobId
+from rota.queue.arguments.option_names import check_names
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
 from rota.reflection.introspection import signature_of
-from rota.worker.handlers.job_options import check_names
 lazy from rota.contrib.django.atomic import check_joins
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))

@@ -2,12 +2,13 @@
 
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, Final
+from typing import Any, Final, Unpack
 
 from rota.app.declarations import Declarations
 from rota.errors import SettingsError
+from rota.queue.arguments.option_names import check_names
 from rota.queue.new_job import JobOptions
-from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions, check_names
+from rota.worker.handlers.job_options import RETRY_OPTIONS, KindOptions
 
 DEFAULTS: Final = {"max_tries": 1}
 """Django's interface has no retries, so a task that was written for it may not be safe to repeat."""
@@ -15,7 +16,7 @@ DEFAULTS: Final = {"max_tries": 1}
 _ATTRIBUTE: Final = "__rota_job_options__"
 
 
-def job_options[Function: Callable[..., Any]](**options: Any) -> Callable[[Function], Function]:
+def job_options[Function: Callable[..., Any]](**options: Unpack[KindOptions]) -> Callable[[Function], Function]:
     """Gives a Django task options of `@app.job`, such as `max_tries` or `timeout_s`. Put it below `@task`.
 
     Unlike further arguments of `@task(…)`, it works on Django 6.0, and other backends ignore it.

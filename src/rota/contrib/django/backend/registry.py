@@ -78,7 +78,7 @@ def _declare(route: Route, app: App, backend: Any) -> None:
     setattr(handler, IS_TASK, True)
     setattr(handler, CANNOT_REPORT, True)
     manage_connections(handler)
-    app.job(route.kind, role=role_of(route.queue), **options)(handler)
+    app.job(route.kind, queue=role_of(route.queue), **options)(handler)
 
 
 REGISTRY: Final = Registry()

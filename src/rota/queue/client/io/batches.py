@@ -1,7 +1,7 @@
 """Enqueues a batch on the caller's connection: its jobs, and the row that describes its follow-up."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Unpack
 from uuid import uuid4
 
 from msgspec import structs
@@ -12,6 +12,7 @@ from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.io.rows import many_jobs, one_batch
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
+from rota.queue.new_job import JobOptions
 
 
 class Batch:
@@ -27,7 +28,7 @@ class Batch:
         self.waiting: list[NewJob] = []
         self.added: EnqueuedBatch | None = None
 
-    def add(self, kind: Any, payload: Any = None, **options: Any) -> None:
+    def add(self, kind: Any, payload: Any = None, **options: Unpack[JobOptions]) -> None:
         """Adds one job to the batch. The arguments are those of `App.new`.
 
         Raises:

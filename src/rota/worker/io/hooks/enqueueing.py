@@ -149,8 +149,8 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
         changed = build_job(
             KindRules(pending.kind, lambda: payload_type),
             None if same_payload else pending.payload,
+            job_metadata.with_metadata(job.trace, pending.metadata),
             parent=job.parent_id,
-            trace=job_metadata.with_metadata(job.trace, pending.metadata),
             **{name: getattr(pending, name) for name in _OPTIONS},
         )
     except EnqueueError as error:

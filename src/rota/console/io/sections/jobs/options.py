@@ -70,7 +70,7 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     def build(without: str | None = None) -> NewJob | str:
         try:
             options = as_options({name: value for name, value in fields.items() if FIELDS[name].option != without})
-            return build_job(untyped, trace=tracing.current(), **options)
+            return build_job(untyped, None, tracing.current(), **options)
         except (EnqueueError, PayloadError) as error:
             return str(error)
 

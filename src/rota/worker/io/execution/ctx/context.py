@@ -10,7 +10,6 @@ from typing import Any, Final, Unpack
 import msgspec
 
 from rota.errors import EnqueueError, LeaseLost, StepError
-from rota.formats.durations import Duration
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin, call_of
 from rota.interfaces.machines import Attempt
 from rota.interfaces.opening import enter_workspace, session_request
@@ -19,12 +18,10 @@ from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceO
 from rota.io import tracing
 from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import JobId
-from rota.queue.arguments.after import After, IfFailed
 from rota.queue.arguments.metadata import metadata_of
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
-from rota.queue.conditions import KeyLimit
-from rota.queue.job import ClaimedJob, Dedupe, NewJob
+from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.new_job import (
     JobOptions,
     build_job,
@@ -154,21 +151,7 @@ class Context(StepCalls):
         payload: PayloadFor[PayloadT] = None,
         *,
         child: bool = False,
-        priority: int = 0,
-        tenant: str | None = None,
-        dedupe: Dedupe | None = None,
-        run_after: datetime | timedelta | None = None,
-        delay_s: Duration | None = None,
-        max_tries: int | None = None,
-        timeout_s: Duration | None = None,
-        parent: JobId | None = None,
-        after: After = None,
-        if_failed: IfFailed = "cancel",
-        metadata: dict[str, Any] | None = None,
-        queue: str | None = None,
-        expires: datetime | Duration | None = None,
-        order_key: str | None = None,
-        key_limit: KeyLimit | None = None,
+        **options: Unpack[JobOptions],
     ) -> OptionalAwait:
         """Enqueues a follow-up job in the same transaction as this job's success.
 
@@ -179,21 +162,8 @@ class Context(StepCalls):
             kind: A task, its name, or a job from a task's `new`.
             payload: The new job's input. It must be serializable as JSON.
             child: Makes the new job a child of this one, so that `app.cancel(…, children=True)` cancels it too.
-            priority: Jobs with a higher priority run first.
-            tenant: The tenant that the new job belongs to. None means this job's, and `rota.NO_TENANT` means none.
-            dedupe: A deduplication (uniqueness) key, as for `app.enqueue`.
-            run_after: The earliest time at which the new job may start.
-            delay_s: How many seconds the new job waits before it may start.
-            max_tries: Overrides the task's maximum number of tries (attempts).
-            timeout_s: Overrides the task's time limit for each try.
-            parent: Makes the new job a child of another job.
-            after: Jobs that must have ended before the new job starts. If one does not exist, this job fails.
-            if_failed: What happens to the new job if one of them does not succeed: `"cancel"` or `"run"`.
-            metadata: JSON values for the new job's `ctx.metadata`. It does not inherit this job's.
-            queue: The queue whose workers run the job, instead of the task's own queue.
-            expires: The deadline for the job's first start, as a time or a duration.
-            order_key: Jobs with this key run one at a time, in order.
-            key_limit: Limits the concurrency or the rate of all jobs with its key.
+            **options: The options of `App.enqueue`, except `conn`. The new job inherits this job's tenant, but not its
+                metadata. If a job in `after` does not exist, this job fails.
 
         Returns:
             An object that may be awaited but need not be. The new job has no ID yet.
@@ -206,26 +176,7 @@ class Context(StepCalls):
         """
         if self._host.steps is not None:
             self._host.steps.check_outside_step("enqueue")
-        job = self._new_job(
-            kind,
-            payload,
-            child=child,
-            priority=priority,
-            tenant=tenant,
-            dedupe=dedupe,
-            run_after=run_after,
-            delay_s=delay_s,
-            max_tries=max_tries,
-            timeout_s=timeout_s,
-            parent=parent,
-            after=after,
-            if_failed=if_failed,
-            metadata=metadata,
-            queue=queue,
-            expires=expires,
-            order_key=order_key,
-            key_limit=key_limit,
-        )
+        job = self._new_job(kind, payload, options, child=child)
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(
                 f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
@@ -235,18 +186,18 @@ class Context(StepCalls):
             self._host.add_follow_up(self._in_same_database(current.jobs[0]))
         return _DONE
 
-    def _new_job(self, kind: Any, payload: Any, *, child: bool, **options: Unpack[JobOptions]) -> NewJob:
+    def _new_job(self, kind: Any, payload: Any, options: JobOptions, *, child: bool) -> NewJob:
         if child and options.get("parent") is not None:
             raise EnqueueError("A child of this job cannot have another parent: leave out parent.")
         target = self._host.handler.registry.resolve(kind, any_app=True)
-        job = inheriting(build_job(target, payload, trace=tracing.current(), **options), self.job)
+        job = inheriting(build_job(target, payload, tracing.current(), **options), self.job)
         return msgspec.structs.replace(job, parent_id=self.job.id) if child else job
 
     @contextmanager
     def _adding_child(self, kind: Any, payload: Any, options: JobOptions) -> Iterator[NewJob]:
         for option in options.keys() - JobOptions.__optional_keys__:
             raise EnqueueError(f"There is no option {option!r}. The arguments of a task go into its new(…).")
-        job = self._new_job(kind, payload, child=True, **options)
+        job = self._new_job(kind, payload, options, child=True)
         if job.priority == 0 and "priority" not in options:
             job = msgspec.structs.replace(job, priority=self.job.priority)
         with sending(self._host.hooks.enqueue_middleware, [job], self._host.handler.registry) as current:
@@ -436,8 +387,8 @@ class Context(StepCalls):
             service: The name of a service (command) that the exec server declares.
             args: The values for the service's command template, by name or as a list.
             stdin: The command's input: bytes, a `Path`, an open binary file, or an iterable of chunks.
-            **options: `env`, `priority`, `tenant`, `timeout_s`, `wait_s`, `check`, `output`, and the service's files
-                as `inputs` and `outputs`. The priority and the tenant default to the job's.
+            **options: The keys of `Options`, such as `env`, `timeout_s`, and the service's files as `inputs` and
+                `outputs`.
 
         Returns:
             A context manager. `async with ctx.exec(…) as run` provides `run.stdout`, `run.position()`, `run.cancel()`
@@ -511,8 +462,7 @@ class Context(StepCalls):
             target: `CloudPool` for the shared runners, or `OrgRunner` for the tenant's own machines. The default is the
                 pool, unless the app has a `compute_policy`: then the tenant's preference decides.
             tenant: The tenant that the work is for. It defaults to the job's tenant, and on the pool then to `default`.
-            **options: `priority` (by default the job's), `wait_s`, `timeout_s`, `idle_s`, `name`, `spec`, `fontset`,
-                `output_bytes_max`, `mode`, `deadline`, `prefix`, `spot_checks`, `require_labels` and `prefer_labels`.
+            **options: The keys of `SessionOptions`, such as `priority`, `wait_s` and `timeout_s`.
 
         Returns:
             A context manager that provides the session, with methods such as `stage`.
@@ -552,9 +502,7 @@ class Context(StepCalls):
             template_version: The version that the template must have. By default, any version is accepted.
             target: As for `session`.
             tenant: As for `session`.
-            **options: `priority`, `wait_s`, `timeout_s`, `idle_s`, `spec`, `output_bytes_max`, `deadline`, `prefix`,
-                `spot_checks`, `require_labels` and `prefer_labels`, as for `session`. `on_progress` receives the output
-                and progress of running commands.
+            **options: The keys of `WorkspaceOptions`, such as `wait_s`, `timeout_s` and `on_progress`.
 
         Returns:
             A context manager that provides the workspace, with methods such as `write`, `exec` and `render`.

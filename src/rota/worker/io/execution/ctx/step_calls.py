@@ -16,16 +16,15 @@ from rota.errors import LeaseLost, StepError
 from rota.formats.durations import Duration
 from rota.queue.job import ClaimedJob, Enqueued, NewJob
 from rota.queue.new_job import JobOptions
-from rota.queue.retry import RetryWaits
-from rota.steps.arguments import not_a_function, unknown_option
+from rota.steps.arguments import not_a_function
 from rota.steps.io.first import check_branches, race
 from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, StepCall, run_on_new_loop
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
+from rota.worker.io.execution.ctx.step_options import StepOptions, unknown_option
 from rota.worker.io.execution.host import Host
 from rota.worker.io.hooks.calls import run_without_loop
 
-Exceptions = type[Exception] | tuple[type[Exception], ...]
 Jobs = Iterable[Enqueued[Any] | UUID | str]
 
 _CREATING: Final = threading.Lock()
@@ -46,13 +45,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Awaitable[T]],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: None = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step[*Ts, T](
@@ -61,13 +55,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], T],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: None = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step[*Ts, T](
@@ -76,13 +65,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: type[T],
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> Coroutine[Any, Any, T]: ...
     @overload
     def step[*Ts](
@@ -91,13 +75,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: Any,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> Coroutine[Any, Any, Any]: ...
     def step[*Ts](
         self,
@@ -105,14 +84,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: Any = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
-        **unknown: Any,
+        **options: Unpack[StepOptions],
     ) -> Any:
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
@@ -133,21 +106,8 @@ class StepCalls:
             function: A coroutine function or a plain function. For an async task, a plain one runs in a thread,
                 where it must report progress and check `should_stop` if it runs for long.
             *args: Its arguments. For keyword arguments, use `functools.partial`.
-            max_tries: How often the step is tried. It defaults to the job's `max_tries`.
-            retry: The backoff between its tries. It defaults to the task's `retry`.
-            timeout_s: Fails a try that takes longer, with a `TimeoutError`. A coroutine is cancelled. A plain function
-                runs in a thread and sees `should_stop`, and the try fails once it has returned. The time in which it
-                only waits for an exec server or a runner does not count.
-            conn: A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a
-                transaction on it, and the result is stored in that transaction. If the connection is already in a
-                transaction, you commit it.
             type: The type of the result, instead of the return annotation. Without either, it is plain JSON values.
-            raises: An exception class, or a tuple of them, that is an outcome like a result: it is stored and not
-                retried. Every run gets a copy with the same class, and with `args` and attributes as decoded from JSON,
-                by the annotations of the class. With `conn`, the function's changes are rolled back.
-            read_only: Declares that the function has no effect. If a try times out or is cancelled, the job continues
-                at once, without waiting for the function's thread. It cannot be combined with `conn`.
-            **unknown: Refused with a `StepError`.
+            **options: The keys of `StepOptions`, such as `max_tries`, `timeout_s` and `conn`.
 
         Returns:
             The function's result, which may have up to 1 MiB of JSON.
@@ -160,10 +120,11 @@ class StepCalls:
         """
         if not callable(function):
             raise not_a_function(name, function)
-        for option in unknown:
-            raise unknown_option(name, option)
+        for option in options:
+            if option not in StepOptions.__optional_keys__:
+                raise unknown_option(name, option)
         run = self._host.steps or self._start_steps()
-        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type, timeout_s, raises, read_only)
+        call = StepCall(run.claim(name), function, args, type=type, **options)
         if not self._host.awaits_steps():
             return run_without_loop(run.step(call, blocking=True))
         work = run.branches.unstarted[call.name] = run.step(call, blocking=False)
@@ -378,13 +339,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Awaitable[T]],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: None = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> T: ...
     @overload
     def step_sync[*Ts, T](
@@ -393,13 +349,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], T],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: None = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> T: ...
     @overload
     def step_sync[*Ts, T](
@@ -408,13 +359,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: type[T],
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> T: ...
     @overload
     def step_sync[*Ts](
@@ -423,13 +369,8 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: Any,
-        raises: Exceptions = (),
-        read_only: bool = False,
+        **options: Unpack[StepOptions],
     ) -> Any: ...
     def step_sync[*Ts](
         self,
@@ -437,30 +378,12 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        max_tries: int | None = None,
-        retry: RetryWaits | None = None,
-        timeout_s: Duration | None = None,
-        conn: Any = None,
         type: Any = None,
-        raises: Exceptions = (),
-        read_only: bool = False,
-        **unknown: Any,
+        **options: Unpack[StepOptions],
     ) -> Any:
         """`step` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
-        return self.step(
-            name,
-            function,
-            *args,
-            max_tries=max_tries,
-            retry=retry,
-            timeout_s=timeout_s,
-            conn=conn,
-            type=type,
-            raises=raises,
-            read_only=read_only,
-            **unknown,
-        )
+        return self.step(name, function, *args, type=type, **options)
 
     def sleep_sync(self, name: str, duration: Duration | datetime) -> None:
         """`sleep` for a plain function, with the return type that a type checker needs there."""
