@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
-from functools import cache
 from typing import Any, Final, Protocol
 
 from rota.errors import DatabaseError, EnqueueError, RotaError
@@ -498,7 +497,6 @@ def check_no_running_loop(instead: str = "await app.result(…)") -> None:
         raise RotaError(f"An event loop runs in this thread: use `{instead}`, which does not block it.")
 
 
-@cache
 def _are_celery_tasks(jobs: Sequence[NewJob]) -> bool:
     return bool(jobs) and jobs[0]._execution_id is not None
 
