@@ -18,8 +18,7 @@ from rota.queue.payloads.codec import readable
 from rota.queue.payloads.dict_order import note_on_json
 from rota.queue.payloads.noted import noted, notes_of
 
-_CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
-"""So can `delay_s`, but release 0.3.0 accepts that for a copy."""
+_CAN_HOLD_BACK: Final = ("delay_s", "run_after", "after", "queue")
 _INPUT_TYPES: Final = {int: "number", datetime: "datetime-local"}
 
 
