@@ -149,7 +149,8 @@ def _sections(definition: Definition) -> Iterator[str]:
 def _signature(function: Function) -> str:
     shown = ("classmethod", "staticmethod", "contextmanager", "fixture")
     above = "".join(f"@{name}\n" for name in decorators(function) if name.endswith(shown))
-    start = f"{'async ' if isinstance(function, ast.AsyncFunctionDef) else ''}def {function.name}{_type_parameters(function)}("
+    keyword = "async def" if isinstance(function, ast.AsyncFunctionDef) else "def"
+    start = f"{keyword} {function.name}{_type_parameters(function)}("
     end = f") -> {annotation(function.returns)}: ..."
     inside = ", ".join(map(str, parameters(function)))
     if len(start + inside + end) > CODE_COLUMNS:
