@@ -31,7 +31,6 @@ CREATE INDEX bulk_actions_running ON :"schema".bulk_actions (id) WHERE state = '
 CREATE INDEX bulk_actions_tenant ON :"schema".bulk_actions (tenant, id) WHERE tenant IS NOT NULL;
 CREATE INDEX bulk_actions_ended ON :"schema".bulk_actions (ended_at) WHERE ended_at IS NOT NULL;
 
--- bulk_actions inherits from this table, so its rows appear here too. The table's own rows are the actions that move or
--- select jobs by queue. Consoles up to 0.3.0 must not see those: they would fail, or act on the jobs of all queues.
+-- Statements use this table, in which the rows of bulk_actions appear too. Both must exist, because users' grants name them.
 CREATE TABLE :"schema".all_bulk_actions (LIKE :"schema".bulk_actions INCLUDING ALL) WITH (fillfactor = 50);
 ALTER TABLE :"schema".bulk_actions INHERIT :"schema".all_bulk_actions;

@@ -166,13 +166,6 @@ BEGIN
 END
 $$;
 
--- For the calls of the previous release's check_signal that are under way during an upgrade.
-CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, OUT type text, OUT state text) LANGUAGE plpgsql AS $$
-BEGIN
-    SELECT s.type, s.state INTO type, state FROM :"schema".peek_step(of_job, of_name, NULL) AS s;
-END
-$$;
-
 -- Like wake_suspended, for a sender. A serializable one leaves that to the next poll of any worker, because the update
 -- would add entries to the index pages in which other senders have looked up their jobs.
 CREATE FUNCTION :"schema".wake_recipient(of_job uuid, suspended bigint, clock timestamptz) RETURNS void

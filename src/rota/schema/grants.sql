@@ -30,7 +30,6 @@ CREATE FUNCTION :"schema".grant_rules()
            (51, true,  NULL,      'bulk_actions',    NULL,      '{all_bulk_actions}'),
            (51, false, NULL,      'mailboxes',       NULL,      '{standby_enqueues}'),
            (51, false, 'INSERT',  'tries',           NULL,      '{pending_successes}'),
-           (51, false, 'SELECT',  'servers',         'EXECUTE', '{unmet_needs}'),
            (51, false, 'EXECUTE', 'demand',          NULL,      '{workers_needed}'),
            (51, false, 'EXECUTE', 'job_exists',      NULL,      '{runs_after}'),
            (75, true,  NULL,      'celery_values',   NULL,      '{celery_messages}'),
@@ -146,6 +145,11 @@ $$;
 CREATE TRIGGER grants_requested AFTER UPDATE OF holder ON :"schema".servers
     FOR EACH STATEMENT EXECUTE FUNCTION :"schema".grants_requested();
 
+-- Nothing calls this. It exists because the grants of releases 0.4.0 to 0.7.0 name it.
+CREATE FUNCTION :"schema".unmet_needs(ids uuid[])
+    RETURNS TABLE (kind text, feature text, program integer, too_old text[], is_served boolean, set_aside_due timestamptz)
+    LANGUAGE plpgsql AS $$ BEGIN END $$;
+
 -- Triggers read the sequence, and every worker reads the table. Neither holds a secret.
 GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
 
@@ -158,25 +162,23 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".share_job, :"schema".pausing_job, :"schema".pausing_jobs, :"schema".check_options, :"schema".deadline,
     :"schema".wake_queues, :"schema".extend_job, :"schema".check_after, :"schema".hold_after, :"schema".add_jobs,
     :"schema".add_job, :"schema".add_child, :"schema".active_pauses, :"schema".pauses_of, :"schema".paused_tenants,
-    :"schema".passes_pause, :"schema".priority_levels, :"schema".starts_in_window, :"schema".add_starts,
-    :"schema".count_running, :"schema".begin_generation, :"schema".awaited_beyond_limit, :"schema".next_tenants,
-    :"schema".lock_in_order, :"schema".lock_of_tenants, :"schema".has_job_between, :"schema".can_stand_in,
-    :"schema".apply_duplicate, :"schema".duplicate_takes_over, :"schema".hold_job, :"schema".passed_over_jobs,
-    :"schema".default_queues, :"schema".named_queues, :"schema".pauses_of_job, :"schema".is_paused,
-    :"schema".is_queue_paused, :"schema".paused_queues, :"schema".in_paused_queue, :"schema".names_unpaused_queue,
-    :"schema".may_claim, :"schema".set_aside_paused, :"schema".is_held_by, :"schema".kinds_in_queues,
-    :"schema".queued_groups, :"schema".holds_of, :"schema".key_cursor, :"schema".unseen_xacts, :"schema".order_floor,
-    :"schema".first_in_order, :"schema".limit_floor, :"schema".admitted_jobs, :"schema".job_labels,
-    :"schema".is_held_back, :"schema".parked_jobs, :"schema".save_key_cursors, :"schema".give_turns,
-    :"schema".merge_starts, :"schema".fill_places, :"schema".park_again, :"schema".stalled_labels,
-    :"schema".parked_routes, :"schema".contested_keys, :"schema".take_places_back, :"schema".assign_places,
-    :"schema".pages_read, :"schema".admit, :"schema".hold_key, :"schema".live_programs, :"schema".program_for,
+    :"schema".passes_pause, :"schema".starts_in_window, :"schema".add_starts, :"schema".count_running,
+    :"schema".begin_generation, :"schema".awaited_beyond_limit, :"schema".next_tenants, :"schema".lock_in_order,
+    :"schema".lock_of_tenants, :"schema".has_job_between, :"schema".can_stand_in, :"schema".apply_duplicate,
+    :"schema".hold_job, :"schema".passed_over_jobs, :"schema".default_queues, :"schema".named_queues,
+    :"schema".pauses_of_job, :"schema".is_paused, :"schema".is_queue_paused, :"schema".paused_queues,
+    :"schema".in_paused_queue, :"schema".names_unpaused_queue, :"schema".may_claim, :"schema".set_aside_paused,
+    :"schema".is_held_by, :"schema".kinds_in_queues, :"schema".queued_groups, :"schema".holds_of, :"schema".key_cursor,
+    :"schema".unseen_xacts, :"schema".order_floor, :"schema".first_in_order, :"schema".limit_floor,
+    :"schema".admitted_jobs, :"schema".job_labels, :"schema".is_held_back, :"schema".parked_jobs,
+    :"schema".save_key_cursors, :"schema".give_turns, :"schema".merge_starts, :"schema".fill_places,
+    :"schema".park_again, :"schema".stalled_labels, :"schema".parked_routes, :"schema".contested_keys,
+    :"schema".take_places_back, :"schema".assign_places, :"schema".pages_read, :"schema".admit, :"schema".hold_key,
     :"schema".shorten_key_window, :"schema".duplicates_setting, :"schema".noted_duplicate, :"schema".note_duplicate,
-    :"schema".announce_step, :"schema".can_move_job, :"schema".defer_success, :"schema".apply_successes,
-    :"schema".as_done, :"schema".may_notify, :"schema".merged_by_rules, :"schema".depends_on, :"schema".continuing_job,
-    :"schema".wait_for_duplicate, :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal,
-    :"schema".offer_message, :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals,
-    :"schema".refill TO PUBLIC;
+    :"schema".announce_step, :"schema".can_move_job, :"schema".apply_successes, :"schema".as_done, :"schema".may_notify,
+    :"schema".merged_by_rules, :"schema".depends_on, :"schema".continuing_job, :"schema".wait_for_duplicate,
+    :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal, :"schema".offer_message,
+    :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals, :"schema".refill TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded, :"schema".begin_machine_trial,
     :"schema".machine_rank, :"schema".machine_refused TO PUBLIC;

@@ -72,7 +72,7 @@ CREATE TRIGGER job_rows_follow AFTER DELETE ON :"schema".ended_jobs REFERENCING 
     FOR EACH STATEMENT EXECUTE FUNCTION :"schema".job_rows_follow();
 
 -- Deletes up to rows_max leftovers of one job, and returns their number. Django's loaddata calls it before it restores
--- a job. Its earlier releases do not, so a job that exists again is left alone.
+-- a job. A job that has been restored in another way is left alone.
 CREATE FUNCTION :"schema".delete_leftovers_of(of_job uuid, rows_max bigint DEFAULT 1e18) RETURNS bigint
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$

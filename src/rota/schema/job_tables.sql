@@ -230,9 +230,9 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
     (state, (left(coalesce(payload ->> 'target', ''), 40)) COLLATE "C", run_after, id)
     WHERE kind = 'rota.webhook';
 
--- ## Earlier releases (previous_release.sql)
+-- ## Upgrades (previous_release.sql)
 -- The trigger check_claim refuses the claims of unsupported workers.
---   needs, set_aside_for       Unused. Release 0.4.0 writes the first, and its functions read the second.
+--   needs, set_aside_for       Unused, and due to be dropped.
 
 -- ## Ended jobs
 -- The columns mean the same as in open_jobs. Its own are finished_at, result, result_notes and runs_until, until which a

@@ -35,7 +35,7 @@ CREATE UNLOGGED TABLE :"schema".waiting (
     muted       text[],  -- the kinds that this worker polls for, so that an enqueue notifies no worker
     muted_until timestamptz,
     queues      text[],  -- null: all
-    no_slot     text[],  -- the kinds without a free slot; null: a worker of 0.5.0 or earlier, which reads no offers
+    no_slot     text[],  -- the kinds without a free slot
     has_jobs    boolean     NOT NULL DEFAULT false,
     listens     boolean     NOT NULL DEFAULT true,  -- false: it only polls, and the row is for may_prefetch.sql
     CONSTRAINT waiting_pkey PRIMARY KEY (holder)
@@ -122,7 +122,6 @@ DECLARE
     named    text[] := '{}';
     standbys text[] := '{}';
     workers  integer := 0;
-    has_old  boolean := false;
     payload  text;
 BEGIN
     FOR worker IN
@@ -133,8 +132,6 @@ BEGIN
         ORDER BY 2, w.has_jobs, random()
     LOOP
         workers := workers + 1;
-        has_old := worker.is_full IS NULL;
-        EXIT WHEN has_old;
         CONTINUE WHEN worker.is_full;
         place := CASE WHEN worker.peers IS DISTINCT FROM previous THEN 1 ELSE place + 1 END;
         previous := worker.peers;
@@ -146,7 +143,7 @@ BEGIN
     END LOOP;
     IF workers > 0 AND :"schema".may_notify() THEN
         payload := json_build_array(kind, named, standbys);
-        IF has_old OR (workers = 1 AND queue IS NULL) OR octet_length(payload) >= 8000 THEN
+        IF (workers = 1 AND queue IS NULL) OR octet_length(payload) >= 8000 THEN
             payload := kind;
         END IF;
         PERFORM pg_notify(:'channel', payload);
@@ -442,9 +439,6 @@ BEGIN
        OR duplicate.expires_at <= job.expires_at THEN
         RETURN;
     ELSIF duplicate.expires_at IS NULL AND duplicate.expires_s IS NULL THEN
-        -- For set_conditions, with which Rota 0.3.0 states a deadline only after the enqueue.
-        PERFORM set_config('rota.lifted_deadlines', concat(current_setting('rota.lifted_deadlines', true), job.id,
-                                                           jsonb_build_array(job.expires_at, job.expires_s), ';'), true);
         UPDATE :"schema".open_jobs AS j SET expires_at = NULL, expires_s = NULL WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
         RETURN;
     ELSIF job.expires_at < clock + interval '1 second' THEN

@@ -120,13 +120,12 @@ CREATE FUNCTION :"schema".machine_rank(
 $$;
 
 -- Whether a machine is no part of its pool at present. Its record stays, in case it returns. Only workers know the exec
--- servers, so one has left if a worker has reported since its last failure, and no running worker is connected to it or
--- too old to report that.
+-- servers, so one has left if a worker has reported since its last failure, and no running worker is connected to it.
 CREATE FUNCTION :"schema".machine_has_left(of_pool text, of_machine text, failed_at timestamptz, live_s double precision)
     RETURNS boolean LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
     SELECT CASE of_pool
         WHEN 'runner' THEN NOT EXISTS (SELECT FROM :"schema".connected_runners WHERE runner_id = of_machine)
-        ELSE (SELECT max(seen_at) > failed_at AND bool_and((facts -> 'exec_machines' ? of_machine) IS FALSE)
+        ELSE (SELECT max(seen_at) > failed_at AND NOT bool_or(facts -> 'exec_machines' ? of_machine)
               FROM :"schema".servers WHERE seen_at >= now() - make_interval(secs => live_s)) IS TRUE END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".machine_has_left TO PUBLIC;

@@ -87,13 +87,6 @@ WHEN (NEW.paused AND NOT OLD.paused
           NEW.order_key, NEW.limit_key, NEW.key_concurrency, NEW.key_rate_count, NEW.key_rate_s))
 EXECUTE FUNCTION :"schema".withdraw_scheduled_run();
 
--- put_schedule for set_schedule and the producers of Rota 0.3.0. They cannot name an order key or a key limit, so the
--- stored ones stay.
-CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload jsonb, at timestamptz)
-RETURNS :"schema".schedules LANGUAGE sql AS $$
-    SELECT * FROM :"schema".put_schedule(given, payload, at, false)
-$$;
-
 -- Whether a cron expression has the syntax that rota.queue.declarations.cron accepts, with values in range and a day that exists.
 CREATE FUNCTION :"schema".cron_ok(line text) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
@@ -173,17 +166,18 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = format('rota: the schedule %L %s', left(name, 200), fault);
     END IF;
-    PERFORM :"schema".store_schedule(
+    PERFORM :"schema".put_schedule(
         jsonb_populate_record(CAST(NULL AS :"schema".schedules), jsonb_build_object(
             'tenant', coalesce(tenant, ''), 'name', name, 'kind', kind, 'cron', cron, 'every_s', every_s,
             'tz', CASE WHEN cron IS NOT NULL THEN coalesce(tz, 'UTC') END, 'priority', coalesce(priority, 0),
             'max_tries', max_tries, 'timeout_s', timeout_s, 'queue', queue, 'expires_s', expires_s,
             'metadata', coalesce(metadata, '{}'), 'paused', paused)),
-        payload, statement_timestamp());
+        payload, statement_timestamp(), sets_keys => false);
 END
 $$;
 
 -- Creates or replaces a schedule that Python or set_schedule has validated. A null `paused` keeps the stored value.
+-- Without sets_keys, the stored order key and key limits stay too, because set_schedule cannot name them.
 -- A time that is due outlasts a change of the timing. If no worker has computed it, the last 50 timings are kept for one.
 CREATE FUNCTION :"schema".put_schedule(given :"schema".schedules, payload jsonb, at timestamptz, sets_keys boolean)
 RETURNS :"schema".schedules LANGUAGE sql AS $$

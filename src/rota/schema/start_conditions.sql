@@ -55,41 +55,6 @@ BEGIN
 END
 $$;
 
--- Stores the start conditions of a job that this transaction has just enqueued without them. put_pass.sql does
--- that, and so do the producers of Rota 0.3.0, which an upgrade cannot detect.
-CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT NULL)
-    RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $$
-DECLARE
-    c       :"schema".new_job := jsonb_populate_record(NULL:::"schema".new_job, conditions);
-    of_kind text;
-    lifted  jsonb;
-BEGIN
-    PERFORM :"schema".check_options(c);
-    IF created IS NOT TRUE THEN
-        lifted := nullif(split_part(split_part(current_setting('rota.lifted_deadlines', true), job_id::text, -1), ';', 1), '')
-                  WHERE strpos(current_setting('rota.lifted_deadlines', true), job_id::text) > 0;
-        UPDATE :"schema".open_jobs AS o SET expires_at = (lifted ->> 0)::timestamptz, expires_s = (lifted ->> 1)::float8
-        WHERE o.id = job_id AND lifted IS NOT NULL AND num_nonnulls(o.expires_at, o.expires_s) = 0;
-        PERFORM :"schema".extend_job(job_id, c, at);
-        PERFORM :"schema".note_duplicate(o.dedupe_key, 'open', jsonb_set(note, '{options}', conditions || (note -> 'options')))
-        FROM :"schema".open_jobs AS o CROSS JOIN CAST(:"schema".noted_duplicate(o.dedupe_key, 'open') AS jsonb) AS note
-        WHERE o.id = job_id AND o.dedupe_scope = 'open';
-        RETURN;
-    END IF;
-    UPDATE :"schema".open_jobs AS o
-    SET tenant_from = coalesce(c.tenant_from, o.tenant_from),
-        expires_at = :"schema".deadline(c.expires_at, CASE WHEN o.own_run_after IS NULL THEN c.expires_s END, o.run_after, at),
-        expires_s = c.expires_s,
-        queue = c.queue, order_key = c.order_key, limit_key = c.limit_key, key_concurrency = c.key_concurrency,
-        key_rate_count = c.key_rate_count, key_rate_s = c.key_rate_s
-    WHERE o.id = job_id
-    RETURNING o.kind INTO of_kind;
-    IF c.queue IS NOT NULL THEN
-        PERFORM :"schema".wake_queues(ARRAY[of_kind]);
-    END IF;
-END
-$$;
-
 -- Adds one job with start conditions: enqueue_with('send', '{}', queue => 'urgent', expires_s => 60). The other
 -- parameters are those of enqueue and enqueue_after.
 CREATE FUNCTION :"schema".enqueue_with(kind text, payload jsonb DEFAULT '{}'::jsonb, queue text DEFAULT NULL,

@@ -276,7 +276,7 @@ END
 $function$;
 
 -- Jobs have left ended_jobs. A job that was done and is open again loses its steps, and job_rows.sql deletes those of a
--- deleted job. If a program of an earlier release has retried a job, and not apply_retries, this continues its steps.
+-- deleted job.
 CREATE FUNCTION :"schema".follow_deleted_jobs() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
@@ -287,11 +287,6 @@ BEGIN
     DELETE FROM :"schema".steps AS s
     WHERE s.job_id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = ANY (gone)));
     DELETE FROM :"schema".step_generations AS g WHERE g.job_id = ANY (gone);
-    IF current_setting('rota.retry_is_planned', true) IS DISTINCT FROM 'on' THEN
-        PERFORM :"schema".continue_steps(d.id, d.last_error, o.run_after), :"schema".reopen_last_joins(d.id)
-        FROM deleted AS d JOIN :"schema".open_jobs AS o ON o.id BETWEEN d.id AND d.id
-        WHERE d.state <> 'done';
-    END IF;
     RETURN NULL;
 END
 $function$;

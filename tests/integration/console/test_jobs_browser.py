@@ -164,7 +164,7 @@ async def test_all_that_match_with_a_count_progress_and_abort(site, monkeypatch)
 
     # Another server has claimed each new action, and is slow.
     monkeypatch.setattr(bulk_runner, "CLAIM_S", 3600.0)
-    await query(app, "ALTER TABLE rota.bulk_actions ALTER claimed_by SET DEFAULT 'other'")
+    await query(app, "ALTER TABLE rota.all_bulk_actions ALTER claimed_by SET DEFAULT 'other'")
     await page.goto(f"{site.url}/jobs?state=queued")
     await page.get_by_role("link", name="Cancel…").click()
     await button(page, "Cancel 61 jobs").click()

@@ -147,9 +147,7 @@ async def test_moving_with_the_command_and_the_api(app, site, command):
     assert (await tenant.post("/api/bulk-actions", json={"action": "move", "to_queue": "x"})).status_code == 403
     await command("jobs cancel --queue globex --yes")
     assert await depths(app) == {"default": 2, "fast": 2, "globex": 0, "slow": 1, "urgent": 5}
-    # A console of 0.2.0 would ignore the filter, and delete the jobs of every queue.
     assert (await operator.post("/api/bulk-actions", json={"action": "delete", "queue": ["slow"]})).json()["total"] == 1
-    assert await sql(app, "SELECT id FROM rota.bulk_actions") == []
 
 
 @pytest.mark.soak

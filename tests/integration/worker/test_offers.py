@@ -43,8 +43,6 @@ async def test_a_notification_names_workers_of_the_queue_that_have_a_free_slot(s
     assert await offered(add("b")) == [["other"], []]
     assert await offered(add(None)) == [["idle", "other"], ["busy"]]
     assert await offered(sleepy.store.relay("idle", kinds=["kind"])) == [["busy", "other"], []]
-    await subscribe(sleepy, "0.5.0", "b", no_slot=None)
-    assert await offered(add("b")) == "kind"
     for number in range(70):
         await subscribe(sleepy, f"{number:0120}", "c")
     assert await offered(add("c", 70)) == "kind"

@@ -42,14 +42,15 @@
 :is_kombu_message(job) =
     ({job}.execution_id IS NOT NULL OR {job}.kind = :message_kind)
 
--- The payload_notes of a new_job. They travel in its attribute `needs`, because programs of 0.5.0 send them there, and
--- adding an attribute fails the calls of enqueue_many that are under way. Release 0.4.0 sends names of features instead.
+-- The payload_notes of a new_job. Its attribute for them is `needs`, which keeps that name because new_jobs are stored as
+-- JSON, also in Django's fixtures. In those that release 0.4.0 has stored, it can have the names of features instead.
 :notes_of(job) =
     CASE WHEN starts_with({job}.needs, '{') THEN {job}.needs END
 
--- The number by which a worker shows that its release is supported, in four digits. See schema/previous_release.sql.
+-- The number by which a worker shows that its release is supported, in four digits. Each release raises it, and sets
+-- the bound of check_claim to the previous value.
 :program =
-    '0080'
+    '0098'
 
 -- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
 :state_program =
@@ -75,7 +76,7 @@
      OR :"schema".passes_pause(o.id, o.tenant_from, (SELECT :"schema".pausing_jobs())))
 
 -- One text for a job's queue: the queue that it names, or else a space and its kind, which stands for the default queues
--- of that kind. No queue's name has a space, so one array can list both, as the claims of running workers expect.
+-- of that kind. No queue's name has a space, so one array can list both.
 :queue_label(queue, kind) =
     coalesce({queue}, ' ' || {kind})
 

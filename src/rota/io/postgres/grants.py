@@ -28,7 +28,7 @@ class Use(StrEnum):
 _WRITE: Final = "SELECT, INSERT, UPDATE, DELETE ON"
 _CALL: Final = "EXECUTE ON FUNCTION"
 _SUMMARIES: Final = "rollup ended_counts ended_changes ended_series queued_counts error_counts error_totals job_errors"
-_MONITORING: Final = "roll_up count_queued demand workers_needed has_dependency_changes unmet_needs machine_has_left"
+_MONITORING: Final = "roll_up count_queued demand workers_needed has_dependency_changes machine_has_left"
 
 _EVERY_USE: Final = {"SELECT ON": "migrations rollup_watermark sanitized_copy", _CALL: "complete_grants"}
 _PRIVILEGES: Final = {

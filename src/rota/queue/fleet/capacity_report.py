@@ -27,7 +27,6 @@ class ServerFacts:
         concurrency: The most jobs of `concurrency_kinds` that it runs at once, or 0 if only each kind's limit applies.
         concurrency_kinds: The kinds that share those places.
         concurrency_lent: How many of their running jobs have freed their place while they wait for another job.
-        follows_overrides: True for every worker. Without it, release 0.4.0 warns that `rota limit` is ignored.
         guest_kinds: The kinds that it runs only for the jobs that name one of its queues.
         connections: How many database connections it can need, or 0 behind a pooler.
         exec_machines: The names of the exec servers that it is connected to.
@@ -40,7 +39,6 @@ class ServerFacts:
     concurrency: int = 0
     concurrency_kinds: tuple[str, ...] = ()
     concurrency_lent: int = 0
-    follows_overrides: bool = False
     guest_kinds: tuple[str, ...] = ()
     connections: int = 0
     exec_machines: tuple[str, ...] = ()

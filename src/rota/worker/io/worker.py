@@ -765,7 +765,6 @@ class Worker:
             concurrency,
             tuple(sorted(self._slots.budget.kinds)),
             self._slots.lent_places,
-            follows_overrides=True,
             guest_kinds=self._store.served.guests or (),
             connections=self._connections_max(),
             exec_machines=self._options.exec_machines(),

@@ -134,7 +134,7 @@ async def test_another_runner_continues_once_the_claim_has_lapsed(app, bulks, ru
     await runner.step()
     other = BulkRunner(await app.database())
     assert not await other.step()
-    await query(app, "UPDATE rota.bulk_actions SET claimed_at = now() - interval '1 minute'")
+    await query(app, "UPDATE rota.all_bulk_actions SET claimed_at = now() - interval '1 minute'")
     await drain(other)
     assert (await bulks.get(started.id, actor=ROOT)).outcomes == {"deleted": 25}
 
@@ -182,6 +182,6 @@ async def test_a_lasting_error_fails_the_action(app, bulks, runner):
 async def test_old_actions_are_pruned_when_one_starts(app, bulks, runner):
     await bulks.start(Action.RETRY, ANY, actor=ROOT)
     await drain(runner)
-    await query(app, "UPDATE rota.bulk_actions SET ended_at = now() - interval '31 days'")
+    await query(app, "UPDATE rota.all_bulk_actions SET ended_at = now() - interval '31 days'")
     started = await bulks.start(Action.RETRY, ANY, actor=ROOT)
     assert [found.id for found in await bulks.page(actor=ROOT, limit=10)] == [started.id]

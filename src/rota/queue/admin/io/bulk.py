@@ -109,7 +109,6 @@ class BulkActions:
             to_queue: The destination of a move.
         """
         preview = await self.preview(action, wanted, actor=actor, as_of=as_of)
-        is_hidden = bool(to_queue or wanted.queues or wanted.metadata)
         (row,) = await self._sql.fetch(
             "start_bulk.sql",
             action.value,
@@ -121,7 +120,6 @@ class BulkActions:
             preview.exact,
             KEEP_S,
             to_queue,
-            is_hidden,
         )
         return bulk_from_row(row)
 
@@ -143,7 +141,7 @@ class BulkActions:
 
 
 def bulk_from_row(row: Any) -> BulkAction:
-    """Converts a row of the table `bulk_actions`."""
+    """Converts a row of the table `all_bulk_actions`."""
     values = {name: value for name, value in row.items() if name in BulkAction.__dataclass_fields__}
     values["action"] = Action(row["action"])
     values["state"] = BulkState(row["state"])

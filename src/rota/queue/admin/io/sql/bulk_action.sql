@@ -1,6 +1,6 @@
 -- Returns one bulk action.
 -- Parameters: $1 id uuid, $2 tenant text (only if a user of this tenant started it; null: any).
--- Rows: one if it exists: the columns of bulk_actions, and now.
+-- Rows: one if it exists: the columns of all_bulk_actions, and now.
 -- Locks: none.
 -- Index: bulk_actions_pkey.
 SELECT b.id, b.created_at, b.as_of, b.progressed_at, b.ended_at, b.claimed_at, b.total, b.total_exact, b.position,

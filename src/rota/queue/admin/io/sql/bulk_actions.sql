@@ -1,7 +1,7 @@
 -- Returns one page of bulk actions, newest first.
 -- Parameters: $1 tenant text (only those that its users started; null: all), $2 below this id uuid (null: from the
 --   newest), $3 limit integer.
--- Rows: the columns of bulk_actions, and now.
+-- Rows: the columns of all_bulk_actions, and now.
 -- Locks: none.
 -- Index: bulk_actions_pkey or bulk_actions_tenant.
 SELECT b.id, b.created_at, b.as_of, b.progressed_at, b.ended_at, b.claimed_at, b.total, b.total_exact, b.position,

@@ -1,7 +1,7 @@
 -- Picks the running bulk action that has waited longest for its next chunk. The claim only keeps servers from searching
 -- for the same jobs; hold_bulk.sql decides which server changes them.
 -- Parameters: $1 server text, $2 seconds after which another server's claim lapses float8.
--- Rows: at most one: the columns of bulk_actions, and now.
+-- Rows: at most one: the columns of all_bulk_actions, and now.
 -- Locks: the row, FOR UPDATE SKIP LOCKED.
 -- Index: bulk_actions_running.
 UPDATE :"schema".all_bulk_actions AS b SET claimed_by = $1, claimed_at = now()

@@ -1,26 +1,16 @@
 -- Stores a new bulk action, and deletes some that ended longer ago than their retention.
 -- Parameters: $1 action text, $2 filter jsonb, $3 as_of timestamptz, $4 tenant text or null, $5 user text, $6 total
---   bigint, $7 total_exact boolean, $8 retention in seconds float8, $9 to_queue text or null, $10 hide it from older
---   consoles boolean.
--- Rows: one: the columns of bulk_actions, and now.
+--   bigint, $7 total_exact boolean, $8 retention in seconds float8, $9 to_queue text or null.
+-- Rows: one: the columns of all_bulk_actions, and now.
 -- Locks: the deleted rows, FOR UPDATE SKIP LOCKED.
 -- Index: bulk_actions_ended.
 WITH pruned AS (
     DELETE FROM :"schema".all_bulk_actions AS b WHERE b.id = ANY (ARRAY(
         SELECT old.id FROM :"schema".all_bulk_actions AS old
         WHERE old.ended_at < now() - make_interval(secs => $8) LIMIT 100 FOR UPDATE SKIP LOCKED))
-), given AS MATERIALIZED (
-    SELECT (:"schema".uuid_v7_head(clock_timestamp(), 0) || :"schema".uuid_v7_tail())::uuid, $1::text, $2::jsonb,
-           $3::timestamptz, $4::text, $5::text, $6::bigint, $7::boolean
-), shared AS (
-    INSERT INTO :"schema".bulk_actions (id, action, filter, as_of, tenant, created_by, total, total_exact)
-    SELECT * FROM given WHERE NOT $10::boolean
-    RETURNING *
-), hidden AS (
-    INSERT INTO :"schema".all_bulk_actions (id, action, filter, as_of, tenant, created_by, total, total_exact, to_queue)
-    SELECT *, $9::text FROM given WHERE $10
-    RETURNING *
 )
-SELECT id, created_at, as_of, progressed_at, ended_at, claimed_at, total, total_exact, position, action, state,
-       tenant, created_by, aborted_by, claimed_by, error, filter, outcomes, skipped, to_queue, now() AS now
-FROM (SELECT * FROM shared UNION ALL SELECT * FROM hidden) AS started
+INSERT INTO :"schema".all_bulk_actions (id, action, filter, as_of, tenant, created_by, total, total_exact, to_queue)
+VALUES ((:"schema".uuid_v7_head(clock_timestamp(), 0) || :"schema".uuid_v7_tail())::uuid, $1::text, $2::jsonb,
+        $3::timestamptz, $4::text, $5::text, $6::bigint, $7::boolean, $9::text)
+RETURNING id, created_at, as_of, progressed_at, ended_at, claimed_at, total, total_exact, position, action, state,
+          tenant, created_by, aborted_by, claimed_by, error, filter, outcomes, skipped, to_queue, now() AS now

@@ -15,20 +15,19 @@ WITH clock AS MATERIALIZED (
         SET schedule = EXCLUDED.schedule, priority = EXCLUDED.priority, due_at = EXCLUDED.due_at,
             extra = EXCLUDED.extra, expires_s = EXCLUDED.expires_s, missing_since = NULL, removed_at = NULL
         WHERE p.schedule = $6::text AND p.due_at = $7::timestamptz
-    RETURNING p.name, p.due_at, p.priority, p.due_at + make_interval(secs => p.expires_s) AS expires_at
+    RETURNING p.name, p.due_at, p.priority, p.due_at + make_interval(secs => p.expires_s) AS expires_at,
+              jsonb_build_object('due_at', to_char(p.due_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')) AS payload
 ), moved AS (
     UPDATE :"schema".open_jobs AS j
-    SET run_after = put.due_at, priority = put.priority, expires_at = put.expires_at,
-        payload = jsonb_build_object('due_at', to_char(put.due_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
+    SET run_after = put.due_at, priority = put.priority, expires_at = put.expires_at, payload = put.payload
     FROM put CROSS JOIN clock
     WHERE j.dedupe_scope = 'open' AND j.dedupe_key = 'pass:' || put.name
       AND j.state = 'queued' AND j.run_after = $7::timestamptz AND j.run_after > clock.now
 ), added AS (
     -- If a run is already open, this returns it instead of adding one.
-    SELECT job.id, CASE WHEN job.created AND put.expires_at IS NOT NULL THEN :"schema".set_conditions(
-        job.id, true, jsonb_build_object('expires_at', put.expires_at), clock.now)::text END AS conditioned
-    FROM put CROSS JOIN clock CROSS JOIN LATERAL :"schema".enqueue(
-        put.name, jsonb_build_object('due_at', to_char(put.due_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')), put.priority, dedupe_key => 'pass:' || put.name,
-        dedupe_scope => 'open', run_after => put.due_at, at => clock.now) AS job
+    SELECT job.id FROM put CROSS JOIN clock CROSS JOIN LATERAL :"schema".add_job(
+        jsonb_build_object('kind', put.name, 'priority', put.priority, 'run_after', put.due_at, 'expires_at', put.expires_at,
+                           'dedupe_key', 'pass:' || put.name, 'dedupe_scope', 'open'),
+        put.payload, clock.now) AS job
 )
 SELECT put.name, (SELECT count(*) FROM added) AS runs FROM put
