@@ -1,5 +1,7 @@
 """The poll of an idle worker, and the notifications that wake it."""
 
+import json
+
 import pytest
 
 from rota.queue.job import NewJob, Outcome, Poll, open_key
@@ -170,6 +172,10 @@ async def test_registering_returns_the_number_of_idle_workers(queue: Queue) -> N
         assert await queue.call("wait", OTHER, kinds=["b"], seconds=3600) == 2
 
 
+async def notified_kinds(queue: Queue) -> list[str]:
+    return [json.loads(payload)[0] if payload.startswith("[") else payload for payload in await queue.notifications()]
+
+
 async def test_a_muted_kind_notifies_no_worker(queue: Queue) -> None:
     await queue.listen()
     for holder in (HOLDER, OTHER):
@@ -181,7 +187,7 @@ async def test_a_muted_kind_notifies_no_worker(queue: Queue) -> None:
     await queue.enqueue_many([NewJob("a"), NewJob("b")])
     assert await queue.notifications() == []
     await queue.enqueue_many([NewJob("a"), NewJob("b"), NewJob("c")])
-    assert await queue.notifications() == ["c"]
+    assert await notified_kinds(queue) == ["c"]
 
 
 @pytest.mark.parametrize("end", ["replaced", "expired", "unregistered"])
@@ -200,7 +206,7 @@ async def test_only_one_worker_mutes_a_kind_until_its_muting_ends(queue: Queue, 
             "mute", HOLDER, kinds=[] if end == "replaced" else ["a"], seconds=-1 if end == "expired" else 9
         )
     await queue.add("a")
-    assert await queue.notifications() == ["a"]
+    assert await notified_kinds(queue) == ["a"]
     assert await queue.call("needs_polling", HOLDER, kinds=["a"]) == set()
     assert await queue.call("mute", OTHER, kinds=["a"], seconds=3600) == {"a"}
 

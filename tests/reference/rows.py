@@ -19,9 +19,13 @@ class ReferenceRows(MemoryRows):
         self._loads: dict[Holder, tuple[Sequence[str], bool]] = {}
 
     def subscribe(self, holder, *, kinds, seconds, no_slot, has_jobs):
-        """Like `wait`, for a worker that notices can name. All workers serve all queues."""
+        """Registers a worker, so that enqueueing one of `kinds` adds a notice. Returns the number of them.
+
+        All workers serve all queues.
+        """
         self._loads[holder] = no_slot, has_jobs
-        return self.wait(holder, kinds=kinds, seconds=seconds)
+        self._waiting[holder] = (frozenset(kinds), after(self._clock(), seconds))
+        return sum(other == holder or until > self._clock() for other, (_, until) in self._waiting.items())
 
     def may_prefetch(self, holder):
         """Returns whether no other worker has a free slot for the next job that names a queue."""
@@ -37,7 +41,7 @@ class ReferenceRows(MemoryRows):
 
     def _offer(self, kind, jobs, at, sender=None):
         holders = self._subscribers(kind, at, sender)
-        if len(holders) == 1 or any(one not in self._loads for one in holders):
+        if len(holders) == 1:
             self.notices.append(kind)
         elif holders:
             free = [one for one in holders if kind not in self._loads[one][0]]
@@ -45,9 +49,8 @@ class ReferenceRows(MemoryRows):
             self.notices.append(json.dumps([kind, free[:jobs], [] if sender else free[jobs : jobs + 1]]))
 
     def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
-        """Registers an idle worker, so that enqueueing one of `kinds` adds a notice. Returns the number of them."""
-        self._waiting[holder] = (frozenset(kinds), after(self._clock(), seconds))
-        return sum(other == holder or until > self._clock() for other, (_, until) in self._waiting.items())
+        """Registers a worker that runs nothing."""
+        return self.subscribe(holder, kinds=kinds, seconds=seconds, no_slot=(), has_jobs=False)
 
     def mute(self, holder: Holder, *, kinds: Collection[str], seconds: float) -> set[str]:
         """Sets the kinds that a registered worker polls for, which add no notice. Returns those that it has got."""

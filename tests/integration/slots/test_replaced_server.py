@@ -36,6 +36,3 @@ async def test_the_alert_ends_when_the_server_has_left(migrated_dsn, monkeypatch
             await bench.app.run("read")
             while await reported() != {server.broker.name}:
                 await asyncio.sleep(0.05)
-            older = "INSERT INTO rota.servers SELECT (jsonb_populate_record(s, $1)).* FROM rota.servers AS s"
-            await bench.conn.execute(older, '{"holder": "older", "facts": {}}')
-            assert "replaced:8750" in await reported(), "a worker of 0.6.0 may be connected to it"
