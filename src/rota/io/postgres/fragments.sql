@@ -260,13 +260,6 @@
     ) AS ranked
     WHERE ranked.marked AND (ranked.over_limit OR ranked.shares_slots AND ranked.slot > nullif(ranked.slots, 0))
 
--- In poll.sql: its clock, and the time up to which it looks for the next job.
-:poll_time =
-    coalesce($13::timestamptz, now())
-
-:poll_horizon =
-    coalesce(:poll_time + make_interval(secs => $17::double precision), 'infinity')
-
 -- The seconds until a worker has to expire a job or examine a key, or null.
 :conditions_due_s(now) =
     date_part('epoch', :"schema".conditions_due_at()) - date_part('epoch', {now})
